@@ -10,7 +10,10 @@
 use super::local::{Answer, LastLeader};
 use super::promise::Promise;
 use super::{Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version, VoterChange};
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
+
+/// The shortest election timeout of a node that [is hurried](Council::is_hurried), however long the lease is.
+const HURRIED_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Council {
     /// Rules 1 and 2: whether this node would vote for a candidate with this version. There is no check that the
@@ -313,13 +316,31 @@ impl Council {
         self.restart_election_timeout(now);
     }
 
+    /// Whether this node is about to leave, and has heard no leader since it started or was a candidate. It needs a
+    /// leader to replace it, and may be killed before a long election timeout ends.
+    fn is_hurried(&self) -> bool {
+        self.participation.is_leaving
+            && self.role == Role::Follower
+            && self.election.last_leader().is_none()
+    }
+
+    /// Shortens the present election timeout if this node [is hurried](Self::is_hurried).
+    pub(crate) fn hurry_election(&mut self, now: &Now) {
+        let before = self.election.timeout_at();
+        if self.is_hurried() {
+            self.restart_election_timeout(now);
+            self.election.set_timeout(self.election.timeout_at().min(before));
+        }
+    }
+
     /// Restarts the election timeout, which is between half a lease and a whole one. The timeout begins when the record
     /// is on the disk: see `resume_election_timeout`. If it ran during the write, this node could start an election
     /// before the candidate for which it has just voted gets the vote.
     pub(super) fn restart_election_timeout(&mut self, now: &Now) {
         let mut timeout_at = Instant::FAR_FUTURE;
         if self.is_durable() {
-            let shortest = self.record.state.constants.election_timeout();
+            let usual = self.record.state.constants.election_timeout();
+            let shortest = if self.is_hurried() { usual.min(HURRIED_TIMEOUT) } else { usual };
             let is_random = self.follows(Rule::WaitByChance);
             let timeout = if is_random { self.election.random_timeout(shortest) } else { shortest };
             if self.may_become_candidate() {

@@ -1,7 +1,8 @@
 //! Rules 8 and 10 of `docs/council.md`: the heartbeats of a leader, and how long its leadership lasts.
 
+use super::local::Stage;
 use super::promise::{NO_TRUE_TIME, Promise};
-use super::{Council, LeaseEnd, Now, Round, Rule, Term};
+use super::{Constants, Council, LeaseEnd, Now, Round, Rule, Term};
 use crate::time::Instant;
 
 impl Council {
@@ -135,8 +136,7 @@ impl Council {
         self.advance_change(now);
         if now.mono >= self.leadership.heartbeat_at() {
             self.send_heartbeat(now);
-        } else if now.mono >= self.leadership.resend_at() && self.committed != self.record.state.id
-        {
+        } else if now.mono >= self.next_resend() {
             self.repeat_heartbeat(now);
         } else if now.mono >= self.next_repetition() {
             self.leadership.note_repetition();
@@ -154,6 +154,20 @@ impl Council {
         now.mono >= end.mono || !end.is_ahead(&usable) && !has_more_time
     }
 
+    /// When this leader sends its newest version again to the nodes that lack it. It does so until the version is
+    /// committed. Learners and departing voters need a version that is already committed. They get it with each
+    /// heartbeat, and in between if heartbeats are far apart.
+    fn next_resend(&self) -> Instant {
+        let lease = &self.leadership.lease;
+        match lease.sent_at(lease.last_heartbeat()) {
+            _ if self.committed != self.record.state.id => self.leadership.resend_at(),
+            Some(sent_at) if self.change.stage() != Stage::None => {
+                sent_at + Constants::LONGEST_RESEND_INTERVAL
+            }
+            _ => Instant::FAR_FUTURE,
+        }
+    }
+
     /// When this leader repeats its last heartbeat, because a datagram may have been lost. It repeats a heartbeat once,
     /// and only if no quorum has acknowledged it.
     fn next_repetition(&self) -> Instant {
@@ -164,13 +178,13 @@ impl Council {
     /// When [`handle_leader_timeout`](Self::handle_leader_timeout) is due.
     pub(super) fn leader_timeout(&self) -> Instant {
         let is_uncommitted = self.committed != self.record.state.id;
-        let repeat_at =
-            if is_uncommitted { self.leadership.resend_at() } else { self.next_repetition() };
+        let repeat_at = if is_uncommitted { Instant::FAR_FUTURE } else { self.next_repetition() };
         let transfer = self.leadership.transfer();
         let transfer_ends_at = transfer.map_or(Instant::FAR_FUTURE, |transfer| transfer.until);
         self.leadership
             .heartbeat_at()
             .min(repeat_at)
+            .min(self.next_resend())
             .min(transfer_ends_at)
             .min(self.leadership.end_check_until().unwrap_or(Instant::FAR_FUTURE))
             .min(self.change.poll_timeout())

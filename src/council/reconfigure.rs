@@ -6,7 +6,7 @@ use super::{
 };
 use crate::time::{Duration, Instant};
 
-/// How long the leader passes over a learner that has failed to become a voter, in multiples of `change_timeout`.
+/// How long the leader passes over a learner that has failed to become a voter, in multiples of a step's timeout.
 const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
@@ -59,7 +59,7 @@ impl Council {
         let old = self.record.state.configuration.old_set();
         let has_moved = |old: &Voter| target.iter().any(|new| (old.id == new.id) != (old == new));
         Configuration::from_parts(target.clone(), Voters::new())
-            .is_some_and(|c| c.contains(self.settings.me.id) || old.len() == 1)
+            .is_some_and(|c| c.contains(self.settings.me.id) || has_single_voter(old, target))
             && !old.iter().any(has_moved)
             && !target.len().is_multiple_of(2)
     }
@@ -201,10 +201,13 @@ impl Council {
             // A learner that wants to leave waits until the leader gives up the change. So the leader does this at
             // once.
             Stage::Learning if self.has_leaving_learner() => {
-                self.end_learning(now, &|council, id| council.is_leaving(id));
+                // The learner is soon gone, however long the lease is.
+                let timeout = Constants::SHORTEST_CHANGE_TIMEOUT;
+                self.end_learning(now, timeout, &|council, id| council.is_leaving(id));
             }
             Stage::Learning if is_overdue => {
-                self.end_learning(now, &|council, id| !council.can_join(now, id));
+                let timeout = self.record.state.constants.change_timeout();
+                self.end_learning(now, timeout, &|council, id| !council.can_join(now, id));
                 self.failed_learners.note_timeout(now.mono);
             }
             Stage::Learning if self.has_committed_all() && self.can_learners_join(now) => {
@@ -245,10 +248,15 @@ impl Council {
         self.peers.get(id).is_some_and(|peer| peer.is_leaving)
     }
 
-    /// Gives up a change that is not proposed yet, and remembers the learners for which `has_failed` holds.
-    fn end_learning(&mut self, now: &Now, has_failed: &dyn Fn(&Self, u64) -> bool) {
+    /// Gives up a change that is not proposed yet, and remembers the learners for which `has_failed` holds. The
+    /// leader passes over them for [`FAILED_LEARNER_TIMEOUTS`] times `timeout`.
+    fn end_learning(
+        &mut self,
+        now: &Now,
+        timeout: Duration,
+        has_failed: &dyn Fn(&Self, u64) -> bool,
+    ) {
         let ids = self.learners().map(|learner| learner.id).filter(|id| has_failed(self, *id));
-        let timeout = self.record.state.constants.change_timeout();
         let until = now.mono + timeout.times(FAILED_LEARNER_TIMEOUTS);
         let mut failed = self.failed_learners.clone();
         failed.add(now.mono, ids, until);
@@ -261,6 +269,11 @@ impl Council {
     #[must_use]
     pub fn has_failed_to_join(&self, now: Instant, id: u64) -> bool {
         self.failed_learners.contain(now, id)
+    }
+
+    /// Whether this leader has lately failed to make any node a voter.
+    pub(crate) fn has_failed_learners(&self, now: Instant) -> bool {
+        !self.failed_learners.is_empty(now)
     }
 
     /// Whether a node has taken too long to become a voter, after `since`.
@@ -298,12 +311,14 @@ impl Council {
         let staying = target.iter().filter(is_old).filter(is_answering).count();
         let answering = old.iter().filter(is_answering).count();
         // Old voters that are not in `target` count in the majority of the old voters only in two cases: if no voter
-        // joins, or if there is a single old voter, which leads until the change is complete.
-        let count_all = learners().next().is_none() || old.len() == 1;
+        // joins, or if one of the two sets has a single voter.
+        let has_single = has_single_voter(old, target);
+        let count_all = learners().next().is_none() || has_single;
         let is_majority = |count: usize, of: &Voters| count > of.len() / 2;
         let old_agree = is_majority(if count_all { answering } else { staying }, old);
-        // Learners count in the majority of `target` only if there is a single old voter, which is no majority alone.
-        let new_agree = is_majority(if old.len() == 1 { target.len() } else { staying }, target);
+        // Learners count in the majority of `target` only in the second case.
+        let joining = if has_single { learners().count() } else { 0 };
+        let new_agree = is_majority(staying + joining, target);
         learners().all(is_ready) && old_agree && new_agree
     }
 
@@ -347,6 +362,11 @@ impl Council {
         self.change = VoterChange::NONE;
         self.propose(now, &|state| state.configuration = state.configuration.only_old());
     }
+}
+
+/// Whether one of the two sets has a single voter. Then the voters that stay cannot be a majority of both.
+fn has_single_voter(old: &Voters, target: &Voters) -> bool {
+    old.len() == 1 || target.len() == 1
 }
 
 fn are_same_voters(a: &Voters, b: &Voters) -> bool {

@@ -89,12 +89,17 @@ impl Constants {
 
     /// How long a node waits before it repeats a request for votes, or sends an uncommitted version again. This is a
     /// quarter, a half or all of the time between two heartbeats: the shortest of the three that is at least a 32nd of
-    /// a lease.
+    /// a lease. But it is no longer than [`LONGEST_RESEND_INTERVAL`](Self::LONGEST_RESEND_INTERVAL).
     pub(super) fn resend_interval(&self) -> Duration {
         let shortest = self.lease().scale(1, HEARTBEATS_A_LEASE);
         let mut parts = [4, 2].into_iter().map(|divisor| self.heartbeat().scale(1, divisor));
-        parts.find(|part| *part >= shortest).unwrap_or(self.heartbeat())
+        let part = parts.find(|part| *part >= shortest).unwrap_or(self.heartbeat());
+        part.min(Self::LONGEST_RESEND_INTERVAL)
     }
+
+    /// However long the lease is, a lost datagram delays an election or a change of voters by this time at most. A
+    /// voter that leaves cannot wait for long.
+    pub(super) const LONGEST_RESEND_INTERVAL: Duration = Duration::from_secs(1);
 
     /// `S`: how long a new leader may take to commit its first version. Each step of a change of voters has the same
     /// time limit, except that the first step may take only 10 s while a voter leaves. It is at least 10 s, because

@@ -97,7 +97,7 @@ pub enum ChangeError {
     /// newest version of the replicated state.
     NotReady,
     /// The new set of voters is not allowed. It needs 1, 3, 5 or 7 different voters. The leader has to be one of them,
-    /// unless the present set has only one voter. A voter that stays has to keep its address.
+    /// unless the present set or the new one has only one voter. A voter that stays has to keep its address.
     Voters,
     /// The constants are invalid, or the lease is too short for the network or the clock of the leader.
     Constants,

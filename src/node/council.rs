@@ -275,13 +275,14 @@ impl<const N: usize> Node<N> {
 impl<const N: usize> Node<N> {
     /// Leaves the cluster. [`Event::Left`](crate::Event::Left) says when the process may exit.
     ///
-    /// A voter first waits until the leader has replaced it: for 30 s at most, or for 5 s and two heartbeat intervals
-    /// if that is longer. If no majority of the voters is live, and this node does not lead, the limit is 5 s.
+    /// A voter first waits until the leader has replaced it: for 30 s at most, or for a lease and 25 s if that is
+    /// longer. If no majority of the voters is live, and this node does not lead, the limit is 5 s.
     ///
     /// After [`stop`](Self::stop), a node can still leave until [`may_stop`](Self::may_stop) returns true.
     pub fn leave(&mut self, now: Instant) {
         if matches!(self.tasks.shutdown, Shutdown::None | Shutdown::Stopping(_)) {
             self.protocols.council.request_replacement();
+            self.protocols.council.hurry_election(&self.protocols.clocks(now));
             self.start_shutdown(now, Shutdown::leaving(now));
         }
         self.follow_council(now);
@@ -302,7 +303,7 @@ impl<const N: usize> Node<N> {
 
     /// Whether the process may exit after [`stop`](Self::stop). It may exit when this node does not lead, when no other
     /// node can take over, or after 5 s. A leader that has not committed its newest replicated state waits for up to
-    /// 30 s, or for 5 s and two heartbeat intervals if that is longer.
+    /// 30 s, or for a lease and 25 s if that is longer.
     #[must_use]
     pub fn may_stop(&self) -> bool {
         self.tasks.shutdown == Shutdown::Done

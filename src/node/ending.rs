@@ -7,8 +7,7 @@ use super::Node;
 use super::announcements::Announcements;
 use super::founding::knows_council;
 use super::protocols::Protocols;
-use super::shutdown::Shutdown;
-use crate::config::tag;
+use super::shutdown::{Shutdown, can_member_take_over};
 use crate::council::EndedCouncil;
 use crate::time::{Duration, Instant};
 
@@ -43,23 +42,17 @@ impl Ending {
     }
 }
 
-/// Whether this node leads as the only voter, or will soon do so, and all other members have left or may be about to
-/// leave. The answer is `false` in these cases:
+/// Whether this node leads as the only voter, or will soon do so, and knows what has become of all other members. The
+/// answer is `false` in these cases:
 ///
 /// - A member has failed. It may still run where this node cannot reach it.
 /// - This node has seeds, but no other node has answered it since its start. It may be cut off from other members of
 ///   its council, unless it has just founded that council.
-/// - A live member has the tag `voter=never`. It cannot take over the council, and may stay in the cluster. So this
-///   node would wait for it in vain.
 fn may_be_last<const N: usize>(protocols: &Protocols<N>) -> bool {
     let Protocols { council, swim, .. } = protocols;
-    let never_votes = |member: &crate::Member<'_>| tag(member.tags, "voter") == Some("never");
-    let mut others =
-        swim.members_with_last_change().map(|(member, _)| member).filter(|member| !member.own);
     council.is_only_voter()
         && swim.status().failed == 0
         && (swim.has_heard_others() || swim.has_joined() || council.has_founded_alone())
-        && !others.any(|member| member.is_live() && never_votes(&member))
 }
 
 impl<const N: usize> Node<N> {
@@ -89,17 +82,20 @@ impl<const N: usize> Node<N> {
     /// Returns the council of this node if the node can end it. There are three conditions:
     ///
     /// - The driver can give the founding claim back: see [`set_ends_council`](Self::set_ends_council).
-    /// - The node is about to leave, and all other members have left.
+    /// - The node is about to leave, and all other members have left. After 5 s, members may remain that are alive but
+    ///   cannot take over, for example because they have the tag `voter=never`.
     /// - The node leads as the only voter, and has committed its newest version.
     #[must_use]
     pub fn last_of_council(&self, now: Instant) -> Option<EndedCouncil> {
-        let Self { protocols, tasks, .. } = self;
-        let is_leaving = matches!(tasks.shutdown, Shutdown::Leaving(_));
-        if !is_leaving || tasks.ending != Ending::IfLast || !may_be_last(protocols) {
+        let Self { protocols, tasks, id_conflicts, .. } = self;
+        let Shutdown::Leaving(patient_until) = tasks.shutdown else { return None };
+        if tasks.ending != Ending::IfLast || !may_be_last(protocols) {
             return None;
         }
         let status = protocols.swim.status();
-        let is_last = status.alive + status.suspect == 1;
+        let lacks_successor = || !can_member_take_over(protocols, id_conflicts, &tasks.watch, now);
+        let is_last =
+            status.suspect == 0 && (status.alive == 1 || now >= patient_until && lacks_successor());
         protocols.council.council_to_end(&protocols.clocks(now)).filter(|_| is_last)
     }
 

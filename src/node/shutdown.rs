@@ -2,6 +2,7 @@
 
 use super::announcements::Announcements;
 use super::ending::Ending;
+use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live};
 use super::voter_watch::VoterWatch;
@@ -14,9 +15,13 @@ use crate::time::{Duration, Instant};
 /// node, [`EXTRA_TIMEOUT`] is added.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The extra time for a node that the council still needs. It is two heartbeat intervals if these are longer. With slow
-/// disks, a change of voters can take more than [`TIMEOUT`]. See *Leaving* in `docs/council.md`.
+/// The least extra time for a node that the council still needs. With slow disks, a change of voters can take more than
+/// [`TIMEOUT`]. See *Leaving* in `docs/council.md`.
 const EXTRA_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// It may take a lease until a leader is elected, or sends its next heartbeat, and so learns that a voter leaves. The
+/// extra time lasts at least this much longer.
+const TIMEOUT_AFTER_LEASE: Duration = Duration::from_secs(20);
 
 /// A node without a vote leaves when the leader's last heartbeat is this long ago. Until then, the leader may be about
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
@@ -63,35 +68,34 @@ impl Shutdown {
         let configuration = &council.record().state.configuration;
         let leads = council.role() == Role::Leader;
         let may_be_learner = |(.., at): (Voter, Term, Instant)| now.since(at) < LEARNER_WINDOW;
+        // A node that has just restarted does not know yet which other members there are. And the leader may have made
+        // it a voter in a version that this node has missed.
+        let has_just_started = is_leaving
+            && council.has_council()
+            && !council.has_founded_alone()
+            && now.since(protocols.clock.awake_since) < DISCOVERY_TIME;
+        let may_have_missed_vote = has_just_started && !configuration.contains(council.me().id);
         let may_have_vote = council.has_vote()
             || council.may_still_have_vote()
-            || council.last_leader().is_some_and(may_be_learner);
-        let could_take_over = |row| {
-            let (member, _) = row;
-            let other = possible_voter(protocols, id_conflicts, watch, is_leaving, now, row);
-            // `answers` can be false for a new member whose id is still unknown, and for a suspect. Both may answer
-            // soon.
-            let is_new = member.state == State::Alive && member.id == NOBODY;
-            let may_answer = is_new || member.state == State::Suspect;
-            !member.own && other.is_suitable && (other.answers || may_answer)
-        };
+            || council.last_leader().map_or(may_have_missed_vote, may_be_learner);
         // If the only voter stops for a while, it keeps its vote. No other node can lead, so it has no successor.
         let keeps_vote = !is_leaving && configuration.old_set().len() == 1;
         let is_replaceable = is_leaving && can_be_replaced(protocols);
-        let lacks_successor = keeps_vote
-            || !is_replaceable && !protocols.swim.members_with_last_change().any(could_take_over);
+        let may_have_successor = is_replaceable
+            || has_just_started
+            || can_member_take_over(protocols, id_conflicts, watch, now);
+        let lacks_successor = keeps_vote || !may_have_successor;
         let has_uncommitted_version = council.committed() != council.record().state.id;
         let is_needed = is_replaceable
-            || is_leaving && council.may_still_have_vote()
+            || is_leaving && (council.may_still_have_vote() || council.is_only_voter())
             || leads && (is_leaving || has_uncommitted_version);
-        // The leader learns that a voter leaves from the voter's answer to the next heartbeat. So if heartbeats are far
-        // apart, the extra time has to be longer.
-        let extra = EXTRA_TIMEOUT.max(council.record().state.constants.heartbeat().times(2));
+        let lease = council.record().state.constants.lease();
+        let extra = EXTRA_TIMEOUT.max(lease + TIMEOUT_AFTER_LEASE);
         let deadline = if is_needed { until + extra } else { until };
         let needs_successor = leads || is_leaving && may_have_vote;
         if !needs_successor || lacks_successor || now >= deadline {
             let end = match ending {
-                Ending::Ended(until_given_back) => until_given_back.max(until + extra),
+                Ending::Ended(until_given_back) => until_given_back.max(until + EXTRA_TIMEOUT),
                 _ => until + extra,
             };
             if is_leaving && now < end && ending.delays_leaving(protocols, announcements) {
@@ -114,6 +118,23 @@ impl Shutdown {
         }
         true
     }
+}
+
+/// Whether another member could take over the vote or the leadership of this node, now or soon.
+pub(super) fn can_member_take_over<const N: usize>(
+    protocols: &Protocols<N>,
+    id_conflicts: &IdConflicts,
+    watch: &VoterWatch,
+    now: Instant,
+) -> bool {
+    let mut others = protocols.swim.members_with_last_change().filter(|(member, _)| !member.own);
+    others.any(|row| {
+        let (member, _) = row;
+        let other = possible_voter(protocols, id_conflicts, watch, false, now, row);
+        // `answers` can be false for a new member whose id is still unknown, and for a suspect. Both may answer soon.
+        let is_new = member.state == State::Alive && member.id == NOBODY;
+        other.is_suitable && (other.answers || is_new || member.state == State::Suspect)
+    })
 }
 
 /// Whether this node is one of several voters, and a quorum of them is live. Such a node waits until the leader has

@@ -143,9 +143,17 @@ pub(super) fn update_voters<const N: usize>(
         let target = if has_slow_learners || watch.has_given_second_chance() { 1 } else { target };
         choose_successors(me, target, eligible, &members)
     } else {
-        choose_voters(me, voters, target, eligible, &members)
+        match choose_voters(me, voters, target, eligible, &members) {
+            // The machine of a leader that leaves may be switched off at any time. So the council must not depend on
+            // this node alone if another member stays.
+            Some(alone) if is_leaving && alone.len() == 1 => {
+                choose_successors(me, 1, eligible, &members).or(Some(alone))
+            }
+            chosen => chosen,
+        }
     };
-    if chosen.is_none() && is_leaving && is_only_voter && watch.take_second_chance() {
+    let lacks_successor = chosen.is_none() && is_leaving && is_only_voter;
+    if lacks_successor && protocols.council.has_failed_learners(now) && watch.take_second_chance() {
         // The leader passes over members that have lately failed to become voters, for example because they are too far
         // away. The distance of an only voter does not matter, so the leader tries these members once more.
         protocols.council.forget_failed_learners();
@@ -156,7 +164,7 @@ pub(super) fn update_voters<const N: usize>(
     }
 }
 
-/// Chooses the new voters when the only voter leaves, or has the tag `voter=never`.
+/// Chooses new voters without the leader `me`, which gives up its vote.
 fn choose_successors(
     me: u64,
     target: usize,

@@ -194,6 +194,7 @@ scenario_tests! {
     council_founder_restarts: council::disks::FOUNDER_RESTARTS;
     council_founders_restart: council::disks::FOUNDERS_RESTART;
     council_storm: council::storm::STORM;
+    council_scaling: council::scaling::SCALING;
     council_operator: council::operator::OPERATOR;
     council_careless_operator: council::operator::CARELESS_OPERATOR;
 }

@@ -36,9 +36,11 @@ pub(super) struct Voting {
     /// The node gives up this id if it moves while it has never voted: the id in the state directory at the start.
     /// Another node may run with a copy of that directory. 0 = none.
     provisional_id: u64,
-    /// The node has no vote at its present address, but has one at a former address. The file keeps the record of that
-    /// voter, so that the node can vote again when it returns there: see "Voters that move" in `docs/council.md`.
+    /// The node has no vote at its present address, but has one at a former address. The agent keeps the record of
+    /// that voter, so that the node can vote again when it returns there: see "Voters that move" in `docs/council.md`.
     is_away: bool,
+    /// The address and the record of that voter, if there is no file to keep them.
+    unstored_voter: Option<(Address, Record)>,
     /// `--keep-vote`
     keeps_vote: bool,
     /// Who founds the council; [`Bootstrap::No`] when this node has nothing left to do for the founding.
@@ -73,6 +75,7 @@ impl Voting {
             new_id: None,
             provisional_id: 0,
             is_away: false,
+            unstored_voter: None,
             keeps_vote: settings.council.keeps_vote,
             bootstrap: settings.council.bootstrap,
             founders: Addresses::new(),
@@ -153,14 +156,15 @@ impl Voting {
     ) -> Result<(u64, Option<Record>), StartError> {
         self.bootstrap = settings.council.bootstrap;
         self.founders.clear();
+        let is_there = |(at, _): &(VotingAddresses, Record)| at.contains(&address);
+        let voter = self.kept_voter().filter(is_there).filter(|_| self.is_away);
         if let Some(file) = &mut self.file {
-            let is_there = |(at, _): &(VotingAddresses, Record)| at.contains(&address);
-            let voter = file.voter().filter(is_there).filter(|_| self.is_away);
             file.begin_again(address);
-            if let Some((_, voter)) = voter {
-                (self.is_away, self.new_id) = (false, None);
-                return Ok((voter.node, Some(voter)));
-            }
+        }
+        if let Some((_, voter)) = voter {
+            self.forget_away_voter();
+            self.new_id = None;
+            return Ok((voter.node, Some(voter)));
         }
         let record = council.record();
         if self.has_vote_at(address, record) {
@@ -171,11 +175,44 @@ impl Voting {
         if has_never_voted && record.node != self.provisional_id {
             return Ok((record.node, record.clone().without_vote(record.node)));
         }
-        let had_vote = record.state.configuration.contains(record.node);
         let id = new_id(settings.council.bootstrap)?;
-        let record = record.clone().without_vote(id);
-        self.is_away |= had_vote && record.is_some() && self.file.is_some();
-        Ok((id, record))
+        if council.has_council() && record.state.configuration.contains(record.node) {
+            self.is_away = true;
+            self.unstored_voter =
+                self.file.is_none().then(|| (council.me().address, record.clone()));
+        }
+        Ok((id, record.clone().without_vote(id)))
+    }
+
+    /// The addresses and the record of the voter that the file has, or that this agent keeps without a file.
+    fn kept_voter(&self) -> Option<(VotingAddresses, Record)> {
+        match &self.unstored_voter {
+            Some((address, record)) => Some(([*address].into_iter().collect(), record.clone())),
+            None => self.file.as_ref().and_then(CouncilFile::voter),
+        }
+    }
+
+    fn forget_away_voter(&mut self) {
+        (self.is_away, self.unstored_voter) = (false, None);
+    }
+
+    /// Whether the node may still return to the vote that it has at a former address. This ends when one of these
+    /// things happens:
+    ///
+    /// - A council announcement that is newer than the voter's record does not list that voter.
+    /// - A leader sends heartbeats to this node, to make it a voter.
+    /// - The file is needed for a changed record of this node. The number of the record is 1 at the start, and rises
+    ///   with each change.
+    fn may_stay_away<const N: usize>(&self, node: &Node<N>) -> bool {
+        let announcement = node.announcement();
+        let is_still_voter = self.kept_voter().is_some_and(|(addresses, voter)| {
+            announcement.id <= voter.state.id
+                || addresses.iter().any(|address| announcement.addresses.contains(address))
+        });
+        let is_unchanged = node.poll_persist().is_some_and(|(change, _)| change == 1);
+        is_still_voter
+            && node.council().last_leader().is_none()
+            && (is_unchanged || !self.is_durable())
     }
 
     /// Whether the node with this record has its vote at this address.
@@ -288,6 +325,9 @@ impl Voting {
         node: &mut Node<N>,
     ) {
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
+        if self.is_away && !self.may_stay_away(node) {
+            self.forget_away_voter();
+        }
         let (Some(file), Some((_, directory, _))) = (&mut self.file, state_dir) else {
             // Without a state directory, the record stays in memory.
             while let Some((change, _)) = node.poll_persist() {
@@ -295,26 +335,12 @@ impl Voting {
             }
             return;
         };
-        if self.is_away {
-            // The file keeps the record of the voter at the former address until one of these things happens:
-            //
-            // - A council announcement that is newer than the voter's record does not list that voter.
-            // - The record of this node changes. Its number is 1 at the start, and rises with each change.
-            // - A leader sends heartbeats to this node, to make it a voter.
-            let announcement = node.announcement();
-            let is_still_voter = file.voter().is_some_and(|(addresses, voter)| {
-                announcement.id <= voter.state.id
-                    || addresses.iter().any(|address| announcement.addresses.contains(address))
-            });
-            self.is_away = is_still_voter
-                && node.poll_persist().is_some_and(|(change, _)| change == 1)
-                && node.council().last_leader().is_none();
+        let is_away = self.is_away;
+        if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its
             // record is not stored. It confirms no record, because no record has the number 0.
             node.handle_persisted(now, 0);
-        }
-        let is_away = self.is_away;
-        if !is_away {
+        } else {
             file.set_former(now, former);
         }
         while let Some(written) =
@@ -340,7 +366,7 @@ impl Voting {
     /// # Errors
     /// There are no random numbers for the new id.
     pub(super) fn read_clock<const N: usize>(
-        &self,
+        &mut self,
         clock: &mut ClockWatch,
         node: &mut Node<N>,
     ) -> Result<(), StartError> {
@@ -353,6 +379,7 @@ impl Voting {
         let note = "this node cannot lead until all earlier leases are over";
         say(Level::Warn, format_args!("disruption={word} slept_ms={ms} note=\"{note}\""));
         if disruption == Disruption::Paused && !self.is_durable() {
+            self.forget_away_voter();
             node.handle_disruption(os::now(), Some(new_id(Bootstrap::No)?));
         }
         Ok(())

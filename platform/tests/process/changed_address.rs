@@ -351,28 +351,35 @@ fn voter_whose_address_changes_becomes_a_voter_again() {
 /// 10.1.0.2, where they have no votes, and one of them restarts there.
 #[test]
 fn voters_whose_network_was_interrupted_have_their_votes_again() {
-    interrupt_network_of_voters(&[], &[(1, &[])]);
+    interrupt_network_of_voters(Some(&[]), &[(1, &[])]);
+}
+
+/// The agents keep the records of their voters in memory.
+#[test]
+fn voters_without_a_state_directory_have_their_votes_again_after_an_interruption() {
+    interrupt_network_of_voters(None, &[]);
 }
 
 /// With `--keep-vote`, the two voters on the first machine also have their votes at 10.1.0.2. But the third voter
 /// cannot reach them there, so they have to return to 10.2.0.2.
 #[test]
 fn voters_that_keep_their_votes_return_to_the_network_of_the_other_nodes() {
-    interrupt_network_of_voters(&["--keep-vote"], &[(1, &["--keep-vote"])]);
+    interrupt_network_of_voters(Some(&["--keep-vote"]), &[(1, &["--keep-vote"])]);
 }
 
 /// The two voters on the first machine start with `--keep-vote`. While their network is interrupted, they restart
 /// without this option.
 #[test]
 fn voters_that_restart_without_keep_vote_return_with_their_votes() {
-    interrupt_network_of_voters(&["--keep-vote"], &[(0, &[]), (1, &[])]);
+    interrupt_network_of_voters(Some(&["--keep-vote"]), &[(0, &[]), (1, &[])]);
 }
 
-/// Starts a voter on the second machine, and two voters with the options `more` on the first one. Then the first
-/// machine loses its address 10.2.0.2 for some time. Meanwhile, some of its voters restart: each entry of `restarts`
-/// has the index of a voter, and its new options.
-fn interrupt_network_of_voters(more: &[&str], restarts: &[(usize, &[&str])]) {
+/// Starts a voter on the second machine, and two voters on the first one. These have a state directory and the options
+/// `with_state`; `None` = they have neither. Then the first machine loses its address 10.2.0.2 for some time.
+/// Meanwhile, some of its voters restart: each entry of `restarts` has the index of a voter, and its new options.
+fn interrupt_network_of_voters(with_state: Option<&[&str]>, restarts: &[(usize, &[&str])]) {
     in_network(DEFAULT_ROUTE, || {
+        let more = with_state.unwrap_or_default();
         let states = Directory::new();
         let state = |name| format!("--state-dir={}", states.path(name).display());
         let own = state("other");
@@ -389,7 +396,8 @@ fn interrupt_network_of_voters(more: &[&str], restarts: &[(usize, &[&str])]) {
             let join = vec!["10.2.0.3".to_string()];
             let bind = format!("0.0.0.0:{}", 6434 + at);
             let state = state(["first", "second"][at]);
-            let more = [&["--eligible-after=0", &state], more].concat();
+            let mut more = [&["--eligible-after=0"], more].concat();
+            more.extend(with_state.map(|_| state.as_str()));
             Options { bind, join, ..options(&more) }
         };
         let mut agents = Agent::start_all(&[options_of(0, more), options_of(1, more)]);

@@ -112,7 +112,7 @@ impl FailedLearners {
         timed_out_at: Instant::ZERO,
     };
 
-    /// Adds learners that have failed. They are remembered until `until`, and so are those that were added before.
+    /// Adds learners that have failed. They are remembered until `until` at least, and so are those that were added before.
     pub(crate) fn add(&mut self, now: Instant, ids: impl Iterator<Item = u64>, until: Instant) {
         if now >= self.until {
             *self = Self { since: now, ..Self::NONE };
@@ -121,7 +121,11 @@ impl FailedLearners {
             let (at, bit) = self.place(id);
             self.bits[at] |= bit;
         }
-        self.until = until;
+        self.until = self.until.max(until);
+    }
+
+    pub(crate) fn is_empty(&self, now: Instant) -> bool {
+        now >= self.until
     }
 
     pub(crate) fn contain(&self, now: Instant, id: u64) -> bool {

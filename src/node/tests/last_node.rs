@@ -249,6 +249,37 @@ fn node_that_may_be_cut_off_ends_no_council() {
     }
 }
 
+/// The other member has the tag `voter=never`, or lacks the clock that it needs to vote. It stays while the council
+/// ends, and follows the leader of the next one.
+#[test]
+fn last_voter_ends_the_council_although_a_member_stays_that_cannot_take_over() {
+    for lacks_clock in [false, true] {
+        let mut cluster = Cluster::founded_by_claimant();
+        cluster.need_clocks.extend(lacks_clock.then_some(2));
+        cluster.start(2, None);
+        let now = cluster.now;
+        cluster.hosts[1].node.set_tags(now, if lacks_clock { "" } else { "voter=never" }).unwrap();
+        cluster.run(10_000);
+        let now = cluster.now;
+        cluster.hosts[0].node.set_ends_council(true);
+        cluster.hosts[0].node.leave(now);
+        let ms = cluster.run_until("the voter is the last one", |cluster| cluster.last().is_some());
+        assert!(ms >= 5_000, "the other member may be about to leave: {ms} ms");
+        let (_, ended) = cluster.last().unwrap();
+        cluster.end_council(0);
+        cluster.run(3_000);
+        assert_eq!(cluster.hosts[0].node.remembering_member(), None);
+        cluster.remove(0);
+        cluster.id = Some(!CLAIMANT | 1 << 63);
+        let founder = cluster.start(3, None);
+        cluster.run(3_000);
+        cluster.found_after(founder, ended);
+        cluster.run_until("the member knows the next leader", |cluster| {
+            cluster.hosts[0].node.leader(cluster.now, None).leader == Some(address(3))
+        });
+    }
+}
+
 /// A node that stops, and does not leave, will come back with its disk.
 #[test]
 fn last_node_that_only_stops_keeps_its_council() {

@@ -581,3 +581,51 @@ fn voter_that_is_about_to_exit_does_not_take_over() {
     let ms = cluster.run_until("the next leader", |cluster| cluster.leader().is_some());
     assert_eq!(cluster.leader(), Some(2), "after {ms} ms");
 }
+
+/// The node has no seeds. It learns of the other member only when that one sends it a datagram.
+#[test]
+fn only_voter_that_leaves_right_after_its_restart_is_replaced() {
+    for lease_ms in [1_000, 200_000] {
+        let mut cluster = Cluster::new();
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
+        cluster.start(2, None);
+        cluster.run(10_000);
+        let (voter, member) = (cluster.remove(0), cluster.remove(0));
+        cluster.start(1, voter.disk.as_ref());
+        cluster.hosts.push(member);
+        cluster.hosts[0].node.leave(cluster.now);
+        let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
+        assert!(ms <= 10_000, "{ms} ms");
+        cluster.remove(0);
+        cluster.run(2 * u64::from(lease_ms));
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// The leader and another voter leave, or all three voters. One node stays. The machine of the leader may be switched
+/// off at any time, so the leader must never be the only voter.
+#[test]
+fn leader_that_leaves_with_other_voters_makes_the_remaining_node_the_only_voter() {
+    for others in [2, 3] {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(40_000);
+        let mut leaving = cluster.voters(0);
+        leaving.truncate(others.into());
+        // Without a delay, all steps would happen at the same instant.
+        cluster.distant = [(1, Duration::from_millis(5))].to_vec();
+        for host in &leaving {
+            let (at, now) = (cluster.position(*host), cluster.now);
+            cluster.hosts[at].node.leave(now);
+        }
+        let ms = cluster.run_until("they have left", |cluster| {
+            let is_only_voter = |host: &Host| host.node.council().is_only_voter();
+            let mut nodes = leaving.iter().map(|host| &cluster.hosts[cluster.position(*host)]);
+            assert!(!nodes.clone().any(is_only_voter));
+            nodes.all(|host| host.node.has_left())
+        });
+        assert!(ms <= 4_500, "{ms} ms");
+        cluster.hosts.retain(|host| !host.node.has_left());
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+    }
+}

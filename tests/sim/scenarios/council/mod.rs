@@ -12,6 +12,7 @@ pub(crate) mod moves;
 pub(crate) mod numbers;
 pub(crate) mod operator;
 pub(crate) mod power;
+pub(crate) mod scaling;
 pub(crate) mod storm;
 pub(crate) mod walls;
 

@@ -1,0 +1,94 @@
+//! Nodes leave at the worst moments: right after restarts, together with other nodes, and while voters change.
+
+use midge::council::Constants;
+
+use super::council_rules;
+use crate::harness::council::VOTERS_WITHIN;
+use crate::harness::{Equipment, HostId, MS, Micros, SECOND, Start, Violation, World};
+use crate::runner::{Outcome, Params, Report, Scenario};
+use crate::scenarios::{ms, process_on};
+
+/// A cluster grows and shrinks several times. No node is lost without leaving, and at least one node stays. So each
+/// time, one of the nodes that stay has to lead.
+pub(crate) const SCALING: Scenario =
+    Scenario { name: "council_scaling", seeds: 300, nodes: 7, run: scale };
+
+const ROUNDS: usize = 4;
+
+fn scale(params: Params) -> Outcome {
+    let mut world = World::new(params.seed, council_rules(Equipment::default()));
+    world.rules.no_false_failures = false;
+    let lease_ms = pick(&mut world, &[1_000, 1_000, 2_000, 10_000, 60_000]);
+    let write = pick(&mut world, &[1, 8, 8, 100, 500]) * MS;
+    world.net.loss_ppm = pick(&mut world, &[0, 0, 50_000]);
+    let constants = Constants::of_lease(lease_ms);
+    // After a restart of all voters, an election takes up to a lease, and the leader waits for the longest promise.
+    let leader_within = 4 * Micros::from(lease_ms) * MS + 20 * SECOND;
+    let mut report = Report::default();
+    let mut hosts: Vec<HostId> = Vec::new();
+    for _ in 0..ROUNDS {
+        let size = world.between(2, params.nodes as u64) as usize;
+        while hosts.len() < size {
+            let host = world.add_hosts(1);
+            world.hosts[host].disk.write_us = Some((write, write * 6 / 5));
+            let process = world.start(host, &Start::with_seeds(&hosts));
+            if hosts.is_empty() {
+                world.found(process, constants);
+            }
+            hosts.push(host);
+        }
+        world.await_voters("after the growth", leader_within + VOTERS_WITHIN)?;
+        shrink(&mut world, &mut hosts)?;
+        let waited = world.await_leader("after nodes have left", leader_within)?;
+        if lease_ms <= 2_000 {
+            report.figure("leader_ms", ms(waited));
+        }
+    }
+    report.close(world)
+}
+
+/// Some nodes crash and restart, and some leave, in random order. A node that restarts while it leaves is told to leave
+/// again. Returns when these nodes have left.
+fn shrink(world: &mut World, hosts: &mut Vec<HostId>) -> Result<(), Violation> {
+    let longest_pause = pick(world, &[0, 2 * MS, 100 * MS, 2 * SECOND]);
+    let restarts = world.between(0, 2 * hosts.len() as u64);
+    let mut steps = vec![Step::Restart; restarts as usize];
+    steps.extend((0..world.between(1, hosts.len() as u64 - 1)).map(|_| Step::Leave));
+    let mut leaving = Vec::new();
+    while !steps.is_empty() {
+        let step = steps.swap_remove(world.rng.below(steps.len() as u32) as usize);
+        match step {
+            Step::Restart => {
+                let all: Vec<HostId> = hosts.iter().chain(&leaving).copied().collect();
+                let host = pick(world, &all);
+                let Some(&process) = world.hosts[host].running.first() else { continue };
+                world.stop(process);
+                let process = world.start(host, &Start::with_seeds(&all));
+                if leaving.contains(&host) {
+                    world.leave(process);
+                }
+            }
+            Step::Leave => {
+                let host = hosts.swap_remove(world.rng.below(hosts.len() as u32) as usize);
+                world.leave(process_on(world, host));
+                leaving.push(host);
+            }
+        }
+        let pause = world.between(0, longest_pause);
+        world.run_for(pause)?;
+    }
+    while leaving.iter().any(|host| !world.hosts[*host].running.is_empty()) {
+        world.run_for(100 * MS)?;
+    }
+    Ok(())
+}
+
+#[derive(Clone, Copy)]
+enum Step {
+    Restart,
+    Leave,
+}
+
+fn pick<T: Copy>(world: &mut World, values: &[T]) -> T {
+    values[world.rng.below(values.len() as u32) as usize]
+}
