@@ -1,7 +1,7 @@
 //! The safety rules of one part of the core, such as the council.
 //!
-//! With the feature `mutants`, a test can turn a rule off. The test must then find an error, for example two leaders at
-//! the same time. This shows that the rule is needed. Without this feature, all rules hold.
+//! Unit tests, and tests with the feature `mutants`, can turn a rule off. The test must then find an error, for example
+//! two leaders at the same time. This shows that the rule is needed. In all other builds, all rules hold.
 
 use core::marker::PhantomData;
 
@@ -9,7 +9,7 @@ use core::marker::PhantomData;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RuleSet<R> {
     /// A bit for each rule that is turned off.
-    #[cfg(feature = "mutants")]
+    #[cfg(any(test, feature = "mutants"))]
     off: u32,
     rules: PhantomData<R>,
 }
@@ -17,7 +17,7 @@ pub struct RuleSet<R> {
 impl<R> RuleSet<R> {
     /// All rules hold.
     pub const ALL: Self = Self {
-        #[cfg(feature = "mutants")]
+        #[cfg(any(test, feature = "mutants"))]
         off: 0,
         rules: PhantomData,
     };
@@ -29,7 +29,7 @@ impl<R> Default for RuleSet<R> {
     }
 }
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 impl<R: Into<u32>> RuleSet<R> {
     /// All rules but this one.
     pub fn without(rule: R) -> Self {
@@ -47,7 +47,7 @@ impl<R: Into<u32>> RuleSet<R> {
     }
 }
 
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(any(test, feature = "mutants")))]
 impl<R> RuleSet<R> {
     #[allow(clippy::unused_self, reason = "with `mutants`, this method needs `self`")]
     pub(crate) fn contains(self, _: R) -> bool {

@@ -3,7 +3,7 @@
 use heapless::Vec;
 
 use super::{
-    Answered, Constants, Council, LeaderRequest, NOBODY, Now, Outcome, Role, Round, Version,
+    Answered, Constants, Council, LeaderRequest, NOBODY, Now, Outcome, Role, Round, Rule, Version,
 };
 use crate::address::Address;
 use crate::limits::SERVED_REQUESTS;
@@ -100,6 +100,7 @@ fn change_constants(
     from: Option<Constants>,
 ) -> Result<Version, Outcome> {
     let current = council.record().state.constants;
+    let from = from.filter(|_| council.follows(Rule::CompareConstants));
     let is_outdated = to != current && from.is_some_and(|from| from != current);
     // An outdated request gets the answer `Busy`, unless this node cannot make changes at all. To check that, the call
     // proposes the current constants, which changes nothing.

@@ -185,7 +185,7 @@ impl Council {
 
     /// Asks the voters whether they would elect this node.
     pub(super) fn start_pre_vote(&mut self, now: &Now) {
-        if !self.is_durable() {
+        if !self.is_durable() && self.follows(Rule::TimeoutFromDurable) {
             return self.restart_election_timeout(now);
         }
         if !self.may_vote(now) {
@@ -338,7 +338,7 @@ impl Council {
     /// before the candidate for which it has just voted gets the vote.
     pub(super) fn restart_election_timeout(&mut self, now: &Now) {
         let mut timeout_at = Instant::FAR_FUTURE;
-        if self.is_durable() {
+        if self.is_durable() || !self.follows(Rule::TimeoutFromDurable) {
             let usual = self.record.state.constants.election_timeout();
             let shortest = if self.is_hurried() { usual.min(HURRIED_TIMEOUT) } else { usual };
             let is_random = self.follows(Rule::WaitByChance);

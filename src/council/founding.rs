@@ -1,7 +1,9 @@
 //! How a council is founded: by one node alone, or by several nodes with the same list of founders.
 
 use super::relation::origin;
-use super::{Configuration, Constants, Council, Now, Record, Role, State, Term, Version, Voters};
+use super::{
+    Configuration, Constants, Council, Now, Record, Role, Rule, State, Term, Version, Voters,
+};
 use crate::address::Address;
 use crate::time::Instant;
 
@@ -92,7 +94,9 @@ impl Council {
         // The tokens of locks depend on the number of the term, and not on its generation. They must not fall, so the
         // number does not fall when the generation rises.
         let next = self.record.term.next().with_number_at_least(self.record.state.id.term);
-        if self.is_founding() {
+        if !self.follows(Rule::TermsFromTime) {
+            next
+        } else if self.is_founding() {
             next.greatest_parts(self.least_term)
         } else if self.committed == Version::ZERO || next.is_counted_from_1(self.least_term) {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,

@@ -68,6 +68,8 @@ pub use record::Record;
 pub use relation::{LostCouncil, Relation, relation};
 pub use replicated::{Constants, PROMISE_MS_MAX, Release, State};
 pub use request::{Answered, ChangeError, Changes, LeaderRequest, Outcome};
+#[cfg(test)]
+pub(crate) use rules::mutation;
 pub use rules::{Rule, Rules};
 pub use term::{NOBODY, Term, Version};
 #[allow(deprecated, reason = "programs may still use these names")]
@@ -393,8 +395,13 @@ impl Council {
     }
 
     /// Always true outside of tests.
-    fn follows(&self, rule: Rule) -> bool {
+    pub(crate) fn follows(&self, rule: Rule) -> bool {
         self.settings.rules.contains(rule)
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn set_rules(&mut self, rules: Rules) {
+        self.settings.rules = rules;
     }
 
     fn is_durable(&self) -> bool {

@@ -1,12 +1,11 @@
-//! The rules that the safety of a council rests on.
+//! The rules that a council rests on.
 
 use crate::rules::RuleSet;
 
 /// A rule of `docs/council.md`, with its number there if it has one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
-    /// Election timeouts are random. This is the only rule here that safety does not need. The model checker breaks it,
-    /// and chooses the candidates itself.
+    /// Election timeouts are random. The model checker breaks this rule, and chooses the candidates itself.
     WaitByChance,
     /// 1: a voter votes only once in a term.
     VoteOnce,
@@ -51,6 +50,20 @@ pub enum Rule {
     AllowForDrift,
     /// Votes and acknowledgements wait until the disk has the record on which they depend.
     DurableFirst,
+    /// No node founds a council while a member remembers one.
+    AwaitRememberedCouncil,
+    /// The first term of a council, and the first one after a restart, is at least the Unix time.
+    TermsFromTime,
+    /// The check before a forced recovery counts old and new voters separately, as an election does.
+    RecoveryCountsBothSets,
+    /// The election timeout begins when the record is on the disk.
+    TimeoutFromDurable,
+    /// A leader changes constants only if they are still those that the sender of the request has read.
+    CompareConstants,
+    /// A former leader tells all members that it leads no more.
+    RetractLeadership,
+    /// A node does not vote while another live member has its id.
+    SharedIdAbstains,
 }
 
 impl From<Rule> for u32 {
@@ -61,3 +74,26 @@ impl From<Rule> for u32 {
 
 /// Which of these rules hold. Only tests break some, to show that they are needed.
 pub type Rules = RuleSet<Rule>;
+
+/// Lets a unit test run another one while the nodes ignore a rule.
+#[cfg(test)]
+pub(crate) mod mutation {
+    use core::cell::Cell;
+
+    use super::{Rule, Rules};
+
+    std::thread_local!(static RULES: Cell<Rules> = const { Cell::new(Rules::ALL) });
+
+    /// The rules for the nodes that the present test starts.
+    pub(crate) fn rules() -> Rules {
+        RULES.get()
+    }
+
+    /// Panics unless `test` fails without this rule. With all rules, `test` has to pass as a test of its own.
+    pub(crate) fn assert_needed(rule: Rule, test: fn()) {
+        RULES.set(Rules::without(rule));
+        let result = std::panic::catch_unwind(test);
+        RULES.set(Rules::ALL);
+        assert!(result.is_err(), "the test passes without {rule:?}");
+    }
+}

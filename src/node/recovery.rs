@@ -9,7 +9,7 @@ use super::founding::DISCOVERY_TIME;
 use super::leadership::{VoterStatus, find_voters};
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Constants, LostCouncil, Term, Voters};
+use crate::council::{Constants, LostCouncil, Rule, Term, Voters};
 use crate::member::State;
 use crate::time::Instant;
 
@@ -91,7 +91,9 @@ pub(super) fn count_voters<const N: usize>(
     voters: &[VoterStatus],
 ) -> Vec<VoterCounts, 2> {
     let configuration = &protocols.council.record().state.configuration;
-    if !configuration.is_joint() || !announcements.is_configuration_known(protocols) {
+    let has_two_sets =
+        configuration.is_joint() && protocols.council.follows(Rule::RecoveryCountsBothSets);
+    if !has_two_sets || !announcements.is_configuration_known(protocols) {
         return Vec::from([VoterCounts::of(voters.iter())]);
     }
     let of = |set: &Voters| {

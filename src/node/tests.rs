@@ -5,7 +5,8 @@ use std::vec::Vec as List;
 
 use super::requests::Reply;
 use super::*;
-use crate::council::{Configuration, Constants, Record, Role, State, Term, Version, Voter};
+use crate::council::mutation::{self, assert_needed};
+use crate::council::{Configuration, Constants, Record, Role, Rule, State, Term, Version, Voter};
 use crate::member::ForgetError;
 use crate::node::Announcement;
 use crate::node::requests::{LeaderRequest, Outcome};
@@ -105,6 +106,7 @@ impl Cluster {
             config.protocol_high = 1;
         }
         node.init(&config, [self.nodes_started as u8; 32], self.nodes_started, self.now).unwrap();
+        node.protocols.council.set_rules(mutation::rules());
         if let Some(first) = self.hosts.first() {
             node.join(self.now, first.address).unwrap();
         }

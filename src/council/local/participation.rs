@@ -28,9 +28,4 @@ impl Participation {
         checks_end: false,
         has_removed_itself: false,
     };
-
-    /// Whether the node may vote and acknowledge heartbeats. `Council::may_vote` also checks the clock.
-    pub(crate) const fn may_vote(&self) -> bool {
-        !self.shares_id
-    }
 }

@@ -32,6 +32,14 @@ fn candidate_begins_to_wait_for_votes_when_its_own_vote_is_durable() {
 }
 
 #[test]
+fn candidate_gives_up_if_its_timeout_runs_during_the_write() {
+    mutation::assert_needed(
+        Rule::TimeoutFromDurable,
+        candidate_begins_to_wait_for_votes_when_its_own_vote_is_durable,
+    );
+}
+
+#[test]
 fn late_vote_counts_after_the_candidate_has_asked_for_pre_votes_again() {
     let mut cluster = Cluster::without_leader();
     cluster.slow_disks = List::from([3]);

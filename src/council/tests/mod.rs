@@ -28,7 +28,7 @@ fn voters(ids: &[u64]) -> Voters {
 }
 
 fn settings(id: u64) -> Settings {
-    Settings { me: voter(id), require_clock: false, rules: Rules::ALL }
+    Settings { me: voter(id), require_clock: false, rules: mutation::rules() }
 }
 
 struct Cluster {

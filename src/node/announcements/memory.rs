@@ -6,7 +6,7 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Term, Version,
+    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
     is_of_other_claimant,
 };
 use crate::node::protocols::Protocols;
@@ -399,8 +399,9 @@ impl Announcements {
     ) {
         let council = &protocols.council;
         let lease = council.record().state.constants.lease();
-        let is_retracted = self.is_leadership_over;
-        if self.names_own_leadership(council) && !is_retracted && now.since(self.led_at) >= lease {
+        let is_due = !self.is_leadership_over && now.since(self.led_at) >= lease;
+        if self.names_own_leadership(council) && is_due && council.follows(Rule::RetractLeadership)
+        {
             self.retract_leader(
                 now,
                 Announcement::of_record(council.record(), protocols.own_address()),
@@ -467,7 +468,8 @@ impl Announcements {
         now: Instant,
     ) -> bool {
         let remembers = self.memory.is_recent(now) || self.remembering_member(protocols).is_some();
-        remembers || self.is_yielding(now)
+        remembers && protocols.council.follows(Rule::AwaitRememberedCouncil)
+            || self.is_yielding(now)
     }
 
     /// Whether this node gives way to another founder.

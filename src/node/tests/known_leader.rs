@@ -108,6 +108,11 @@ fn leader_without_a_quorum_is_no_longer_named() {
     assert_eq!(cluster.named_by(3), Some(leader));
 }
 
+#[test]
+fn former_leader_is_still_named_if_it_does_not_retract() {
+    assert_needed(Rule::RetractLeadership, leader_without_a_quorum_is_no_longer_named);
+}
+
 /// Two members recover the same council. When the two new councils meet, one of them gives way.
 #[test]
 fn member_without_a_vote_names_the_leader_of_the_rival_council_that_remains() {

@@ -191,6 +191,8 @@ fn leader_and_its_copy_never_lead_at_the_same_time() {
         let mut cluster = Cluster::founded(others);
         cluster.run(20_000);
         let disk = cluster.hosts[0].disk.clone();
+        // Without a delay, each of the two would step down at the instant at which the other one is elected.
+        cluster.distant = [(9, Duration::from_millis(30))].to_vec();
         let copy = cluster.start(9, disk.as_ref());
         for _ in 0..1_000 {
             // `leader` panics if there are two leaders.
@@ -203,6 +205,11 @@ fn leader_and_its_copy_never_lead_at_the_same_time() {
         cluster.remove(copy);
         cluster.run_until("a leader without the copy", |cluster| cluster.leader().is_some());
     }
+}
+
+#[test]
+fn leader_and_its_copy_both_lead_if_nodes_with_a_shared_id_vote() {
+    assert_needed(Rule::SharedIdAbstains, leader_and_its_copy_never_lead_at_the_same_time);
 }
 
 #[test]

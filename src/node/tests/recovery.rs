@@ -499,3 +499,11 @@ fn new_voter_recovers_the_council_when_the_only_old_voter_is_lost() {
     cluster.run(60_000);
     assert_eq!(cluster.voters(new_voter).len(), 3);
 }
+
+#[test]
+fn recovery_is_refused_if_old_and_new_voters_count_together() {
+    assert_needed(
+        Rule::RecoveryCountsBothSets,
+        new_voter_recovers_the_council_when_the_only_old_voter_is_lost,
+    );
+}

@@ -122,6 +122,29 @@ fn simultaneous_changes_of_different_constants_do_not_undo_each_other() {
     assert_eq!(constants(&cluster), expected);
 }
 
+/// A distant member reads the constants. Another change is committed before its own change reaches the leader.
+#[test]
+fn change_of_a_distant_member_does_not_undo_one_that_was_committed_meanwhile() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run(10_000);
+    let far = (1..4).find(|at| !cluster.voters(0).contains(&(*at as u8 + 1))).unwrap();
+    cluster.distant = [(far as u8 + 1, Duration::from_millis(40))].to_vec();
+    let none = Changes::default();
+    let now = cluster.now;
+    cluster.hosts[far].node.change(now, Changes { drift_ppm: Some(600), ..none }).unwrap();
+    cluster.run(60);
+    let near = [(0, Changes { promise_ms: Some(4_000), ..none })];
+    assert_eq!(cluster.request_changes(&near), [Some(Outcome::Done)]);
+    let expected = Constants { drift_ppm: 600, promise_ms: 4_000, ..Constants::DEFAULT };
+    assert_eq!(constants(&cluster), expected);
+}
+
+#[test]
+fn change_is_lost_if_the_leader_does_not_compare_the_constants() {
+    let test = change_of_a_distant_member_does_not_undo_one_that_was_committed_meanwhile;
+    assert_needed(Rule::CompareConstants, test);
+}
+
 #[test]
 fn answer_to_a_change_has_the_new_constants() {
     let mut cluster = Cluster::founded(3);

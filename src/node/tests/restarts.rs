@@ -313,6 +313,14 @@ fn members_without_a_vote_keep_a_replaced_founder_from_founding_again() {
     }
 }
 
+#[test]
+fn founder_that_ignores_remembered_councils_founds_a_second_one() {
+    assert_needed(
+        Rule::AwaitRememberedCouncil,
+        members_without_a_vote_keep_a_replaced_founder_from_founding_again,
+    );
+}
+
 /// Only the voter of the lost council reports that there is another council.
 #[test]
 fn members_with_a_leader_do_not_report_a_lost_council() {

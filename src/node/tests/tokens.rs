@@ -64,6 +64,11 @@ fn tokens_rise_if_all_disks_are_restored_from_a_backup() {
     assert_eq!(next >> 40, last >> 40, "a restart does not change the generation");
 }
 
+#[test]
+fn tokens_fall_if_terms_ignore_the_time() {
+    assert_needed(Rule::TermsFromTime, tokens_rise_if_all_disks_are_restored_from_a_backup);
+}
+
 /// A council that has had one change every two seconds on average. Here, all changes come at the end, because tokens
 /// depend only on how many there are.
 fn with_a_change_every_two_seconds(secs: u32) -> Cluster {
