@@ -69,7 +69,8 @@ type PossibleVoters = Vec<PossibleVoter, VOTERS>;
 /// it is the leader or, when the only voter gives up its vote, the successor of that voter.
 ///
 /// - A voter that leaves is removed, even without a replacement. [`keep_majority`] may keep it until the next choice.
-/// - A voter that does not answer may come back. So it stays until another member can replace it.
+/// - A voter that does not answer may come back. So it stays until another member can replace it, or until the
+///   voters that answer would be no majority.
 /// - Among new voters, members that can grant locks come first, and then members in zones without a voter.
 #[must_use]
 pub(crate) fn choose_voters(
@@ -80,6 +81,7 @@ pub(crate) fn choose_voters(
     members: &ShowMembers<'_>,
 ) -> Option<Voters> {
     let (mut chosen, silent) = remaining_voters(me, current, members);
+    let has_leaver = chosen.len() + silent.len() < current.len();
     // Whether the loss of one more voter would cost the majority.
     let is_urgent = chosen.len() <= current.len() / 2 + 1;
     while chosen.len() > target {
@@ -105,6 +107,13 @@ pub(crate) fn choose_voters(
         }
     }
     keep_majority(&mut chosen, me, current, members);
+    // Without the voters that leave, the silent ones may be a majority. The leader could not commit such a change.
+    let count_silent =
+        |all: &PossibleVoters| all.iter().filter(|c| !c.answers && c.voter.id != me).count();
+    while has_leaver && count_silent(&chosen) > chosen.len() / 2 {
+        drop_youngest(&mut chosen, me);
+        drop_youngest(&mut chosen, me);
+    }
     let same = chosen.len() == current.len() && chosen.iter().all(|c| current.contains(&c.voter));
     (!same && !chosen.is_empty()).then(|| chosen.iter().map(|c| c.voter).collect())
 }
@@ -333,6 +342,14 @@ mod tests {
         assert_eq!(chosen(&[1, 2, 3], 3, &spare), Some([1, 2, 4].to_vec()));
         let both = [three[0], PossibleVoter { is_suitable: false, ..three[1] }, leaving];
         assert_eq!(chosen(&[1, 2, 3], 3, &both), Some([1].to_vec()));
+    }
+
+    #[test]
+    fn silent_voters_are_removed_before_they_become_a_majority() {
+        let goes = |id| PossibleVoter { is_suitable: false, ..member(id, 500) };
+        let silent = |id| PossibleVoter { answers: false, ..member(id, 0) };
+        let five = [member(1, 500), goes(2), goes(3), silent(4), silent(5)];
+        assert_eq!(chosen(&[1, 2, 3, 4, 5], 5, &five), Some([1].to_vec()));
     }
 
     /// A majority stays in each step.

@@ -131,6 +131,12 @@ impl Configuration {
         is_majority(&self.old, agrees) && (!self.is_joint() || is_majority(&self.new, agrees))
     }
 
+    /// Whether a majority of the old voters agrees, or a majority of the new ones. In a joint configuration, this is
+    /// less than a quorum.
+    pub(crate) fn has_majority_of_one_set(&self, agrees: &dyn Fn(u64) -> bool) -> bool {
+        is_majority(&self.old, agrees) || is_majority(&self.new, agrees)
+    }
+
     /// The greatest value that a quorum has reached; `None` without voters. `of` returns the value of a voter. For
     /// example, if three voters have the values 10, 20 and 30, the result is 20.
     #[must_use]

@@ -12,7 +12,7 @@ use super::promise::Promise;
 use super::{Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version, VoterChange};
 use crate::time::{Duration, Instant};
 
-/// The shortest election timeout of a node that [is hurried](Council::is_hurried), however long the lease is.
+/// The shortest election timeout after [`Council::hurry_election`], however long the lease is.
 const HURRIED_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Council {
@@ -316,20 +316,15 @@ impl Council {
         self.restart_election_timeout(now);
     }
 
-    /// Whether this node is about to leave, and has heard no leader since it started or was a candidate. It needs a
-    /// leader to replace it, and may be killed before a long election timeout ends.
-    fn is_hurried(&self) -> bool {
-        self.participation.is_leaving
-            && self.role == Role::Follower
-            && self.election.last_leader().is_none()
-    }
-
-    /// Shortens the present election timeout if this node [is hurried](Self::is_hurried).
-    pub(crate) fn hurry_election(&mut self, now: &Now) {
-        let before = self.election.timeout_at();
-        if self.is_hurried() {
-            self.restart_election_timeout(now);
-            self.election.set_timeout(self.election.timeout_at().min(before));
+    /// Ends the election timeout of a follower within a second, if it has heard no leader since it started or was a
+    /// candidate.
+    pub(crate) fn hurry_election(&mut self, now: Instant) {
+        let timeout_at = self.election.timeout_at();
+        let is_waiting = self.role == Role::Follower && timeout_at != Instant::FAR_FUTURE;
+        let is_far = timeout_at.since(now) > HURRIED_TIMEOUT.times(2);
+        if is_waiting && is_far && self.election.last_leader().is_none() {
+            let soon = now + self.election.random_timeout(HURRIED_TIMEOUT);
+            self.election.set_timeout(soon.max(self.election.earliest_at()));
         }
     }
 
@@ -339,8 +334,7 @@ impl Council {
     pub(super) fn restart_election_timeout(&mut self, now: &Now) {
         let mut timeout_at = Instant::FAR_FUTURE;
         if self.is_durable() || !self.follows(Rule::TimeoutFromDurable) {
-            let usual = self.record.state.constants.election_timeout();
-            let shortest = if self.is_hurried() { usual.min(HURRIED_TIMEOUT) } else { usual };
+            let shortest = self.record.state.constants.election_timeout();
             let is_random = self.follows(Rule::WaitByChance);
             let timeout = if is_random { self.election.random_timeout(shortest) } else { shortest };
             if self.may_become_candidate() {

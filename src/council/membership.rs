@@ -47,6 +47,11 @@ impl Council {
         self.peers().any(|other| other.resigns && votes(other.voter.id))
     }
 
+    /// Whether this leader or another voter is about to leave.
+    pub(crate) fn is_any_voter_leaving(&self) -> bool {
+        self.participation.is_leaving || self.is_other_voter_leaving()
+    }
+
     /// How a council is related to that of this node; [`Relation::Same`] if this node has none yet.
     #[must_use]
     pub fn relation_to(&self, cluster: u64, term: Term) -> Relation {

@@ -16,8 +16,8 @@ const ROUND_TRIPS_A_LEASE: u32 = 4;
 impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.
     ///
-    /// Each of the first two steps of rule 7 may take 5 leases, or 10 s if that is longer. While a voter leaves, the
-    /// first step may take 10 s. If a step takes more time, the leader gives the change up.
+    /// Each of the first two steps of rule 7 may take 5 leases, or 10 s if that is longer. While a voter leaves, each
+    /// may take 10 s. If a step takes more time, the leader gives the change up.
     ///
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
@@ -39,19 +39,12 @@ impl Council {
         if are_same_voters(configuration.old_set(), target) {
             return Ok(());
         }
-        self.change = VoterChange::learning(target.clone(), now.mono + self.learning_timeout());
+        let until = now.mono + self.record.state.constants.change_timeout();
+        self.change = VoterChange::learning(target.clone(), until);
         self.update_peers();
         self.repeat_heartbeat(now);
         self.advance_change(now);
         Ok(())
-    }
-
-    /// How long this leader waits for the learners. A voter that leaves gives up after a while, so the time is short
-    /// then, however long the lease is.
-    fn learning_timeout(&self) -> Duration {
-        let is_urgent = self.participation.is_leaving || self.is_other_voter_leaving();
-        let usual = self.record.state.constants.change_timeout();
-        if is_urgent { Constants::SHORTEST_CHANGE_TIMEOUT } else { usual }
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -192,6 +185,10 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
+        if self.is_any_voter_leaving() {
+            // A voter that leaves gives up after a while, however long the lease is.
+            self.change.limit_step(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
+        }
         let is_overdue = self.change.is_overdue(now.mono);
         let is_joint = self.record.state.configuration.is_joint();
         match self.change.stage() {

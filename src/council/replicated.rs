@@ -102,7 +102,7 @@ impl Constants {
     pub(super) const LONGEST_RESEND_INTERVAL: Duration = Duration::from_secs(1);
 
     /// `S`: how long a new leader may take to commit its first version. Each step of a change of voters has the same
-    /// time limit, except that the first step may take only 10 s while a voter leaves. It is at least 10 s, because
+    /// time limit, except that the first two may take only 10 s while a voter leaves. It is at least 10 s, because
     /// disks may be slow.
     pub(super) fn change_timeout(&self) -> Duration {
         self.lease().times(CHANGE_LEASES).max(Self::SHORTEST_CHANGE_TIMEOUT)

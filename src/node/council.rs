@@ -282,7 +282,6 @@ impl<const N: usize> Node<N> {
     pub fn leave(&mut self, now: Instant) {
         if matches!(self.tasks.shutdown, Shutdown::None | Shutdown::Stopping(_)) {
             self.protocols.council.request_replacement();
-            self.protocols.council.hurry_election(&self.protocols.clocks(now));
             self.start_shutdown(now, Shutdown::leaving(now));
         }
         self.follow_council(now);

@@ -7,8 +7,8 @@ use super::Node;
 use super::announcements::Announcements;
 use super::founding::knows_council;
 use super::protocols::Protocols;
-use super::shutdown::{Shutdown, can_member_take_over};
-use crate::council::EndedCouncil;
+use super::shutdown::Shutdown;
+use crate::council::{EndedCouncil, NOBODY};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -42,8 +42,8 @@ impl Ending {
     }
 }
 
-/// Whether this node leads as the only voter, or will soon do so, and knows what has become of all other members. The
-/// answer is `false` in these cases:
+/// Whether this node leads as the only voter, or will soon do so, and all other members have left or may be about to
+/// leave. The answer is `false` in these cases:
 ///
 /// - A member has failed. It may still run where this node cannot reach it.
 /// - This node has seeds, but no other node has answered it since its start. It may be cut off from other members of
@@ -82,20 +82,18 @@ impl<const N: usize> Node<N> {
     /// Returns the council of this node if the node can end it. There are three conditions:
     ///
     /// - The driver can give the founding claim back: see [`set_ends_council`](Self::set_ends_council).
-    /// - The node is about to leave, and all other members have left. After 5 s, members may remain that are alive but
-    ///   cannot take over, for example because they have the tag `voter=never`.
+    /// - The node is about to leave, and all other members have left. A member that stays would not know of the end, so
+    ///   an operator could recover the ended council there, beside the next one.
     /// - The node leads as the only voter, and has committed its newest version.
     #[must_use]
     pub fn last_of_council(&self, now: Instant) -> Option<EndedCouncil> {
-        let Self { protocols, tasks, id_conflicts, .. } = self;
-        let Shutdown::Leaving(patient_until) = tasks.shutdown else { return None };
-        if tasks.ending != Ending::IfLast || !may_be_last(protocols) {
+        let Self { protocols, tasks, .. } = self;
+        let is_leaving = matches!(tasks.shutdown, Shutdown::Leaving(_));
+        if !is_leaving || tasks.ending != Ending::IfLast || !may_be_last(protocols) {
             return None;
         }
         let status = protocols.swim.status();
-        let lacks_successor = || !can_member_take_over(protocols, id_conflicts, &tasks.watch, now);
-        let is_last =
-            status.suspect == 0 && (status.alive == 1 || now >= patient_until && lacks_successor());
+        let is_last = status.alive + status.suspect == 1;
         protocols.council.council_to_end(&protocols.clocks(now)).filter(|_| is_last)
     }
 
@@ -105,7 +103,7 @@ impl<const N: usize> Node<N> {
         let Some(ended) = self.last_of_council(now) else { return false };
         let lease = self.protocols.council.record().state.constants.lease();
         self.tasks.ending = Ending::Ended(now + lease + CLAIM_TIMEOUT);
-        self.forget_ended(now, ended);
+        self.forget_ended(now, ended, NOBODY);
         true
     }
 
@@ -168,7 +166,7 @@ impl<const N: usize> Node<N> {
             && announcements.unrelated_council(protocols, now).is_none();
         let forgets = !is_other && !is_known && !has_leader;
         if forgets {
-            self.forget_ended(now, ended);
+            self.forget_ended(now, ended, founder);
         }
         self.announcements.note_claimed_end(&ended);
         forgets
@@ -193,10 +191,15 @@ impl<const N: usize> Node<N> {
         false
     }
 
-    fn forget_ended(&mut self, now: Instant, ended: EndedCouncil) {
+    /// `founder` is the node that the claim names as the founder of the next council.
+    fn forget_ended(&mut self, now: Instant, ended: EndedCouncil, founder: u64) {
         let Self { protocols, announcements, .. } = self;
         let clocks = protocols.clocks(now);
-        let id = (protocols.council.record().cluster != 0).then(|| protocols.draw_id());
+        let council = &protocols.council;
+        // A founder that has restarted may have believed an old announcement of the ended council. It has no version of
+        // that council to forget, and all other nodes wait for its id.
+        let is_founder = founder == council.me().id && !council.has_council();
+        let id = (council.record().cluster != 0 && !is_founder).then(|| protocols.draw_id());
         protocols.council.note_end(&clocks, &ended, id);
         if let Some(id) = id {
             protocols.swim.set_id(now, id);

@@ -4,7 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
-use super::protocols::{Protocols, is_live};
+use super::protocols::Protocols;
 use super::voter_watch::VoterWatch;
 use super::voters::possible_voter;
 use crate::council::{NOBODY, Role, Term, Voter};
@@ -109,6 +109,15 @@ impl Shutdown {
             }
             return false;
         }
+        // Only a leader can replace this node, and the node may be killed before a long election timeout ends. But an
+        // early election could depose a leader that restarted voters have not heard yet.
+        if !leads
+            && protocols.has_waited_for_councils(now)
+            && !announcements.names_live_leader(protocols)
+        {
+            protocols.council.hurry_election(now);
+            return true;
+        }
         // Before a leader transfers its leadership, it replaces the other voters that leave. The only voter cannot
         // transfer its leadership yet: `voters.rs` first makes other members voters.
         if leads && configuration.old_set().len() > 1 && !council.is_other_voter_leaving() {
@@ -121,7 +130,7 @@ impl Shutdown {
 }
 
 /// Whether another member could take over the vote or the leadership of this node, now or soon.
-pub(super) fn can_member_take_over<const N: usize>(
+fn can_member_take_over<const N: usize>(
     protocols: &Protocols<N>,
     id_conflicts: &IdConflicts,
     watch: &VoterWatch,
@@ -139,16 +148,19 @@ pub(super) fn can_member_take_over<const N: usize>(
 
 /// Whether this node is one of several voters, and a quorum of them is live. Such a node waits until the leader has
 /// replaced it, even if the other voters are a majority without it: some of them may be about to leave, too, and only
-/// the leader knows this.
+/// the leader knows this. During a change, a majority of one set is enough: the leader may abandon the change, and
+/// another voter may know that it is complete.
 fn can_be_replaced<const N: usize>(protocols: &Protocols<N>) -> bool {
     let council = &protocols.council;
     let me = council.me().id;
     let configuration = &council.record().state.configuration;
     let is_live_voter = |id| {
         let voter = configuration.voters().find(|voter| voter.id == id);
-        id == me || voter.is_some_and(|voter| is_live(&protocols.swim, voter))
+        // A new voter may not know the ids of the other voters yet.
+        let member = voter.and_then(|voter| protocols.swim.member(voter.address));
+        id == me || member.is_some_and(|it| it.is_live() && (it.id == id || it.id == NOBODY))
     };
     council.has_vote()
         && configuration.voters().any(|voter| voter.id != me && is_live_voter(voter.id))
-        && configuration.has_quorum(&is_live_voter)
+        && configuration.has_majority_of_one_set(&is_live_voter)
 }

@@ -29,7 +29,7 @@ pub(super) struct Tasks {
     pub(super) ending: Ending,
     /// How long a member has to be alive without a break before it can become a voter.
     pub(super) eligible: Eligible,
-    pub(super) watch: VoterWatch,
+    watch: VoterWatch,
     next_run: Instant,
     last_run: Instant,
     contact_seeds_at: Instant,

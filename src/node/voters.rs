@@ -34,7 +34,9 @@ pub(super) fn possible_voter<const N: usize>(
     let votes = council.record().state.configuration.contains(voter.id);
     let answers = if votes && !member.own {
         let heartbeats = council.record().state.constants.heartbeat().times(UNANSWERED_HEARTBEATS);
-        council.has_answered(now, voter.id, VOTER_TIMEOUT.max(heartbeats))
+        // A voter that leaves cannot wait until the leader has missed enough answers of a failed one.
+        let is_given_up = member.state == State::Failed && council.is_any_voter_leaving();
+        !is_given_up && council.has_answered(now, voter.id, VOTER_TIMEOUT.max(heartbeats))
     } else {
         is_alive && voter.id != NOBODY
     };
@@ -92,7 +94,7 @@ pub(super) fn update_voters<const N: usize>(
     // A leader that leaves gives up its vote. So does a leader with the tag `voter=never`.
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
-    let is_urgent = is_leaving || protocols.council.is_other_voter_leaving();
+    let is_urgent = protocols.council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
     let seen = &*watch;
     let candidate = |row| possible_voter(protocols, id_conflicts, seen, is_leaving, now, row);

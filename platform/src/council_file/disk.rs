@@ -66,7 +66,7 @@ impl NextWrite {
 pub(super) trait Disk {
     /// Opens the present file.
     fn open(&mut self) -> Result<(), Errno>;
-    /// Creates the new file, or opens the one that an unfinished write has left. Locks the file.
+    /// Creates the new file, or opens the one that exists already. Locks the file.
     fn create(&mut self) -> Result<(), Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
     /// Waits until the written slots are on the disk.
@@ -96,6 +96,13 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<(
         disk.sync_directory()?;
     }
     Ok(())
+}
+
+/// Creates the new file for the next agent, with empty slots. So that agent can store its record even if the disk has
+/// filled up by then.
+pub(super) fn reserve_space(disk: &mut impl Disk) -> Result<(), Errno> {
+    disk.create()?;
+    OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, &[0; SLOT_BYTES]))
 }
 
 /// The present file and the new one, in the state directory.

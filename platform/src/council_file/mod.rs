@@ -77,7 +77,12 @@ const NEW_FILE: u8 = u8::MAX;
 fn write(socket: &Socket, work: &Work<'_>) {
     let (Some(directory), Ok(slot)) = (work.directory, work.input.try_into()) else { return };
     let place = if work.kind == NEW_FILE { Place::NewFile } else { Place::Slot(work.kind.into()) };
-    let error = disk::write(&mut Files::new(directory, socket), place, slot).err();
+    let mut files = Files::new(directory, socket);
+    let error = disk::write(&mut files, place, slot).err();
+    if place == Place::NewFile && error.is_none() {
+        // The record is safe even if there is no space for this.
+        let _ = disk::reserve_space(&mut files);
+    }
     let _ = socket.send(&[error.map_or(0, error_byte)]);
 }
 

@@ -77,6 +77,9 @@ fn start_and_guard(
     // to survive the wrapper, and end the command.
     // SAFETY: all arguments of this system call are numbers.
     unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, 0, 0, 0, 0) };
+    // `pkill -KILL midge` must not end the guard together with the wrapper. Nobody would end the command's processes.
+    // SAFETY: the name is a C string, which the kernel only reads.
+    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"lease-guard".as_ptr(), 0, 0, 0) };
     tree::become_subreaper();
     os::lock_memory();
     let mut sigchld = SigSet::empty();

@@ -12,7 +12,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::electing::wait_for_probes;
+use crate::electing::{Council, hosts, voters_at, wait_for_probes};
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command_with_default_signals, eventually, midge,
     request, run, stderr, write_program,
@@ -430,6 +430,23 @@ fn interrupt_network_of_voters(with_state: Option<&[&str]>, restarts: &[(usize, 
         wait_for_state(&directory.path("api"), "10.2.0.2:6435", "alive");
         wait_for_known_leader(&directory.path("api"));
         drop(other);
+    });
+}
+
+/// A member starts from an image that contains the state directory of the only voter. If the member kept that record,
+/// it would become a second voter with this id as soon as its machine got the voter's address.
+#[test]
+fn member_drops_the_copied_record_of_a_voter_that_runs() {
+    let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", "--state-dir=STATE"]));
+    council.leader_after(0);
+    let copy = council.state(1).join("council");
+    fs::create_dir(council.state(1)).unwrap();
+    fs::copy(council.state(0).join("council"), &copy).unwrap();
+    let copied = fs::read(&copy).unwrap();
+    let join = format!("--join={}", council.agents[0].addr());
+    council.join(voters_at(&hosts(1), &[&join, "--state-dir=STATE"]));
+    eventually("the member has stored its own record", || {
+        if fs::read(&copy).unwrap() == copied { Err(council.agents[1].log()) } else { Ok(()) }
     });
 }
 

@@ -53,6 +53,15 @@ fn status_of_the_command_is_passed_on_even_if_the_guard_fails() {
     }
 }
 
+/// So `pkill midge` and `killall midge` spare the guard, which then ends all processes of the command.
+#[test]
+fn name_of_the_guard_does_not_contain_midge() {
+    let council = council_of_one();
+    let output =
+        lead(&council.agents[0], &["--", "sh", "-c", "cat /proc/$PPID/comm"]).output().unwrap();
+    assert_eq!(stdout(&output), "lease-guard\n");
+}
+
 /// stderr is a full pipe, so midge has to wait for a reader before it can write the message about leftover processes.
 /// It must end these processes first. If it waited first, it could not renew the lease, and the processes would get
 /// SIGKILL without a SIGTERM, because they must not outlive the lease.

@@ -156,27 +156,21 @@ fn returning_nodes_form_one_cluster_with_either_claim_command() {
     }
 }
 
-/// The machines that may vote are off at night, but a member that never votes goes on running.
+/// All nodes are told to leave, but a member that never votes is told last.
 #[test]
-fn last_voter_gives_the_claim_back_although_a_member_that_never_votes_stays() {
+fn last_voter_gives_the_claim_back_when_a_member_that_never_votes_has_left() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = Council::start(store.options(&hosts(1)));
-    let token = council.leader_after(0).token;
+    council.leader_after(0);
     let join = vec![council.agents[0].addr().to_string()];
-    let member =
-        Agent::start(&Options { join, more: vec!["--voter=never".into()], ..Options::default() });
-    council.agents[0].wait_for_state(member.addr(), "alive");
-    leave(&mut council, &[0]);
+    let more = vec!["--voter=never".into()];
+    let member = Agent::start(&Options { join, more, ..Options::default() });
+    council.agents[0].wait_for_log(&["event=member_joined"]);
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_log(&["signal=SIGTERM"]);
+    run(&member, &["leave"]);
+    assert_eq!(council.agents[0].wait_for_end().code(), Some(0));
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-    let mut next = store.options(&hosts(1));
-    next[0].join.push(member.addr().to_string());
-    council.join(next);
-    let token = council.leader_after(token).token;
-    eventually("the member knows the next leader", || {
-        let answer = member.get("/v1/leader")?;
-        if answer["token"] == token { Ok(()) } else { Err(answer.to_string()) }
-    });
-    council.check_claims();
 }
 
 /// One of the machines stays off for a day, and a whole cluster begins and ends in that time.

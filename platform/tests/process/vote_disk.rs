@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
-use crate::electing::{Council, voter};
+use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{Directory, Options, eventually, midge, skip, stderr, stdout};
 use crate::state_dir::{Unmount, mounted};
 
@@ -121,6 +121,25 @@ fn voter_with_a_full_or_read_only_disk_does_not_vote() {
     assert!(mounted(&["-o", "remount,rw"], &state));
     council.leader_after(leader.token);
     council.check_claims();
+}
+
+#[test]
+fn voter_whose_disk_has_filled_up_leads_after_a_restart() {
+    let directory = Directory::new();
+    let state = directory.path("state");
+    fs::create_dir(&state).unwrap();
+    if !mounted(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &state) {
+        return skip("full-disk");
+    }
+    let _unmount = Unmount(&state);
+    let state_dir = format!("--state-dir={}", state.display());
+    let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", &state_dir]));
+    let mut token = council.leader_after(0).token;
+    for filler in ["first", "second"] {
+        assert!(fs::write(state.join(filler), [0; 65_536]).is_err(), "the disk is full");
+        council.restart(&[0]);
+        token = council.leader_after(token).token;
+    }
 }
 
 /// Checks that an agent refuses to start with this state directory. Its error has to be a single line that contains

@@ -53,6 +53,13 @@ impl VoterChange {
         }
     }
 
+    /// Brings the deadline of the first or second step forward to `until`.
+    pub(crate) fn limit_step(&mut self, until: Instant) {
+        if matches!(self.stage, Stage::Learning | Stage::Joint(_)) {
+            self.until = self.until.min(until);
+        }
+    }
+
     pub(crate) const fn propose_joint(&mut self, version: Version, until: Instant) {
         self.stage = Stage::Joint(version);
         self.until = until;

@@ -513,6 +513,11 @@ impl Announcements {
         is_there.then_some((leader, self.latest.id.term))
     }
 
+    /// Whether the announced leader is another live member, and has not said that it leads no more.
+    pub(super) fn names_live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        !self.is_leadership_over && has_live_leader(protocols, &self.latest)
+    }
+
     /// Whether this node has the newest configuration, and not only the announced addresses. A node that recovers its
     /// council has it, even if the lost council has announced a greater version.
     pub(super) fn is_configuration_known<const N: usize>(&self, protocols: &Protocols<N>) -> bool {

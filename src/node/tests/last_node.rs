@@ -249,35 +249,44 @@ fn node_that_may_be_cut_off_ends_no_council() {
     }
 }
 
-/// The other member has the tag `voter=never`, or lacks the clock that it needs to vote. It stays while the council
-/// ends, and follows the leader of the next one.
+/// The other member has the tag `voter=never`, so it cannot take over. It leaves later than the voter, or stays.
 #[test]
-fn last_voter_ends_the_council_although_a_member_stays_that_cannot_take_over() {
-    for lacks_clock in [false, true] {
+fn last_voter_waits_for_a_member_that_never_votes_and_ends_the_council_only_if_it_leaves() {
+    for leaves in [true, false] {
         let mut cluster = Cluster::founded_by_claimant();
-        cluster.need_clocks.extend(lacks_clock.then_some(2));
         cluster.start(2, None);
-        let now = cluster.now;
-        cluster.hosts[1].node.set_tags(now, if lacks_clock { "" } else { "voter=never" }).unwrap();
+        cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
         cluster.run(10_000);
-        let now = cluster.now;
         cluster.hosts[0].node.set_ends_council(true);
-        cluster.hosts[0].node.leave(now);
-        let ms = cluster.run_until("the voter is the last one", |cluster| cluster.last().is_some());
-        assert!(ms >= 5_000, "the other member may be about to leave: {ms} ms");
-        let (_, ended) = cluster.last().unwrap();
-        cluster.end_council(0);
-        cluster.run(3_000);
-        assert_eq!(cluster.hosts[0].node.remembering_member(), None);
-        cluster.remove(0);
-        cluster.id = Some(!CLAIMANT | 1 << 63);
-        let founder = cluster.start(3, None);
-        cluster.run(3_000);
-        cluster.found_after(founder, ended);
-        cluster.run_until("the member knows the next leader", |cluster| {
-            cluster.hosts[0].node.leader(cluster.now, None).leader == Some(address(3))
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run(20_000);
+        if leaves {
+            cluster.hosts[1].node.leave(cluster.now);
+        }
+        cluster.run_until("the voter is the last node, or has left", |cluster| {
+            cluster.last().is_some() || cluster.hosts[0].node.has_left()
         });
+        assert_eq!(cluster.last().is_some(), leaves);
     }
+}
+
+/// The founder has restarted before it stored its council. A member has told it of the ended one since then.
+#[test]
+fn founder_keeps_the_id_in_the_claim_when_it_forgets_the_ended_council() {
+    let mut cluster = Cluster::founded_by_claimant();
+    let founder = cluster.start(2, None);
+    cluster.run(10_000);
+    let Announcement { cluster: old, id, .. } = *cluster.hosts[founder].node.announcement();
+    cluster.remove(0);
+    cluster.run(20_000);
+    let node = &mut cluster.hosts[0].node;
+    let own = node.id().unwrap();
+    assert!(node.note_ended_council(
+        cluster.now,
+        EndedCouncil { cluster: old, term: id.term },
+        own.get()
+    ));
+    assert_eq!((node.id(), node.knows_council()), (Some(own), false));
 }
 
 /// A node that stops, and does not leave, will come back with its disk.

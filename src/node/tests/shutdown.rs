@@ -629,3 +629,22 @@ fn leader_that_leaves_with_other_voters_makes_the_remaining_node_the_only_voter(
         assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
     }
 }
+
+/// Both followers restart between two heartbeats, so each of them would vote for the other.
+#[test]
+fn restarted_voter_that_leaves_does_not_depose_the_leader() {
+    let mut cluster = with_lease(60_000, 2);
+    cluster.run_until("a heartbeat", |cluster| {
+        let heard = cluster.hosts[1].node.council().last_leader();
+        heard.is_some_and(|(.., at)| cluster.now.since(at) < Duration::from_millis(10))
+    });
+    for host in [2, 3] {
+        let disk = cluster.remove(1).disk;
+        cluster.start(host, disk.as_ref());
+    }
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_until("it has left", |cluster| {
+        assert_eq!(cluster.leader(), Some(0));
+        cluster.hosts[1].node.has_left()
+    });
+}

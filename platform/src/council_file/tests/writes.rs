@@ -75,7 +75,7 @@ fn stored_record_is_read_at_the_next_start() {
         assert_eq!(agent.run(None), None, "each change is reported only once");
         assert_eq!(folder.read(), Ok((Some(record(change)), None)));
     }
-    assert!(!folder.new_file().exists());
+    assert_eq!(fs::read(folder.new_file()).unwrap(), [0; 4_096 + SLOT_BYTES], "reserved space");
     let mode = fs::metadata(folder.file()).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     assert_eq!((agent.file.trouble(), agent.file.errors()), (None, 0));
@@ -136,6 +136,7 @@ fn failed_write_is_retried_after_a_second() {
     let why = agent.file.trouble().unwrap().to_string();
     assert_eq!(why, "--state-dir, or a file in it, was removed; if this lasts, start midge again");
     // After a failure, the agent writes a new file. A directory with the name of that file makes the retry fail, too.
+    fs::remove_file(folder.new_file()).unwrap();
     fs::create_dir(folder.new_file()).unwrap();
     assert_eq!(agent.run(Some((2, &record(2)))), None);
     assert_eq!(agent.file.errors(), 1, "the retry is not due yet");
@@ -163,6 +164,7 @@ fn failed_copy_is_counted_but_reported_only_if_a_new_file_fails_too() {
     }
     let state = |agent: &Loop<'_>| (agent.file.errors(), agent.file.trouble());
     fs::remove_file(folder.file()).unwrap();
+    fs::remove_file(folder.new_file()).unwrap();
     fs::create_dir(folder.new_file()).unwrap();
     agent.now += COPY_AFTER;
     agent.copy();

@@ -1,4 +1,4 @@
-//! Nodes leave at the worst moments: right after restarts, together with other nodes, and while voters change.
+//! Nodes leave at the worst moments: right after restarts or crashes, together with other nodes, and while voters change.
 
 use midge::council::Constants;
 
@@ -8,8 +8,8 @@ use crate::harness::{Equipment, HostId, MS, Micros, SECOND, Start, Violation, Wo
 use crate::runner::{Outcome, Params, Report, Scenario};
 use crate::scenarios::{ms, process_on};
 
-/// A cluster grows and shrinks several times. No node is lost without leaving, and at least one node stays. So each
-/// time, one of the nodes that stay has to lead.
+/// A cluster grows and shrinks several times. At most a minority of the voters is lost without leaving, and at least
+/// one node stays. So each time, one of the nodes that stay has to lead.
 pub(crate) const SCALING: Scenario =
     Scenario { name: "council_scaling", seeds: 300, nodes: 7, run: scale };
 
@@ -21,13 +21,15 @@ fn scale(params: Params) -> Outcome {
     let lease_ms = pick(&mut world, &[1_000, 1_000, 2_000, 10_000, 60_000]);
     let write = pick(&mut world, &[1, 8, 8, 100, 500]) * MS;
     world.net.loss_ppm = pick(&mut world, &[0, 0, 50_000]);
-    let constants = Constants::of_lease(lease_ms);
+    let voters = pick(&mut world, &[0, 0, 5, 7]);
+    let constants = Constants { voters, ..Constants::of_lease(lease_ms) };
     // After a restart of all voters, an election takes up to a lease, and the leader waits for the longest promise.
     let leader_within = 4 * Micros::from(lease_ms) * MS + 20 * SECOND;
     let mut report = Report::default();
     let mut hosts: Vec<HostId> = Vec::new();
+    let mut least_size = 2;
     for _ in 0..ROUNDS {
-        let size = world.between(2, params.nodes as u64) as usize;
+        let size = world.between(least_size, params.nodes as u64) as usize;
         while hosts.len() < size {
             let host = world.add_hosts(1);
             world.hosts[host].disk.write_us = Some((write, write * 6 / 5));
@@ -38,7 +40,13 @@ fn scale(params: Params) -> Outcome {
             hosts.push(host);
         }
         world.await_voters("after the growth", leader_within + VOTERS_WITHIN)?;
-        shrink(&mut world, &mut hosts)?;
+        // If a leader restarts while it makes a lost node a voter, only a forced recovery helps. So there are no
+        // restarts after a loss.
+        let is_lost = world.rng.below(2) == 0 && lose_voters(&mut world, &mut hosts)?;
+        // A lost voter stays a voter until there is a node that can replace it.
+        least_size = if is_lost { params.nodes as u64 } else { 2 };
+        let restarts = if is_lost { 0 } else { world.between(0, 2 * hosts.len() as u64) };
+        shrink(&mut world, &mut hosts, restarts)?;
         let waited = world.await_leader("after nodes have left", leader_within)?;
         if lease_ms <= 2_000 {
             report.figure("leader_ms", ms(waited));
@@ -47,11 +55,28 @@ fn scale(params: Params) -> Outcome {
     report.close(world)
 }
 
+/// A minority of the voters crashes for good. Returns `false`, and does nothing, if there is only one voter, or if a
+/// voter does not know yet that it is one: it would leave at once, as if it were lost, too.
+fn lose_voters(world: &mut World, hosts: &mut Vec<HostId>) -> Result<bool, Violation> {
+    let mut voters = world.voters(world.judge.elected()[0]);
+    let knows_vote = |host: &HostId| world.voters(process_on(world, *host)).contains(host);
+    if voters.len() == 1 || !voters.iter().all(knows_vote) {
+        return Ok(false);
+    }
+    for _ in 0..world.between(1, voters.len() as u64 / 2) {
+        let host = voters.swap_remove(world.rng.below(voters.len() as u32) as usize);
+        world.stop(process_on(world, host));
+        hosts.retain(|other| *other != host);
+    }
+    let pause = pick(world, &[0, 100 * MS, 3 * SECOND, 60 * SECOND]);
+    world.run_for(pause)?;
+    Ok(true)
+}
+
 /// Some nodes crash and restart, and some leave, in random order. A node that restarts while it leaves is told to leave
 /// again. Returns when these nodes have left.
-fn shrink(world: &mut World, hosts: &mut Vec<HostId>) -> Result<(), Violation> {
+fn shrink(world: &mut World, hosts: &mut Vec<HostId>, restarts: u64) -> Result<(), Violation> {
     let longest_pause = pick(world, &[0, 2 * MS, 100 * MS, 2 * SECOND]);
-    let restarts = world.between(0, 2 * hosts.len() as u64);
     let mut steps = vec![Step::Restart; restarts as usize];
     steps.extend((0..world.between(1, hosts.len() as u64 - 1)).map(|_| Step::Leave));
     let mut leaving = Vec::new();
