@@ -379,6 +379,11 @@ impl Council {
         self.election.last_leader().map(|leader| (leader.voter, leader.term, leader.heard_at))
     }
 
+    /// When this node was elected; `None` if it is not the leader.
+    pub(crate) fn elected_at(&self) -> Option<Instant> {
+        (self.role == Role::Leader).then(|| self.leadership.elected_at())
+    }
+
     /// Whether other voters seem to hear a leader that this node cannot hear.
     #[must_use]
     pub fn is_cut_off_from_leader(&self, now: Instant) -> bool {

@@ -6,7 +6,7 @@
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
 use super::relation::origin;
-use super::{Council, Now, Record, Relation, Release, RemainingPromise, Role, Term, relation};
+use super::{Council, Now, Record, Relation, Release, RemainingPromise, Term, relation};
 use crate::time::{Duration, Instant};
 
 /// An elected node waits at most this long until its driver knows whether the council has ended. The driver may get no
@@ -150,8 +150,7 @@ impl Council {
 
     /// When this node was elected, if it now waits for its driver.
     pub(crate) fn end_check_since(&self) -> Option<Instant> {
-        let waits = self.role == Role::Leader && self.is_checking_end();
-        waits.then(|| self.leadership.elected_at())
+        self.elected_at().filter(|_| self.is_checking_end())
     }
 
     /// Whether this node's council has ended, too, if the founding claim names this `ended` council, and `founder` as

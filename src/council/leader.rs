@@ -155,12 +155,14 @@ impl Council {
     }
 
     /// When this leader sends its newest version again to the nodes that lack it. It does so until the version is
-    /// committed. Learners and departing voters need a version that is already committed. They get it with each
-    /// heartbeat, and in between if heartbeats are far apart.
+    /// committed, and during a transfer. Learners and departing voters need a version that is already committed. They
+    /// get it with each heartbeat, and in between if heartbeats are far apart.
     fn next_resend(&self) -> Instant {
         let lease = &self.leadership.lease;
         match lease.sent_at(lease.last_heartbeat()) {
-            _ if self.committed != self.record.state.id => self.leadership.resend_at(),
+            _ if self.committed != self.record.state.id || self.leadership.transfer().is_some() => {
+                self.leadership.resend_at()
+            }
             Some(sent_at) if self.change.stage() != Stage::None => {
                 sent_at + Constants::LONGEST_RESEND_INTERVAL
             }

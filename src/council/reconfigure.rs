@@ -29,8 +29,7 @@ impl Council {
         if configuration.is_joint() {
             return Err(ChangeError::Busy);
         }
-        let is_learning = self.change.stage() == Stage::Learning;
-        if is_learning && are_same_voters(self.change.target(), target) {
+        if self.awaits_learners() && are_same_voters(self.change.target(), target) {
             return Ok(());
         }
         if !self.can_become_voters(target) {
@@ -216,11 +215,14 @@ impl Council {
         }
     }
 
-    /// Abandons a proposed change of voters at once if one of the new voters is gone.
+    /// Abandons a proposed change of voters at once if one of the learners is gone, or most of the new voters are.
     pub fn abandon_change_if(&mut self, now: &Now, is_gone: &dyn Fn(&Voter) -> bool) {
         let old = self.record.state.configuration.old_set();
         let mut learners = self.change.target().iter().filter(|voter| !old.contains(voter));
-        if learners.any(is_gone) && self.may_abandon_change() {
+        let target = self.change.target();
+        let lacks_majority =
+            target.iter().filter(|voter| is_gone(voter)).count() > target.len() / 2;
+        if (learners.any(is_gone) || lacks_majority) && self.may_abandon_change() {
             self.abandon_change(now);
         }
     }
@@ -261,6 +263,26 @@ impl Council {
         self.end_change();
     }
 
+    /// A learner says that it could not vote now. If a voter is about to leave, there is no time to wait, so other
+    /// members should be tried first. The change goes on until the leader chooses others.
+    pub(super) fn receive_decline(&mut self, now: &Now, id: u64) {
+        if self.is_any_voter_leaving() && self.learners().any(|learner| learner.id == id) {
+            let until =
+                now.mono + Constants::SHORTEST_CHANGE_TIMEOUT.times(FAILED_LEARNER_TIMEOUTS);
+            self.failed_learners.add(now.mono, core::iter::once(id), until);
+        }
+    }
+
+    /// Whether this leader waits for learners, and has not proposed its change of voters yet.
+    pub(crate) fn awaits_learners(&self) -> bool {
+        self.change.stage() == Stage::Learning
+    }
+
+    /// Tells this node whether its disk has stalled. If so, it asks leaders not to make it a voter.
+    pub(crate) const fn set_disk_stalled(&mut self, has_stalled: bool) {
+        self.participation.has_stalled_disk = has_stalled;
+    }
+
     /// Rule 7: whether this leader has lately failed to make that node a voter. Other members should be tried first.
     /// The leader stores only a hash of each id, so the answer may also be `true` for a node that it has not tried.
     #[must_use]
@@ -298,10 +320,12 @@ impl Council {
     }
 
     /// Rule 7, step 2: whether the leader can propose the joint configuration. All learners have to be ready. A
-    /// majority of the old voters and a majority of the new ones have to answer.
+    /// majority of the old voters and a majority of the new ones have to answer, and to have the newest version.
     fn can_learners_join(&self, now: &Now) -> bool {
         let (old, target) = (self.record.state.configuration.old_set(), self.change.target());
-        let is_answering = |voter: &&Voter| self.is_answering(now.mono, voter.id);
+        // A voter whose disk has stalled still answers, but could not store the joint configuration.
+        let is_answering =
+            |voter: &&Voter| self.is_answering(now.mono, voter.id) && self.has_newest(voter.id);
         let is_old = |voter: &&Voter| old.contains(voter);
         let learners = || target.iter().filter(|v| !old.contains(v));
         let is_ready = |v: &Voter| self.can_join(now, v.id) && !self.is_leaving(v.id);

@@ -84,6 +84,10 @@ impl Council {
         // A heartbeat with a new version is acknowledged when that version is on disk. An additional `early`
         // acknowledgement, with the old version, would gain little, because most disks are fast.
         self.record_promise(now, message, append, !is_new);
+        let is_unfit = self.participation.has_stalled_disk || !self.may_vote(now);
+        if is_unfit && !self.record.state.configuration.contains(self.settings.me.id) {
+            self.reply(message, message.term, Answer::Decline);
+        }
         let has_newest = self.record.state.id == append.id;
         if append.stand && has_newest && self.has_release_of(message) && self.may_vote(now) {
             self.start_transferred_election(now);
@@ -157,6 +161,9 @@ impl Council {
         let lease = &self.leadership.lease;
         let is_of_term = message.term == self.record.term || !self.follows(Rule::AckOfTerm);
         let was_sent = (1..=lease.last_heartbeat()).contains(&ack.number);
+        if self.role == Role::Leader && is_of_term && ack.number == 0 && ack.resigns {
+            return self.receive_decline(now, message.from.id);
+        }
         if self.role != Role::Leader || !is_of_term || !was_sent {
             return;
         }

@@ -28,8 +28,9 @@ impl Council {
                     (durable.unwrap_or(Version::ZERO), self.participation.is_leaving);
                 Body::Ack(Ack { number, id, bounded, resigns })
             }
-            Answer::Refusal => {
-                Body::Ack(Ack { number: 0, id: Version::ZERO, bounded: false, resigns: false })
+            Answer::Refusal | Answer::Decline => {
+                let resigns = reply.answer == Answer::Decline;
+                Body::Ack(Ack { number: 0, id: Version::ZERO, bounded: false, resigns })
             }
         };
         Some(Message { cluster: reply.cluster, ..self.message(reply.to, reply.term, body) })

@@ -70,9 +70,15 @@ impl Council {
         self.peers.note_lacking_locks(lacks_locks);
     }
 
+    /// Stores which voters are not alive according to gossip. With a long lease, the leader would miss their answers
+    /// much later.
+    pub(crate) fn note_seeming_dead(&mut self, seems_dead: impl Fn(&Voter) -> bool) {
+        self.peers.note_seeming_dead(seems_dead);
+    }
+
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
-    /// newest version of the replicated state. This node prefers a voter that is not about to leave. Among several, it
-    /// prefers one that can grant locks.
+    /// newest version of the replicated state. This node prefers a voter that is alive, then one that is not about to
+    /// leave, and then one that can grant locks.
     fn choose_successor(&self, now: &Now, to: u64) -> Option<u64> {
         let is_ready = |id: u64| {
             id != self.settings.me.id && self.has_newest(id) && self.is_answering(now.mono, id)
@@ -80,8 +86,7 @@ impl Council {
         let voters = self.record.state.configuration.old_set().iter().map(|v| v.id);
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
-            let peer = self.peers.get(*id);
-            peer.map_or(0, |peer| 2 * u32::from(peer.is_leaving) + u32::from(peer.lacks_locks))
+            self.peers.get(*id).map(|peer| (peer.seems_dead, peer.is_leaving, peer.lacks_locks))
         })
     }
 

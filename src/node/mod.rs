@@ -73,6 +73,7 @@ pub use recovery::{RecoverError, VoterCounts};
 use reports::Reports;
 use requests::Requests;
 use tasks::Tasks;
+use voter_watch::DISK_STALL;
 
 /// A new leader checks whether the leases of earlier leaders have ended. This is the shortest time between two checks.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -445,6 +446,7 @@ impl<const N: usize> Node<N> {
             self.protocols.switch_council(&clocks, message.cluster, message.term);
             return true;
         }
+        self.protocols.council.set_disk_stalled(self.reports.unsaved_for(now) >= DISK_STALL);
         let handled = self.protocols.council.handle_message(&clocks, &message);
         match handled {
             Err(Refused::OtherFounders) => {

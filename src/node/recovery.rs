@@ -22,7 +22,8 @@ const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter
 pub enum RecoverError {
     /// This node knows of no council. Or [`init`](crate::Node::init) has not been called.
     Unknown,
-    /// A majority of the voters answers, so they can elect a leader.
+    /// A majority of the voters answers, so they can elect a leader. These may be the voters of another council: see
+    /// [`Node::other_leader`](crate::Node::other_leader).
     Majority,
     /// Too few voters answer, but others may still be there. A node that started or was paused less than 5 s ago may
     /// not have found them yet.
@@ -111,6 +112,10 @@ pub(super) fn check<const N: usize>(
 ) -> Result<(), RecoverError> {
     let council = &protocols.council;
     let voters = find_voters(protocols, announcements, now);
+    // Councils that were founded separately do not become one, so both would have a leader for good.
+    if announcements.unrelated_leader(protocols, now).is_some() {
+        return Err(RecoverError::Majority);
+    }
     if let Some(holder) = announcements.state_holder(protocols) {
         return Err(RecoverError::Newer(holder));
     }
@@ -181,6 +186,9 @@ pub(super) fn recover<const N: usize>(
     // Other members may know of a longer promise, or of a term in a later generation.
     let cluster = protocols.council.record().cluster;
     let (term, told_ms) = announcements.told_of(cluster);
+    // The council may have been recovered before, without this node. The new recovery has to replace that one.
+    let (later_term, later_ms) = announcements.told_of_successor(&protocols.council);
+    let (term, told_ms) = (term.max(later_term), told_ms.max(later_ms));
     protocols.council.remember_council(&clocks, cluster, term, told_ms);
     let record = protocols.council.record();
     let own = LostCouncil {

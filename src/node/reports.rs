@@ -77,6 +77,11 @@ impl Reports {
         }
     }
 
+    /// For how long the driver has stored nothing, although a record is waiting.
+    pub(super) fn unsaved_for(&self, now: Instant) -> Duration {
+        now.since(self.unsaved_since)
+    }
+
     /// Notes that the driver has stored a record. [`PERSIST_TIMEOUT`] begins anew for the next one.
     pub(super) fn note_persisted(&mut self) {
         self.unsaved_since = Instant::FAR_FUTURE;

@@ -83,6 +83,7 @@ impl Shutdown {
         let is_replaceable = is_leaving && can_be_replaced(protocols);
         let may_have_successor = is_replaceable
             || has_just_started
+            || council.awaits_learners()
             || can_member_take_over(protocols, id_conflicts, watch, now);
         let lacks_successor = keeps_vote || !may_have_successor;
         let has_uncommitted_version = council.committed() != council.record().state.id;

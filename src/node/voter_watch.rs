@@ -15,6 +15,9 @@ use crate::time::{Duration, Instant};
 /// nothing for this long. Even a slow disk stores a version within a few seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for such a disk.
+pub(super) const DISK_STALL: Duration = Duration::from_secs(5);
+
 /// The timeout is at least this many heartbeat intervals long. If a new version is lost on its way to a voter, the
 /// leader sends it again only with the next heartbeat.
 const HEARTBEATS: u32 = 3;
@@ -46,6 +49,8 @@ pub(super) struct VoterWatch {
     /// call of `note_check` also begins one.
     checked_at: Instant,
     timeout: Duration,
+    /// `timeout`, or [`DISK_STALL`] while a voter leaves.
+    disk_timeout: Duration,
     /// Whether `take_second_chance` has returned `true` in this term.
     has_given_second_chance: bool,
     /// Since when a voter has been about to give up its vote.
@@ -59,6 +64,7 @@ impl VoterWatch {
         newest: Version::ZERO,
         checked_at: Instant::ZERO,
         timeout: Duration::ZERO,
+        disk_timeout: Duration::ZERO,
         has_given_second_chance: false,
         leaving_since: None,
         seen: Vec::new(),
@@ -75,6 +81,7 @@ impl VoterWatch {
             (self.newest, self.checked_at) = (state.id, now);
         }
         self.timeout = TIMEOUT.max(state.constants.heartbeat().times(HEARTBEATS));
+        self.disk_timeout = if council.is_any_voter_leaving() { DISK_STALL } else { self.timeout };
         let accepted = |id| {
             let peer = council.peers().find(|peer| peer.voter.id == id);
             // This node's own disk has the newest version when nothing is left to write.
@@ -98,7 +105,10 @@ impl VoterWatch {
     /// Whether the disk of this voter has failed, or the voter is too distant.
     pub(super) fn is_useless(&self, now: Instant, id: u64) -> bool {
         let mut seen = self.seen.iter().filter(|voter| voter.id == id);
-        seen.any(|voter| now.since(voter.stored_at.min(voter.in_time_at)) >= self.timeout)
+        seen.any(|voter| {
+            now.since(voter.stored_at) >= self.disk_timeout
+                || now.since(voter.in_time_at) >= self.timeout
+        })
     }
 
     /// Whether it is time to check the disks of the voters.

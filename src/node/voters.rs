@@ -72,8 +72,12 @@ pub(super) fn update_voters<const N: usize>(
     let clocks = protocols.clocks(now);
     let swim = &protocols.swim;
     protocols.council.note_voters_without_locks(|voter| swim.lacks_locks(voter.address));
-    protocols.council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));
+    let is_alive =
+        |voter: &Voter| swim.member(voter.address).is_some_and(|it| it.state == State::Alive);
+    protocols.council.note_seeming_dead(|voter| !is_alive(voter));
     watch.observe(&protocols.council, &clocks);
+    let is_gone = |voter: &Voter| watch.is_useless(now, voter.id) || !is_live(swim, voter);
+    protocols.council.abandon_change_if(&clocks, &is_gone);
     let state = &protocols.council.record().state;
     if state.configuration.is_joint() || protocols.council.update_addresses(&clocks) {
         return;
@@ -132,6 +136,12 @@ pub(super) fn update_voters<const N: usize>(
     let must_transfer = gives_up_vote && !is_leaving
         || only_removes && is_leaving
         || watch.is_useless(now, me) && others.clone().count() > voters.len() / 2;
+    // Voters that leave still vote. So one of them can lead instead of a leader that could not store their replacement.
+    if is_urgent && !is_only_voter && watch.is_useless(now, me) {
+        // If this fails, the next call tries again.
+        let _ = protocols.council.transfer(&clocks, NOBODY);
+        return;
+    }
     if must_transfer
         && !is_only_voter
         && let Some(successor) = others.map(|voter| voter.id).next()
@@ -143,18 +153,19 @@ pub(super) fn update_voters<const N: usize>(
     let chosen = if gives_up_vote && is_only_voter {
         // If some members could not become voters together, one of them may still be able to lead alone.
         let target = if has_slow_learners || watch.has_given_second_chance() { 1 } else { target };
-        choose_successors(me, target, eligible, &members)
+        choose_successors(me, voters, target, eligible, &members)
     } else {
         match choose_voters(me, voters, target, eligible, &members) {
             // The machine of a leader that leaves may be switched off at any time. So the council must not depend on
             // this node alone if another member stays.
             Some(alone) if is_leaving && alone.len() == 1 => {
-                choose_successors(me, 1, eligible, &members).or(Some(alone))
+                choose_successors(me, voters, 1, eligible, &members).or(Some(alone))
             }
             chosen => chosen,
         }
     };
-    let lacks_successor = chosen.is_none() && is_leaving && is_only_voter;
+    let lacks_successor =
+        chosen.is_none() && is_leaving && is_only_voter && !protocols.council.awaits_learners();
     if lacks_successor && protocols.council.has_failed_learners(now) && watch.take_second_chance() {
         // The leader passes over members that have lately failed to become voters, for example because they are too far
         // away. The distance of an only voter does not matter, so the leader tries these members once more.
@@ -166,9 +177,11 @@ pub(super) fn update_voters<const N: usize>(
     }
 }
 
-/// Chooses new voters without the leader `me`, which gives up its vote.
+/// Chooses new voters without the leader `me`, which gives up its vote. A voter that stays is the first choice, because
+/// it has shown that it can vote.
 fn choose_successors(
     me: u64,
+    current: &Voters,
     target: usize,
     eligible: &Eligible,
     members: &ShowMembers<'_>,
@@ -180,9 +193,10 @@ fn choose_successors(
             }
         });
     };
+    let rank = |c: &PossibleVoter| (current.contains(&c.voter), c.has_locks, c.stable);
     let mut best: Option<PossibleVoter> = None;
     others(&mut |c| {
-        if best.is_none_or(|best| (c.has_locks, c.stable) > (best.has_locks, best.stable)) {
+        if best.is_none_or(|best| rank(c) > rank(&best)) {
             best = Some(*c);
         }
     });

@@ -200,8 +200,8 @@ impl Voting {
     /// things happens:
     ///
     /// - A council announcement that is newer than the voter's record does not list that voter.
-    /// - The record turns out to be a copy: another node has the voter's id, or has committed a version that needed the
-    ///   voter.
+    /// - The record turns out to be a copy: another node has the voter's id, or there is a newer version although the
+    ///   voter was the only one.
     /// - A leader sends heartbeats to this node, to make it a voter.
     /// - The file is needed for a changed record of this node. The number of the record is 1 at the start, and rises
     ///   with each change.
@@ -209,9 +209,9 @@ impl Voting {
         let announcement = node.announcement();
         let is_still_voter = self.kept_voter().is_some_and(|(addresses, voter)| {
             let is_listed = addresses.iter().any(|at| announcement.addresses.contains(at));
-            let is_needed = is_indispensable(voter.node, &voter.state.configuration);
+            let is_only_voter = voter.state.configuration.voters().count() == 1;
             let runs_at = |at: &Address| node.member(*at).is_some_and(|it| it.id == voter.node);
-            (announcement.id <= voter.state.id || is_listed && !is_needed)
+            (announcement.id <= voter.state.id || is_listed && !is_only_voter)
                 && !addresses.iter().any(runs_at)
         });
         let is_unchanged = node.poll_persist().is_some_and(|(change, _)| change == 1);

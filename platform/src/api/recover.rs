@@ -1,9 +1,35 @@
 //! `POST /v1/recover`: a forced recovery, which makes this node the only voter.
 
+use core::fmt;
+
+use midge::Address;
+use midge::node::RecoverError;
+
 use super::Api;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values};
 
+/// Why this node refuses a recovery.
+pub(super) struct Refusal {
+    error: RecoverError,
+    other_leader: Option<Address>,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(leader) = self.other_leader else { return self.error.fmt(f) };
+        write!(
+            f,
+            "{leader} leads another council here, so a recovery would make a second leader. midge status says how to \
+             have one cluster"
+        )
+    }
+}
+
 impl<const N: usize> Api<'_, N> {
+    pub(super) fn explain_refusal(&self, error: RecoverError) -> Refusal {
+        Refusal { error, other_leader: self.node.other_leader(self.now) }
+    }
+
     pub(super) fn recover(
         &mut self,
         request: &Request<'_>,
@@ -16,7 +42,7 @@ impl<const N: usize> Api<'_, N> {
             return reply.error(StatusCode::BadRequest, content, &why);
         }
         if let Err(error) = self.node.recover_with(self.now, self.voting.constants) {
-            return reply.error(StatusCode::Conflict, content, &error);
+            return reply.error(StatusCode::Conflict, content, &self.explain_refusal(error));
         }
         let templates = "this node is the only voter, and leads as soon as earlier leases expire\n\
                          |{\"recovering\":true}\n";

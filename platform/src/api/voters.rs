@@ -139,6 +139,7 @@ impl<const N: usize> Api<'_, N> {
         };
         let is_tolerant = is_fault_tolerant(&self.node.voter_counts(self.now));
         let trouble = if is_plan { self.node.check_recovery(self.now).err() } else { None };
+        let trouble = trouble.map(|error| self.explain_refusal(error));
         let numbers = &[
             term.generation().into(),
             term.number(),

@@ -98,13 +98,6 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<(
     Ok(())
 }
 
-/// Creates the new file for the next agent, with empty slots. So that agent can store its record even if the disk has
-/// filled up by then.
-pub(super) fn reserve_space(disk: &mut impl Disk) -> Result<(), Errno> {
-    disk.create()?;
-    OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, &[0; SLOT_BYTES]))
-}
-
 /// The present file and the new one, in the state directory.
 pub(super) struct Files<'a> {
     directory: BorrowedFd<'a>,
@@ -117,6 +110,17 @@ pub(super) struct Files<'a> {
 impl<'a> Files<'a> {
     pub(super) const fn new(directory: BorrowedFd<'a>, agent: &'a Socket) -> Self {
         Self { directory, agent, file: None }
+    }
+
+    /// Creates the new file for the next agent, with empty slots, unless it has its full length already. So that agent
+    /// can store its record even if the disk has filled up by then.
+    pub(super) fn reserve_space(&mut self) -> Result<(), Errno> {
+        self.create()?;
+        let length = lseek(self.file()?, 0, Whence::SeekEnd)?;
+        if length as usize >= OFFSETS[1] as usize + SLOT_BYTES {
+            return Ok(());
+        }
+        OFFSETS.into_iter().try_for_each(|offset| self.write(offset, &[0; SLOT_BYTES]))
     }
 
     /// Fails if the agent of this helper has ended. A helper can run longer than its agent, and must not write to the

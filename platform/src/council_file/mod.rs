@@ -63,6 +63,9 @@ impl fmt::Display for Trouble {
             Self::Failed(Errno::ENOENT) => f.write_str(
                 "--state-dir, or a file in it, was removed; if this lasts, start midge again",
             ),
+            Self::Failed(Errno::EACCES) => f.write_str(
+                "Permission denied; the agent's user needs access to --state-dir, and to all files in it",
+            ),
             Self::Failed(error) => Reason(*error).fmt(f),
             Self::Killed => f.write_str("the process that writes to the disk was killed"),
         }
@@ -79,9 +82,9 @@ fn write(socket: &Socket, work: &Work<'_>) {
     let place = if work.kind == NEW_FILE { Place::NewFile } else { Place::Slot(work.kind.into()) };
     let mut files = Files::new(directory, socket);
     let error = disk::write(&mut files, place, slot).err();
-    if place == Place::NewFile && error.is_none() {
-        // The record is safe even if there is no space for this.
-        let _ = disk::reserve_space(&mut files);
+    if error.is_none() {
+        // The record is safe even if there is no space for this. The next write tries again.
+        let _ = files.reserve_space();
     }
     let _ = socket.send(&[error.map_or(0, error_byte)]);
 }

@@ -9,6 +9,8 @@ pub(crate) struct Participation {
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
     pub(crate) shares_id: bool,
+    /// The disk has stored nothing for several seconds, although a record is waiting.
+    pub(crate) has_stalled_disk: bool,
     /// `Council::stop_leading` was called, because the process is about to end. The node still votes, but does not
     /// become a candidate.
     pub(crate) has_stopped_leading: bool,
@@ -24,6 +26,7 @@ impl Participation {
         is_leaving: false,
         is_replaced: false,
         shares_id: false,
+        has_stalled_disk: false,
         has_stopped_leading: false,
         checks_end: false,
         has_removed_itself: false,

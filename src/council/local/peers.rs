@@ -31,6 +31,8 @@ pub(crate) struct Peer {
     /// It cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`. A transfer of the
     /// leadership prefers other voters.
     pub(crate) lacks_locks: bool,
+    /// Gossip says that it is not alive. A transfer of the leadership prefers other voters.
+    pub(crate) seems_dead: bool,
     /// It belongs to another council.
     pub(crate) is_elsewhere: bool,
     /// When it answered last.
@@ -62,6 +64,7 @@ impl Peer {
             records_true_time: false,
             is_leaving: false,
             lacks_locks: false,
+            seems_dead: false,
             is_elsewhere: false,
             heard_at: Instant::ZERO,
         }
@@ -119,6 +122,11 @@ impl Peers {
     /// Notes which peers cannot grant locks.
     pub(crate) fn note_lacking_locks(&mut self, lacks_locks: impl Fn(&Voter) -> bool) {
         self.peers.iter_mut().for_each(|peer| peer.lacks_locks = lacks_locks(&peer.voter));
+    }
+
+    /// Notes which peers are not alive according to gossip.
+    pub(crate) fn note_seeming_dead(&mut self, seems_dead: impl Fn(&Voter) -> bool) {
+        self.peers.iter_mut().for_each(|peer| peer.seems_dead = seems_dead(&peer.voter));
     }
 
     pub(crate) fn relocate(&mut self, voter: &Voter) {

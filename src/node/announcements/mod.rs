@@ -10,10 +10,12 @@ mod successor;
 
 use heapless::Vec;
 
-use super::protocols::Protocols;
+use super::protocols::{Protocols, is_live};
 use super::reports::Reports;
 use crate::address::Address;
-use crate::council::{Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, relation};
+use crate::council::{
+    Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, Voter, relation,
+};
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
@@ -92,6 +94,8 @@ struct UnrelatedCouncil {
     /// The node id that the member had then.
     id: u64,
     told_at: Instant,
+    /// The leader that the member has announced.
+    leader: Voter,
 }
 
 impl Announcements {
@@ -117,6 +121,7 @@ impl Announcements {
             member: Address::NONE,
             id: NOBODY,
             told_at: Instant::ZERO,
+            leader: Voter { id: NOBODY, address: Address::NONE },
         },
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
@@ -198,7 +203,7 @@ impl Announcements {
             protocols.switch_council(&clocks, cluster, id.term);
             relation = Relation::Same;
         }
-        self.note_unrelated(protocols, now, from, (cluster, id.term), relation);
+        self.note_unrelated(protocols, now, from, &announcement, relation);
         match relation {
             Relation::Same
                 if announcement.cluster == self.latest.cluster
@@ -314,12 +319,15 @@ impl Announcements {
         protocols: &Protocols<N>,
         now: Instant,
         member: Address,
-        (cluster, term): (u64, Term),
+        announcement: &Announcement,
         relation: Relation,
     ) {
         if relation == Relation::Unrelated {
             let id = protocols.swim.member(member).map_or(NOBODY, |row| row.id);
-            self.unrelated = UnrelatedCouncil { cluster, term, member, id, told_at: now };
+            let address = announcement.leader().unwrap_or(Address::NONE);
+            let leader = Voter { id: announcement.leader_id, address };
+            let (cluster, term) = (announcement.cluster, announcement.id.term);
+            self.unrelated = UnrelatedCouncil { cluster, term, member, id, told_at: now, leader };
         } else if member == self.unrelated.member {
             self.unrelated.member = Address::NONE;
         }
@@ -335,6 +343,17 @@ impl Announcements {
         let row = protocols.swim.member(member)?;
         let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
         (is_recent && row.is_live() && row.id == id).then_some(member)
+    }
+
+    /// The leader of that [unrelated council](Self::unrelated_council), if it is a live member.
+    pub(super) fn unrelated_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let leader = self.unrelated.leader;
+        let is_there = self.unrelated_council(protocols, now).is_some();
+        (is_there && is_live(&protocols.swim, &leader)).then_some(leader.address)
     }
 
     /// The cluster id and the term of the unrelated council that was announced last.

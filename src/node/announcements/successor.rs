@@ -4,7 +4,7 @@
 use super::Announcements;
 use super::memory::{ELECTION_TIME, Told};
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, Relation, Role, Version};
+use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version};
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 
@@ -86,6 +86,14 @@ impl Announcements {
         }
     }
 
+    /// The term and the longest promise (ms) of the successor of this council; zeros if none is known.
+    pub(in crate::node) fn told_of_successor(&self, council: &Council) -> (Term, u32) {
+        let Told { cluster, term, promise_ms } = self.successor.told;
+        let is_successor =
+            cluster != 0 && council.relation_to(cluster, term) == Relation::Successor;
+        if is_successor { (term, promise_ms) } else { (Term::ZERO, 0) }
+    }
+
     /// Returns an announcement of the successor, and its receiver: the leader of this node's own council. If that
     /// leader cannot reach the members of the successor, it may not have heard of the successor.
     pub(super) fn poll_successor_news<const N: usize>(
@@ -129,8 +137,13 @@ impl Announcements {
             let council = &mut protocols.council;
             // The successor has this time to elect a leader.
             if waited < Duration::from_millis(promise_ms.into()) + ELECTION_TIME {
-                // Until the leader of the successor answers, this node neither leads nor starts an election.
-                if may_answer {
+                // Until the leader of the successor answers, this node neither leads nor starts an election. If there
+                // is no such leader, only a leadership that has lasted for a while goes on. A new one would have a lower
+                // token than the successor had.
+                let has_lasted = council
+                    .elected_at()
+                    .is_some_and(|at| self.successor.told_at.since(at) >= ELECTION_TIME);
+                if may_answer || !has_lasted {
                     council.postpone_election(&clocks);
                 }
                 return;

@@ -419,7 +419,7 @@ fn old_council_has_a_lasting_leader_if_the_leader_of_the_recovered_one_is_lost()
 #[test]
 fn leader_overtakes_two_lost_successor_councils() {
     let mut cluster = Cluster::founded(2);
-    cluster.run(10_000);
+    cluster.run(15_000);
     let own = cluster.hosts[0].node.announcement().clone();
     let term = own.id.term.next_generation().unwrap().next();
     for _ in 0..200 {
@@ -480,4 +480,68 @@ fn tokens_do_not_fall_when_the_lost_voters_meet_a_member_of_the_recovered_counci
         cluster.start(host.address.octets()[15], host.disk.as_ref());
     }
     cluster.expect_greater_terms(last);
+}
+
+/// Recovers the council on this host, and lets the host fail for good after 10 s. Returns the term of its leadership.
+fn recover_and_lose(cluster: &mut Cluster, host: u8) -> Term {
+    let (at, now) = (cluster.position(host), cluster.now);
+    cluster.hosts[at].node.recover(now).unwrap();
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(at));
+    let term = cluster.remove(at).node.council().record().term;
+    cluster.run(30_000);
+    term
+}
+
+/// The voters were cut off, and have not restarted. So they had a leader before, but its token was not too low.
+#[test]
+fn tokens_do_not_fall_when_voters_that_were_cut_off_meet_a_member_of_the_recovered_council() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(10_000);
+    cluster.lose_voters();
+    let last = recover_and_lose(&mut cluster, 4);
+    cluster.hosts[0].cut = false;
+    cluster.run(60_000);
+    cluster.hosts[1].cut = false;
+    cluster.hosts[2].cut = false;
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+/// The only voter is elected at once when it continues, and hears of the recovery only after that.
+#[test]
+fn paused_only_voter_stops_leading_when_it_hears_of_the_recovered_council() {
+    let mut cluster = Cluster::founded(2);
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(10_000);
+    let paused = cluster.remove(0);
+    cluster.run(30_000);
+    let last = recover_and_lose(&mut cluster, 2);
+    cluster.hosts.push(paused);
+    cluster.run_until("it has heard of the recovery", |cluster| {
+        let node = &cluster.hosts[1].node;
+        node.announcements.told_of_successor(node.council()).0 > Term::ZERO
+    });
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+#[test]
+fn recovery_on_a_voter_that_missed_two_recoveries_replaces_both() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    for host in [4, 5, 6] {
+        let at = cluster.start(host, None);
+        cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
+    }
+    cluster.run(10_000);
+    cluster.hosts.drain(..2);
+    cluster.hosts[0].cut = true;
+    cluster.run(30_000);
+    recover_and_lose(&mut cluster, 4);
+    let last = recover_and_lose(&mut cluster, 5);
+    cluster.hosts[0].cut = false;
+    cluster.run(15_000);
+    assert!(recover_and_lose(&mut cluster, 3) > last);
 }

@@ -648,3 +648,50 @@ fn restarted_voter_that_leaves_does_not_depose_the_leader() {
         cluster.hosts[1].node.has_left()
     });
 }
+
+/// With this lease, the leader would miss the answers of the failed voter only after 30 s.
+#[test]
+fn leader_does_not_transfer_its_leadership_to_a_voter_that_has_failed() {
+    for failed in [1, 2] {
+        let mut cluster = with_lease(60_000, 2);
+        cluster.remove(failed);
+        cluster.run(12_000);
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(2_000);
+        assert_eq!(cluster.leader(), Some(1));
+    }
+}
+
+#[test]
+fn leader_repeats_a_lost_transfer_within_a_second() {
+    for cut_off in [2, 3] {
+        let mut cluster = with_lease(60_000, 2);
+        cluster.walls = [[1, cut_off]].to_vec();
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(1);
+        cluster.walls.clear();
+        cluster.run(1_100);
+        assert!(cluster.leader().is_some_and(|leader| leader != 0));
+    }
+}
+
+/// The oldest members lack the clock that they need. If the leader waited 10 s for each of them, it would have to leave
+/// before it tried the last member.
+#[test]
+fn only_voter_that_leaves_passes_over_members_that_cannot_vote() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    cluster.hosts[0]
+        .node
+        .found_by_claim(cluster.now, Constants { voters: 1, ..Constants::DEFAULT })
+        .unwrap();
+    cluster.need_clocks = (2..=9).collect();
+    for host in 2..=10 {
+        cluster.start(host, None);
+        cluster.run(1_000);
+    }
+    cluster.hosts[0].node.leave(cluster.now);
+    let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
+    assert!(ms <= 4_500, "{ms} ms");
+    assert_eq!(cluster.leader(), Some(9));
+}

@@ -422,3 +422,23 @@ fn two_councils_in_one_cluster_are_reported_until_one_has_ended() {
     }
     assert!(cluster.hosts.iter().all(|host| host.node.announcement().leader() == Some(address(1))));
 }
+
+/// An operator has started over with a new cluster, but one of the old voters was off, and has kept its record.
+#[test]
+fn recovery_is_refused_while_a_member_leads_another_council() {
+    let mut old = Cluster::with_voters_in_2027();
+    let disk = old.remove(2).disk;
+    let now = old.now + Duration::from_secs(600);
+    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    cluster.start(2, None);
+    let returned = cluster.start(3, disk.as_ref());
+    cluster.run(30_000);
+    let node = &mut cluster.hosts[returned].node;
+    assert_eq!(node.other_leader(cluster.now), Some(address(1)));
+    assert_eq!(node.recover(cluster.now), Err(RecoverError::Majority));
+    cluster.hosts[0].cut = true;
+    cluster.run(20_000);
+    assert_eq!(cluster.hosts[returned].node.check_recovery(cluster.now), Ok(()));
+}

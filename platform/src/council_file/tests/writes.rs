@@ -125,6 +125,18 @@ fn record_is_not_written_if_a_newer_one_comes_before_its_write_begins() {
     assert_eq!(folder.read(), Ok((Some(record(3)), None)));
 }
 
+/// Another program may take the space that the rename has freed.
+#[test]
+fn next_write_reserves_the_space_if_the_last_one_could_not() {
+    let folder = Folder::new();
+    let mut agent = Loop::new(&folder);
+    assert_eq!(agent.write((1, &record(1))), Some(1));
+    let reserved = fs::read(folder.new_file()).unwrap();
+    fs::write(folder.new_file(), []).unwrap();
+    assert_eq!(agent.write((2, &record(2))), Some(2));
+    assert_eq!(fs::read(folder.new_file()).unwrap(), reserved);
+}
+
 #[test]
 fn failed_write_is_retried_after_a_second() {
     let folder = Folder::new();

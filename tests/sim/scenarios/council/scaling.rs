@@ -40,13 +40,16 @@ fn scale(params: Params) -> Outcome {
             hosts.push(host);
         }
         world.await_voters("after the growth", leader_within + VOTERS_WITHIN)?;
+        let faulty = fail_voters(&mut world, &mut hosts)?;
+        // A lost voter stays a voter until there is a node that can replace it.
+        least_size = if faulty.is_empty() { 2 } else { params.nodes as u64 };
         // If a leader restarts while it makes a lost node a voter, only a forced recovery helps. So there are no
         // restarts after a loss.
-        let is_lost = world.rng.below(2) == 0 && lose_voters(&mut world, &mut hosts)?;
-        // A lost voter stays a voter until there is a node that can replace it.
-        least_size = if is_lost { params.nodes as u64 } else { 2 };
-        let restarts = if is_lost { 0 } else { world.between(0, 2 * hosts.len() as u64) };
+        let restarts = if faulty.is_empty() { world.between(0, 2 * hosts.len() as u64) } else { 0 };
         shrink(&mut world, &mut hosts, restarts)?;
+        for host in faulty {
+            world.hosts[host].running.clone().into_iter().for_each(|process| world.stop(process));
+        }
         let waited = world.await_leader("after nodes have left", leader_within)?;
         if lease_ms <= 2_000 {
             report.figure("leader_ms", ms(waited));
@@ -55,22 +58,33 @@ fn scale(params: Params) -> Outcome {
     report.close(world)
 }
 
-/// A minority of the voters crashes for good. Returns `false`, and does nothing, if there is only one voter, or if a
-/// voter does not know yet that it is one: it would leave at once, as if it were lost, too.
-fn lose_voters(world: &mut World, hosts: &mut Vec<HostId>) -> Result<bool, Violation> {
+/// In some runs, a minority of the voters crashes for good, or the disk of one voter stalls for good. Returns the hosts
+/// of these voters, and removes them from `hosts`.
+///
+/// Nothing fails if there is only one voter, or if a voter does not know yet that it is one: it would leave at once, as
+/// if it were lost, too.
+fn fail_voters(world: &mut World, hosts: &mut Vec<HostId>) -> Result<Vec<HostId>, Violation> {
     let mut voters = world.voters(world.judge.elected()[0]);
     let knows_vote = |host: &HostId| world.voters(process_on(world, *host)).contains(host);
-    if voters.len() == 1 || !voters.iter().all(knows_vote) {
-        return Ok(false);
+    if voters.len() == 1 || !voters.iter().all(knows_vote) || world.rng.below(3) == 0 {
+        return Ok(Vec::new());
     }
-    for _ in 0..world.between(1, voters.len() as u64 / 2) {
+    let stalls = world.rng.below(2) == 0;
+    let count = if stalls { 1 } else { world.between(1, voters.len() as u64 / 2) };
+    let mut faulty = Vec::new();
+    for _ in 0..count {
         let host = voters.swap_remove(world.rng.below(voters.len() as u32) as usize);
-        world.stop(process_on(world, host));
-        hosts.retain(|other| *other != host);
+        if stalls {
+            world.hosts[host].disk.stalled_until = world.now + 3_600 * SECOND;
+        } else {
+            world.stop(process_on(world, host));
+        }
+        faulty.push(host);
     }
+    hosts.retain(|host| !faulty.contains(host));
     let pause = pick(world, &[0, 100 * MS, 3 * SECOND, 60 * SECOND]);
     world.run_for(pause)?;
-    Ok(true)
+    Ok(faulty)
 }
 
 /// Some nodes crash and restart, and some leave, in random order. A node that restarts while it leaves is told to leave
