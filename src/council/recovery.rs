@@ -134,7 +134,8 @@ impl Council {
         }
     }
 
-    pub(super) fn wait_for_longest_promise(&mut self, now: &Now) {
+    /// This leader does not claim to lead before the longest promise from now has ended.
+    pub(crate) fn wait_for_longest_promise(&mut self, now: &Now) {
         let now = self.usable(now);
         let mut longest = now.longest_promise(&self.limits());
         if now.window.is_none() {

@@ -62,11 +62,11 @@ impl<const N: usize> Node<N> {
         self.announcements.unrelated_council(&self.protocols, self.now)
     }
 
-    /// The leader of that [other council](Self::other_council), if it is a live member. While there is one, this node
-    /// refuses a forced recovery of its own council.
+    /// The leader of such an [other council](Self::other_council), if it is a live member. While there is one, this
+    /// node refuses a forced recovery of its own council.
     #[must_use]
-    pub fn other_leader(&self, now: Instant) -> Option<Address> {
-        self.announcements.unrelated_leader(&self.protocols, now)
+    pub fn other_leader(&self) -> Option<Address> {
+        self.announcements.unrelated_leader(&self.protocols)
     }
 
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no

@@ -113,7 +113,7 @@ pub(super) fn check<const N: usize>(
     let council = &protocols.council;
     let voters = find_voters(protocols, announcements, now);
     // Councils that were founded separately do not become one, so both would have a leader for good.
-    if announcements.unrelated_leader(protocols, now).is_some() {
+    if announcements.unrelated_leader(protocols).is_some() {
         return Err(RecoverError::Majority);
     }
     if let Some(holder) = announcements.state_holder(protocols) {

@@ -55,7 +55,6 @@ impl Shutdown {
         protocols: &mut Protocols<N>,
         announcements: &Announcements,
         id_conflicts: &IdConflicts,
-        watch: &VoterWatch,
         ending: Ending,
         now: Instant,
     ) -> bool {
@@ -84,7 +83,7 @@ impl Shutdown {
         let may_have_successor = is_replaceable
             || has_just_started
             || council.awaits_learners()
-            || can_member_take_over(protocols, id_conflicts, watch, now);
+            || can_member_take_over(protocols, id_conflicts, is_leaving, now);
         let lacks_successor = keeps_vote || !may_have_successor;
         let has_uncommitted_version = council.committed() != council.record().state.id;
         let is_needed = is_replaceable
@@ -134,16 +133,24 @@ impl Shutdown {
 fn can_member_take_over<const N: usize>(
     protocols: &Protocols<N>,
     id_conflicts: &IdConflicts,
-    watch: &VoterWatch,
+    is_leaving: bool,
     now: Instant,
 ) -> bool {
     let mut others = protocols.swim.members_with_last_change().filter(|(member, _)| !member.own);
     others.any(|row| {
-        let (member, _) = row;
-        let other = possible_voter(protocols, id_conflicts, watch, false, now, row);
-        // `answers` can be false for a new member whose id is still unknown, and for a suspect. Both may answer soon.
-        let is_new = member.state == State::Alive && member.id == NOBODY;
-        other.is_suitable && (other.answers || is_new || member.state == State::Suspect)
+        let (member, since) = row;
+        // A disk that has stalled may answer again, so what the leader has seen of the disks does not count.
+        let other =
+            possible_voter(protocols, id_conflicts, &VoterWatch::NONE, is_leaving, now, row);
+        let may_answer_soon = match member.state {
+            // The id of a new member may still be unknown.
+            State::Alive => member.id == NOBODY,
+            State::Suspect => true,
+            // The member may only be restarting.
+            State::Failed => is_leaving && now.since(since) < EXTRA_TIMEOUT,
+            State::Left => false,
+        };
+        other.is_suitable && (other.answers || may_answer_soon)
     })
 }
 

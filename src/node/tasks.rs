@@ -98,8 +98,7 @@ impl Tasks {
             announcements.start_telling_voters(protocols, now);
             next_run = next_run.min(now + VOTER_CHECK_INTERVAL);
         }
-        let (watch, ending) = (&self.watch, self.ending);
-        if self.shutdown.run(protocols, announcements, id_conflicts, watch, ending, now) {
+        if self.shutdown.run(protocols, announcements, id_conflicts, self.ending, now) {
             next_run = now + RETRY_INTERVAL;
         }
         self.next_run = next_run;

@@ -32,6 +32,7 @@ mod restarts;
 mod restored_disks;
 mod sealed;
 mod shutdown;
+mod shutdown_faults;
 mod tokens;
 mod unrelated_councils;
 

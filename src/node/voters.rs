@@ -76,8 +76,7 @@ pub(super) fn update_voters<const N: usize>(
         |voter: &Voter| swim.member(voter.address).is_some_and(|it| it.state == State::Alive);
     protocols.council.note_seeming_dead(|voter| !is_alive(voter));
     watch.observe(&protocols.council, &clocks);
-    let is_gone = |voter: &Voter| watch.is_useless(now, voter.id) || !is_live(swim, voter);
-    protocols.council.abandon_change_if(&clocks, &is_gone);
+    protocols.council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));
     let state = &protocols.council.record().state;
     if state.configuration.is_joint() || protocols.council.update_addresses(&clocks) {
         return;

@@ -19,15 +19,17 @@ impl fmt::Display for Refusal {
         let Some(leader) = self.other_leader else { return self.error.fmt(f) };
         write!(
             f,
-            "{leader} leads another council here, so a recovery would make a second leader. midge status says how to \
-             have one cluster"
+            "{leader} leads another council here, so a recovery would make a second leader. To join that council, stop \
+             midge on this node, remove the file `council` from its state directory, and start it. This node then has \
+             no vote in its former council"
         )
     }
 }
 
 impl<const N: usize> Api<'_, N> {
     pub(super) fn explain_refusal(&self, error: RecoverError) -> Refusal {
-        Refusal { error, other_leader: self.node.other_leader(self.now) }
+        let has_leader = self.node.leader(self.now, None).leader.is_some();
+        Refusal { error, other_leader: self.node.other_leader().filter(|_| !has_leader) }
     }
 
     pub(super) fn recover(

@@ -96,6 +96,8 @@ struct UnrelatedCouncil {
     told_at: Instant,
     /// The leader that the member has announced.
     leader: Voter,
+    /// That leader has said that it leads no more.
+    is_leadership_over: bool,
 }
 
 impl Announcements {
@@ -122,6 +124,7 @@ impl Announcements {
             id: NOBODY,
             told_at: Instant::ZERO,
             leader: Voter { id: NOBODY, address: Address::NONE },
+            is_leadership_over: false,
         },
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
@@ -165,6 +168,10 @@ impl Announcements {
         }
         self.told.note(protocols.council.record().cluster, &announcement);
         if is_leaderless {
+            let other = &mut self.unrelated;
+            let is_of_leader = announcement.addresses.first() == Some(&other.leader.address);
+            other.is_leadership_over |=
+                is_of_leader && cluster == other.cluster && id.term >= other.term;
             // An announcement without a leader tells of a council that a member remembers or is about to found.
             return self.handle_leaderless_announcement(protocols, now, from, announcement);
         }
@@ -327,7 +334,22 @@ impl Announcements {
             let address = announcement.leader().unwrap_or(Address::NONE);
             let leader = Voter { id: announcement.leader_id, address };
             let (cluster, term) = (announcement.cluster, announcement.id.term);
-            self.unrelated = UnrelatedCouncil { cluster, term, member, id, told_at: now, leader };
+            let known = &self.unrelated;
+            // Other members may repeat an old announcement.
+            let is_old = known.cluster == cluster && term <= known.term && member != address;
+            self.unrelated = if is_old {
+                UnrelatedCouncil { member, id, told_at: now, ..*known }
+            } else {
+                UnrelatedCouncil {
+                    cluster,
+                    term,
+                    member,
+                    id,
+                    told_at: now,
+                    leader,
+                    is_leadership_over: false,
+                }
+            };
         } else if member == self.unrelated.member {
             self.unrelated.member = Address::NONE;
         }
@@ -345,15 +367,16 @@ impl Announcements {
         (is_recent && row.is_live() && row.id == id).then_some(member)
     }
 
-    /// The leader of that [unrelated council](Self::unrelated_council), if it is a live member.
+    /// The last announced leader of an unrelated council, if it is a live member, and has not said that it leads no
+    /// more. In a large cluster, minutes may pass between two announcements, so this does not expire.
     pub(super) fn unrelated_leader<const N: usize>(
         &self,
         protocols: &Protocols<N>,
-        now: Instant,
     ) -> Option<Address> {
-        let leader = self.unrelated.leader;
-        let is_there = self.unrelated_council(protocols, now).is_some();
-        (is_there && is_live(&protocols.swim, &leader)).then_some(leader.address)
+        let UnrelatedCouncil { cluster, term, leader, is_leadership_over, .. } = self.unrelated;
+        let is_unrelated = protocols.council.relation_to(cluster, term) == Relation::Unrelated;
+        let leads = !is_leadership_over && is_live(&protocols.swim, &leader);
+        (is_unrelated && leads).then_some(leader.address)
     }
 
     /// The cluster id and the term of the unrelated council that was announced last.

@@ -137,14 +137,15 @@ impl Announcements {
             let council = &mut protocols.council;
             // The successor has this time to elect a leader.
             if waited < Duration::from_millis(promise_ms.into()) + ELECTION_TIME {
-                // Until the leader of the successor answers, this node neither leads nor starts an election. If there
-                // is no such leader, only a leadership that has lasted for a while goes on. A new one would have a lower
-                // token than the successor had.
-                let has_lasted = council
-                    .elected_at()
-                    .is_some_and(|at| self.successor.told_at.since(at) >= ELECTION_TIME);
-                if may_answer || !has_lasted {
-                    council.postpone_election(&clocks);
+                // Until the leader of the successor answers, this node neither leads nor starts an election.
+                if may_answer {
+                    return council.postpone_election(&clocks);
+                }
+                // A new leader does not claim to lead meanwhile, because its token is lower than those of the successor.
+                // It stays elected, so that restarted voters do not give up their council.
+                let is_new = |at| self.successor.told_at.since(at) < ELECTION_TIME;
+                if council.elected_at().is_some_and(is_new) {
+                    council.wait_for_longest_promise(&clocks);
                 }
                 return;
             }

@@ -227,7 +227,7 @@ fn node_that_may_be_cut_off_ends_no_council() {
     let mut cluster = Cluster::founded(1);
     cluster.run(10_000);
     cluster.hosts[1].cut = true;
-    cluster.run(20_000);
+    cluster.run(40_000);
     assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1].into()));
     let mut record = cluster.hosts[0].disk.clone();
     for restarts in [false, true] {

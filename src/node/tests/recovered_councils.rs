@@ -521,8 +521,7 @@ fn paused_only_voter_stops_leading_when_it_hears_of_the_recovered_council() {
     let last = recover_and_lose(&mut cluster, 2);
     cluster.hosts.push(paused);
     cluster.run_until("it has heard of the recovery", |cluster| {
-        let node = &cluster.hosts[1].node;
-        node.announcements.told_of_successor(node.council()).0 > Term::ZERO
+        has_heard_of_successor(&cluster.hosts[1])
     });
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     assert!(cluster.token(cluster.leader().unwrap()) > last.token());
@@ -544,4 +543,31 @@ fn recovery_on_a_voter_that_missed_two_recoveries_replaces_both() {
     cluster.hosts[0].cut = false;
     cluster.run(15_000);
     assert!(recover_and_lose(&mut cluster, 3) > last);
+}
+
+/// One voter returns, and hears of the lost recovered council. The other two restart soon after that. They wait only
+/// briefly for a leader of their own council, so the first one must not delay its election.
+#[test]
+fn voters_keep_their_council_if_some_restart_beside_a_member_of_the_lost_recovered_one() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(10_000);
+    cluster.lose_voters();
+    let last = recover_and_lose(&mut cluster, 4);
+    cluster.hosts[0].cut = false;
+    cluster.run_until("the voter has heard of the recovery", |cluster| {
+        has_heard_of_successor(&cluster.hosts[0])
+    });
+    cluster.run(5_000);
+    for host in [2, 3] {
+        let disk = cluster.remove(1).disk;
+        cluster.start(host, disk.as_ref());
+    }
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+fn has_heard_of_successor(host: &Host) -> bool {
+    host.node.announcements.told_of_successor(host.node.council()).0 > Term::ZERO
 }

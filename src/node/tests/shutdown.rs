@@ -217,7 +217,7 @@ fn new_leader_whose_voter_leaves_does_not_believe_that_it_was_paused() {
     assert!(cluster.hosts.iter().all(|host| awake_since(host) == START));
 }
 
-fn with_lease(lease_ms: u32, others: u8) -> Cluster {
+pub(super) fn with_lease(lease_ms: u32, others: u8) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.start(1, None);
     cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
@@ -580,118 +580,4 @@ fn voter_that_is_about_to_exit_does_not_take_over() {
     cluster.hosts[0].cut = true;
     let ms = cluster.run_until("the next leader", |cluster| cluster.leader().is_some());
     assert_eq!(cluster.leader(), Some(2), "after {ms} ms");
-}
-
-/// The node has no seeds. It learns of the other member only when that one sends it a datagram.
-#[test]
-fn only_voter_that_leaves_right_after_its_restart_is_replaced() {
-    for lease_ms in [1_000, 200_000] {
-        let mut cluster = Cluster::new();
-        cluster.start(1, None);
-        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
-        cluster.start(2, None);
-        cluster.run(10_000);
-        let (voter, member) = (cluster.remove(0), cluster.remove(0));
-        cluster.start(1, voter.disk.as_ref());
-        cluster.hosts.push(member);
-        cluster.hosts[0].node.leave(cluster.now);
-        let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
-        assert!(ms <= 10_000, "{ms} ms");
-        cluster.remove(0);
-        cluster.run(2 * u64::from(lease_ms));
-        assert_eq!(cluster.leader(), Some(0));
-    }
-}
-
-/// The leader and another voter leave, or all three voters. One node stays. The machine of the leader may be switched
-/// off at any time, so the leader must never be the only voter.
-#[test]
-fn leader_that_leaves_with_other_voters_makes_the_remaining_node_the_only_voter() {
-    for others in [2, 3] {
-        let mut cluster = Cluster::founded(others);
-        cluster.run(40_000);
-        let mut leaving = cluster.voters(0);
-        leaving.truncate(others.into());
-        // Without a delay, all steps would happen at the same instant.
-        cluster.distant = [(1, Duration::from_millis(5))].to_vec();
-        for host in &leaving {
-            let (at, now) = (cluster.position(*host), cluster.now);
-            cluster.hosts[at].node.leave(now);
-        }
-        let ms = cluster.run_until("they have left", |cluster| {
-            let is_only_voter = |host: &Host| host.node.council().is_only_voter();
-            let mut nodes = leaving.iter().map(|host| &cluster.hosts[cluster.position(*host)]);
-            assert!(!nodes.clone().any(is_only_voter));
-            nodes.all(|host| host.node.has_left())
-        });
-        assert!(ms <= 4_500, "{ms} ms");
-        cluster.hosts.retain(|host| !host.node.has_left());
-        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
-    }
-}
-
-/// Both followers restart between two heartbeats, so each of them would vote for the other.
-#[test]
-fn restarted_voter_that_leaves_does_not_depose_the_leader() {
-    let mut cluster = with_lease(60_000, 2);
-    cluster.run_until("a heartbeat", |cluster| {
-        let heard = cluster.hosts[1].node.council().last_leader();
-        heard.is_some_and(|(.., at)| cluster.now.since(at) < Duration::from_millis(10))
-    });
-    for host in [2, 3] {
-        let disk = cluster.remove(1).disk;
-        cluster.start(host, disk.as_ref());
-    }
-    cluster.hosts[1].node.leave(cluster.now);
-    cluster.run_until("it has left", |cluster| {
-        assert_eq!(cluster.leader(), Some(0));
-        cluster.hosts[1].node.has_left()
-    });
-}
-
-/// With this lease, the leader would miss the answers of the failed voter only after 30 s.
-#[test]
-fn leader_does_not_transfer_its_leadership_to_a_voter_that_has_failed() {
-    for failed in [1, 2] {
-        let mut cluster = with_lease(60_000, 2);
-        cluster.remove(failed);
-        cluster.run(12_000);
-        cluster.hosts[0].node.stop(cluster.now);
-        cluster.run(2_000);
-        assert_eq!(cluster.leader(), Some(1));
-    }
-}
-
-#[test]
-fn leader_repeats_a_lost_transfer_within_a_second() {
-    for cut_off in [2, 3] {
-        let mut cluster = with_lease(60_000, 2);
-        cluster.walls = [[1, cut_off]].to_vec();
-        cluster.hosts[0].node.stop(cluster.now);
-        cluster.run(1);
-        cluster.walls.clear();
-        cluster.run(1_100);
-        assert!(cluster.leader().is_some_and(|leader| leader != 0));
-    }
-}
-
-/// The oldest members lack the clock that they need. If the leader waited 10 s for each of them, it would have to leave
-/// before it tried the last member.
-#[test]
-fn only_voter_that_leaves_passes_over_members_that_cannot_vote() {
-    let mut cluster = Cluster::new();
-    cluster.start(1, None);
-    cluster.hosts[0]
-        .node
-        .found_by_claim(cluster.now, Constants { voters: 1, ..Constants::DEFAULT })
-        .unwrap();
-    cluster.need_clocks = (2..=9).collect();
-    for host in 2..=10 {
-        cluster.start(host, None);
-        cluster.run(1_000);
-    }
-    cluster.hosts[0].node.leave(cluster.now);
-    let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
-    assert!(ms <= 4_500, "{ms} ms");
-    assert_eq!(cluster.leader(), Some(9));
 }

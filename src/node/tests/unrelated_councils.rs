@@ -423,22 +423,32 @@ fn two_councils_in_one_cluster_are_reported_until_one_has_ended() {
     assert!(cluster.hosts.iter().all(|host| host.node.announcement().leader() == Some(address(1))));
 }
 
-/// An operator has started over with a new cluster, but one of the old voters was off, and has kept its record.
+/// An operator has started over with a new cluster, but one of the old voters was off, and has kept its record. In a
+/// cluster of this size, that voter hears of the other leader less than once a minute.
 #[test]
 fn recovery_is_refused_while_a_member_leads_another_council() {
     let mut old = Cluster::with_voters_in_2027();
     let disk = old.remove(2).disk;
     let now = old.now + Duration::from_secs(600);
     let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
-    cluster.start(1, None);
+    cluster.start(11, None);
     cluster.found_at_once(0);
-    cluster.start(2, None);
+    for host in 12..=24 {
+        cluster.start(host, None);
+    }
+    cluster.run(20_000);
     let returned = cluster.start(3, disk.as_ref());
-    cluster.run(30_000);
-    let node = &mut cluster.hosts[returned].node;
-    assert_eq!(node.other_leader(cluster.now), Some(address(1)));
-    assert_eq!(node.recover(cluster.now), Err(RecoverError::Majority));
-    cluster.hosts[0].cut = true;
+    for _ in 0..80 {
+        cluster.run(5_000);
+        let node = &mut cluster.hosts[returned].node;
+        assert_eq!(node.other_leader(), Some(address(11)));
+        assert_eq!(node.recover(cluster.now), Err(RecoverError::Majority));
+    }
+    // The other leader loses its quorum, but stays alive.
+    for host in cluster.voters(0).split_off(1) {
+        let at = cluster.position(host);
+        cluster.hosts[at].cut = true;
+    }
     cluster.run(20_000);
     assert_eq!(cluster.hosts[returned].node.check_recovery(cluster.now), Ok(()));
 }

@@ -96,6 +96,22 @@ fn status_names_the_leader_or_the_missing_voters() {
 }
 
 #[test]
+fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
+    let mut cluster = started(2);
+    for node in &mut cluster.nodes {
+        node.drop_seed(address(0));
+        node.found_by_claim(START, Constants::DEFAULT).unwrap();
+    }
+    cluster.run(Duration::from_secs(1));
+    cluster.nodes[0].stop_leading(cluster.now);
+    cluster.nodes[1].join(cluster.now, address(0)).unwrap();
+    cluster.run(Duration::from_secs(20));
+    let text = world(cluster).text("/v1/recover");
+    assert!(text.contains("No recovery here: 10.0.0.2:6434 leads another council here"), "{text}");
+    assert!(text.contains("This node then has no vote in its former council"), "{text}");
+}
+
+#[test]
 fn status_names_a_member_of_another_council() {
     let mut cluster = started(2);
     for node in &mut cluster.nodes {

@@ -46,7 +46,9 @@ fn scale(params: Params) -> Outcome {
         // If a leader restarts while it makes a lost node a voter, only a forced recovery helps. So there are no
         // restarts after a loss.
         let restarts = if faulty.is_empty() { world.between(0, 2 * hosts.len() as u64) } else { 0 };
-        shrink(&mut world, &mut hosts, restarts)?;
+        let mut steps = vec![Step::Restart; restarts as usize];
+        steps.extend((faulty.is_empty() && world.rng.below(2) == 0).then_some(Step::Stall));
+        shrink(&mut world, &mut hosts, steps)?;
         for host in faulty {
             world.hosts[host].running.clone().into_iter().for_each(|process| world.stop(process));
         }
@@ -87,18 +89,20 @@ fn fail_voters(world: &mut World, hosts: &mut Vec<HostId>) -> Result<Vec<HostId>
     Ok(faulty)
 }
 
-/// Some nodes crash and restart, and some leave, in random order. A node that restarts while it leaves is told to leave
-/// again. Returns when these nodes have left.
-fn shrink(world: &mut World, hosts: &mut Vec<HostId>, restarts: u64) -> Result<(), Violation> {
+/// Some nodes leave, in random order with the other `steps`. Returns when these nodes have left.
+fn shrink(
+    world: &mut World,
+    hosts: &mut Vec<HostId>,
+    mut steps: Vec<Step>,
+) -> Result<(), Violation> {
     let longest_pause = pick(world, &[0, 2 * MS, 100 * MS, 2 * SECOND]);
-    let mut steps = vec![Step::Restart; restarts as usize];
     steps.extend((0..world.between(1, hosts.len() as u64 - 1)).map(|_| Step::Leave));
     let mut leaving = Vec::new();
     while !steps.is_empty() {
         let step = steps.swap_remove(world.rng.below(steps.len() as u32) as usize);
+        let all: Vec<HostId> = hosts.iter().chain(&leaving).copied().collect();
         match step {
             Step::Restart => {
-                let all: Vec<HostId> = hosts.iter().chain(&leaving).copied().collect();
                 let host = pick(world, &all);
                 let Some(&process) = world.hosts[host].running.first() else { continue };
                 world.stop(process);
@@ -106,6 +110,11 @@ fn shrink(world: &mut World, hosts: &mut Vec<HostId>, restarts: u64) -> Result<(
                 if leaving.contains(&host) {
                     world.leave(process);
                 }
+            }
+            Step::Stall => {
+                let host = pick(world, &all);
+                world.hosts[host].disk.stalled_until =
+                    world.now + world.between(SECOND, 8 * SECOND);
             }
             Step::Leave => {
                 let host = hosts.swap_remove(world.rng.below(hosts.len() as u32) as usize);
@@ -124,7 +133,10 @@ fn shrink(world: &mut World, hosts: &mut Vec<HostId>, restarts: u64) -> Result<(
 
 #[derive(Clone, Copy)]
 enum Step {
+    /// A node crashes and restarts. If it was leaving, it is told to leave again.
     Restart,
+    /// A disk stalls for some seconds.
+    Stall,
     Leave,
 }
 

@@ -1,0 +1,190 @@
+//! Nodes that leave or stop beside restarts, crashes, lost datagrams and slow disks. The scenario `council_scaling` of
+//! the simulator combines such faults at random.
+
+use std::collections::BTreeMap;
+
+use super::shutdown::with_lease;
+use super::*;
+
+impl Cluster {
+    /// Runs the cluster, and removes each node as soon as it has left.
+    fn run_and_exit(&mut self, ms: u64) {
+        for _ in 0..ms / 10 {
+            self.run(10);
+            self.hosts.retain(|host| !host.node.has_left());
+        }
+    }
+}
+
+/// The node has no seeds. It learns of the other member only when that one sends it a datagram.
+#[test]
+fn only_voter_that_leaves_right_after_its_restart_is_replaced() {
+    for lease_ms in [1_000, 200_000] {
+        let mut cluster = Cluster::new();
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
+        cluster.start(2, None);
+        cluster.run(10_000);
+        let (voter, member) = (cluster.remove(0), cluster.remove(0));
+        cluster.start(1, voter.disk.as_ref());
+        cluster.hosts.push(member);
+        cluster.hosts[0].node.leave(cluster.now);
+        let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
+        assert!(ms <= 10_000, "{ms} ms");
+        cluster.remove(0);
+        cluster.run(2 * u64::from(lease_ms));
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// The leader and another voter leave, or all three voters. One node stays. The machine of the leader may be switched
+/// off at any time, so the leader must never be the only voter.
+#[test]
+fn leader_that_leaves_with_other_voters_makes_the_remaining_node_the_only_voter() {
+    for others in [2, 3] {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(40_000);
+        let mut leaving = cluster.voters(0);
+        leaving.truncate(others.into());
+        // Without a delay, all steps would happen at the same instant.
+        cluster.distant = [(1, Duration::from_millis(5))].to_vec();
+        for host in &leaving {
+            let (at, now) = (cluster.position(*host), cluster.now);
+            cluster.hosts[at].node.leave(now);
+        }
+        let ms = cluster.run_until("they have left", |cluster| {
+            let is_only_voter = |host: &Host| host.node.council().is_only_voter();
+            let mut nodes = leaving.iter().map(|host| &cluster.hosts[cluster.position(*host)]);
+            assert!(!nodes.clone().any(is_only_voter));
+            nodes.all(|host| host.node.has_left())
+        });
+        assert!(ms <= 4_500, "{ms} ms");
+        cluster.hosts.retain(|host| !host.node.has_left());
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+    }
+}
+
+/// Both followers restart between two heartbeats, so each of them would vote for the other.
+#[test]
+fn restarted_voter_that_leaves_does_not_depose_the_leader() {
+    let mut cluster = with_lease(60_000, 2);
+    cluster.run_until("a heartbeat", |cluster| {
+        let heard = cluster.hosts[1].node.council().last_leader();
+        heard.is_some_and(|(.., at)| cluster.now.since(at) < Duration::from_millis(10))
+    });
+    for host in [2, 3] {
+        let disk = cluster.remove(1).disk;
+        cluster.start(host, disk.as_ref());
+    }
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_until("it has left", |cluster| {
+        assert_eq!(cluster.leader(), Some(0));
+        cluster.hosts[1].node.has_left()
+    });
+}
+
+/// With this lease, the leader would miss the answers of the failed voter only after 30 s.
+#[test]
+fn leader_does_not_transfer_its_leadership_to_a_voter_that_has_failed() {
+    for failed in [1, 2] {
+        let mut cluster = with_lease(60_000, 2);
+        cluster.remove(failed);
+        cluster.run(12_000);
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(2_000);
+        assert_eq!(cluster.leader(), Some(1));
+    }
+}
+
+#[test]
+fn leader_repeats_a_lost_transfer_within_a_second() {
+    for cut_off in [2, 3] {
+        let mut cluster = with_lease(60_000, 2);
+        cluster.walls = [[1, cut_off]].to_vec();
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(1);
+        cluster.walls.clear();
+        cluster.run(1_100);
+        assert!(cluster.leader().is_some_and(|leader| leader != 0));
+    }
+}
+
+/// The oldest members lack the clock that they need. If the leader waited 10 s for each of them, it would have to leave
+/// before it tried the last member.
+#[test]
+fn only_voter_that_leaves_passes_over_members_that_cannot_vote() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    cluster.hosts[0]
+        .node
+        .found_by_claim(cluster.now, Constants { voters: 1, ..Constants::DEFAULT })
+        .unwrap();
+    cluster.need_clocks = (2..=9).collect();
+    for host in 2..=10 {
+        cluster.start(host, None);
+        cluster.run(1_000);
+    }
+    cluster.hosts[0].node.leave(cluster.now);
+    let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
+    assert!(ms <= 4_500, "{ms} ms");
+    assert_eq!(cluster.leader(), Some(9));
+}
+
+#[test]
+fn only_voter_waits_for_a_successor_whose_disk_stalls_during_the_change() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.distant = [(1, Duration::from_millis(5))].to_vec();
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("the joint configuration", |cluster| {
+        cluster.hosts[0].node.council().record().state.configuration.is_joint()
+    });
+    cluster.hosts[1].disk_hangs = true;
+    cluster.run_and_exit(7_000);
+    cluster.hosts.last_mut().unwrap().disk_hangs = false;
+    cluster.run_and_exit(30_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}
+
+/// Each write takes so long that the leader takes all disks for stalled.
+#[test]
+fn voters_are_replaced_although_all_disks_are_very_slow() {
+    const WRITE: Duration = Duration::from_millis(5_500);
+    for (others, leaving) in [(1, 0..1), (2, 1..3)] {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(10_000);
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = true);
+        let now = cluster.now;
+        cluster.hosts[leaving].iter_mut().for_each(|host| host.node.leave(now));
+        // For each host, the change that its disk writes, and when the write ends.
+        let mut writes = BTreeMap::new();
+        for _ in 0..3_000 {
+            let now = cluster.now;
+            for host in &mut cluster.hosts {
+                let Some((newest, _)) = host.node.poll_persist() else { continue };
+                let key = host.address.octets()[15];
+                let (change, end) = *writes.entry(key).or_insert((newest, now + WRITE));
+                if now >= end {
+                    writes.remove(&key);
+                    host.node.handle_persisted(now, change);
+                }
+            }
+            cluster.run_and_exit(20);
+        }
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{others}");
+    }
+}
+
+/// The restart takes so long that the other two see the third voter fail.
+#[test]
+fn two_voters_that_leave_wait_for_the_third_one_while_it_restarts() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let disk = cluster.remove(2).disk;
+    let now = cluster.now;
+    cluster.hosts.iter_mut().for_each(|host| host.node.leave(now));
+    cluster.run_and_exit(12_000);
+    cluster.start(3, disk.as_ref());
+    cluster.run_and_exit(30_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}
