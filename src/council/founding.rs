@@ -74,6 +74,11 @@ impl Council {
         }
     }
 
+    /// Ends the wait of [`wait_for_other_council`](Self::wait_for_other_council) for the next election timeout.
+    pub(crate) const fn end_wait_for_other_council(&mut self) {
+        self.election.set_earliest(Instant::ZERO);
+    }
+
     /// Another node has founded a council with the version `founded`, and wants to join this council instead. It joins
     /// only if fencing tokens are greater here than in its own council. If they are not, and this node leads, this node
     /// starts an election in a greater term, and returns `true`.

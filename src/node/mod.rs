@@ -61,7 +61,6 @@ use announcements::Announcements;
 use clock::Reading;
 #[allow(deprecated, reason = "these are the names of the last release")]
 pub use deprecated::{Beacon, Seen, ask};
-use founding::DISCOVERY_TIME;
 pub use founding::FoundError;
 use id_conflicts::IdConflicts;
 pub use leadership::{Leadership, Validity, VoterStatus};
@@ -161,9 +160,8 @@ impl<const N: usize> Node<N> {
         let council = &mut self.protocols.council;
         if council.may_have_given_up_founding() {
             // The record may be from a council that this node gave up before the restart. So the node waits for news of
-            // another council. By rule 9 of `docs/council.md`, it cannot lead before the longest promise is over. But
-            // it may have to hand the council over before that, so it waits no longer than a new founder does.
-            let until = now + council.record().state.constants.promise().min(DISCOVERY_TIME);
+            // another council. This costs no time: by rule 9 of `docs/council.md`, it cannot lead earlier anyway.
+            let until = now + council.record().state.constants.promise();
             council.wait_for_other_council(&Now { mono: now, window: None }, until);
             self.tasks.schedule(now);
         }

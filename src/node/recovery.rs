@@ -116,6 +116,9 @@ pub(super) fn check<const N: usize>(
     if announcements.unrelated_leader(protocols).is_some() {
         return Err(RecoverError::Majority);
     }
+    if announcements.may_unrelated_council_elect(protocols, now) {
+        return Err(RecoverError::Suspected);
+    }
     if let Some(holder) = announcements.state_holder(protocols) {
         return Err(RecoverError::Newer(holder));
     }

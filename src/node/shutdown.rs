@@ -115,6 +115,10 @@ impl Shutdown {
             && protocols.has_waited_for_councils(now)
             && !announcements.names_live_leader(protocols)
         {
+            if !announcements.has_heard_of_unrelated_council() {
+                // The members have told this node of no council that it could have given its own up for.
+                protocols.council.end_wait_for_other_council();
+            }
             protocols.council.hurry_election(now);
             return true;
         }
@@ -143,8 +147,9 @@ fn can_member_take_over<const N: usize>(
         let other =
             possible_voter(protocols, id_conflicts, &VoterWatch::NONE, is_leaving, now, row);
         let may_answer_soon = match member.state {
-            // The id of a new member may still be unknown.
-            State::Alive => member.id == NOBODY,
+            // The id of a new member may still be unknown. A successor that has just returned has not answered for a
+            // while, and needs this node until it has the last version.
+            State::Alive => member.id == NOBODY || protocols.council.may_still_have_vote(),
             State::Suspect => true,
             // The member may only be restarting.
             State::Failed => is_leaving && now.since(since) < EXTRA_TIMEOUT,

@@ -51,8 +51,8 @@ pub(super) struct VoterWatch {
     timeout: Duration,
     /// `timeout`, or [`DISK_STALL`] while a voter leaves.
     disk_timeout: Duration,
-    /// Whether `take_second_chance` has returned `true` in this term.
-    has_given_second_chance: bool,
+    /// When `take_second_chance` last returned `true` in this term.
+    second_chance_at: Option<Instant>,
     /// Since when a voter has been about to give up its vote.
     leaving_since: Option<Instant>,
     seen: Vec<Seen, COUNCIL_PEERS>,
@@ -65,7 +65,7 @@ impl VoterWatch {
         checked_at: Instant::ZERO,
         timeout: Duration::ZERO,
         disk_timeout: Duration::ZERO,
-        has_given_second_chance: false,
+        second_chance_at: None,
         leaving_since: None,
         seen: Vec::new(),
     };
@@ -123,14 +123,19 @@ impl VoterWatch {
         self.leaving_since.unwrap_or(now)
     }
 
-    /// When the only voter leaves, members that failed to become voters may try once more. Returns `true` at the first
-    /// call in a term, and `false` after that.
-    pub(super) fn take_second_chance(&mut self) -> bool {
-        !core::mem::replace(&mut self.has_given_second_chance, true)
+    /// Returns whether members that failed to become voters may try again, while the only voter leaves. They may once
+    /// in a term, and again whenever one has taken too long since then: its disk may answer later.
+    pub(super) fn take_second_chance(&mut self, council: &Council, now: Instant) -> bool {
+        let is_due = council.has_failed_learners(now)
+            && self.second_chance_at.is_none_or(|at| council.has_slow_learners(now, at));
+        if is_due {
+            self.second_chance_at = Some(now);
+        }
+        is_due
     }
 
     pub(super) const fn has_given_second_chance(&self) -> bool {
-        self.has_given_second_chance
+        self.second_chance_at.is_some()
     }
 
     /// Notes that the only voter checks its disk. It stores its record again, without a new version.

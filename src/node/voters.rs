@@ -165,9 +165,9 @@ pub(super) fn update_voters<const N: usize>(
     };
     let lacks_successor =
         chosen.is_none() && is_leaving && is_only_voter && !protocols.council.awaits_learners();
-    if lacks_successor && protocols.council.has_failed_learners(now) && watch.take_second_chance() {
+    if lacks_successor && watch.take_second_chance(&protocols.council, now) {
         // The leader passes over members that have lately failed to become voters, for example because they are too far
-        // away. The distance of an only voter does not matter, so the leader tries these members once more.
+        // away. The distance of an only voter does not matter, so the leader tries these members again.
         protocols.council.forget_failed_learners();
     }
     if let Some(chosen) = chosen {

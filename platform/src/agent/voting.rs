@@ -333,7 +333,7 @@ impl Voting {
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
         }
-        let (Some(file), Some((_, directory, _))) = (&mut self.file, state_dir) else {
+        let (Some(file), Some((path, directory, _))) = (&mut self.file, state_dir) else {
             // Without a state directory, the record stays in memory.
             while let Some((change, _)) = node.poll_persist() {
                 node.handle_persisted(now, change);
@@ -348,10 +348,15 @@ impl Voting {
         } else {
             file.set_former(now, former);
         }
+        let lacked_reserve = file.lacks_reserve;
         while let Some(written) =
             file.run(now, poll, DISK, directory, node.poll_persist().filter(|_| !is_away))
         {
             node.handle_persisted(now, written);
+        }
+        if file.lacks_reserve && !lacked_reserve {
+            let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a restart, this node could not vote";
+            say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
         }
     }
 

@@ -6,6 +6,7 @@ use midge::Address;
 use midge::node::RecoverError;
 
 use super::Api;
+use super::summary::TO_HAVE_ONE_CLUSTER;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values};
 
 /// Why this node refuses a recovery.
@@ -19,9 +20,7 @@ impl fmt::Display for Refusal {
         let Some(leader) = self.other_leader else { return self.error.fmt(f) };
         write!(
             f,
-            "{leader} leads another council here, so a recovery would make a second leader. To join that council, stop \
-             midge on this node, remove the file `council` from its state directory, and start it. This node then has \
-             no vote in its former council"
+            "{leader} leads another council here, so a recovery would make a second leader. {TO_HAVE_ONE_CLUSTER}"
         )
     }
 }

@@ -12,6 +12,11 @@ use super::Api;
 use crate::council_file::{NewId, Trouble};
 use crate::text::printable;
 
+/// What to do if the members belong to two councils.
+pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
+To have one cluster, keep the one with the greater token (if equal, either one); stop midge on all nodes of the other \
+one, then remove the file `council` from their state directories, then start them";
+
 /// Why a node with `--require-clockbound` cannot vote or lead now.
 struct NoClock {
     constants: Constants,
@@ -103,11 +108,7 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
         if let Some(member) = self.node.other_council() {
             f.write_str("; ")?;
             self.write_names(f, &mut [member].into_iter())?;
-            f.write_str(
-                " is of another council. To have one cluster, keep the one with the greater token (if equal, either \
-                 one); stop midge on all nodes of the other one, then remove the file `council` from their state \
-                 directories, then start them",
-            )?;
+            write!(f, " is of another council. {TO_HAVE_ONE_CLUSTER}")?;
         }
         if let Some(members) = self.node.id_conflict() {
             f.write_str("; ")?;

@@ -6,8 +6,8 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, PosixFadviseAdvice, openat, posix_fadvise, renameat};
-use nix::sys::stat::Mode;
-use nix::unistd::{Whence, fdatasync, fsync, lseek};
+use nix::sys::stat::{Mode, fstat};
+use nix::unistd::{UnlinkatFlags, Whence, fdatasync, fsync, lseek, unlinkat};
 
 use super::slot::{Refusal, SLOT_BYTES, Slot};
 use crate::files::{lock, read_bytes};
@@ -116,8 +116,7 @@ impl<'a> Files<'a> {
     /// can store its record even if the disk has filled up by then.
     pub(super) fn reserve_space(&mut self) -> Result<(), Errno> {
         self.create()?;
-        let length = lseek(self.file()?, 0, Whence::SeekEnd)?;
-        if length as usize >= OFFSETS[1] as usize + SLOT_BYTES {
+        if fstat(self.file()?)?.st_size as usize >= OFFSETS[1] as usize + SLOT_BYTES {
             return Ok(());
         }
         OFFSETS.into_iter().try_for_each(|offset| self.write(offset, &[0; SLOT_BYTES]))
@@ -152,6 +151,13 @@ impl Disk for Files<'_> {
     fn create(&mut self) -> Result<(), Errno> {
         // Without the lock, the helper of an earlier agent could rename this file before it is complete.
         lock(self.open_file(NEW_NAME, OFlag::O_CREAT)?)?;
+        self.check_agent()?;
+        // The reserved files of all agents are equal, so a tool that removes duplicates may have linked them. Then this
+        // agent would overwrite the record of another one.
+        if fstat(self.file()?)?.st_nlink > 1 {
+            unlinkat(self.directory, NEW_NAME, UnlinkatFlags::NoRemoveDir)?;
+            lock(self.open_file(NEW_NAME, OFlag::O_CREAT)?)?;
+        }
         self.check_agent()
     }
 

@@ -76,17 +76,15 @@ impl fmt::Display for Trouble {
 const NEW_FILE: u8 = u8::MAX;
 
 /// The work of a helper: writes a slot or a new file, and sends the error number (errno) to the agent, or 0 if there is
-/// no error.
+/// no error. A second byte is 1 if the helper could not reserve the space for the next new file.
 fn write(socket: &Socket, work: &Work<'_>) {
     let (Some(directory), Ok(slot)) = (work.directory, work.input.try_into()) else { return };
     let place = if work.kind == NEW_FILE { Place::NewFile } else { Place::Slot(work.kind.into()) };
     let mut files = Files::new(directory, socket);
     let error = disk::write(&mut files, place, slot).err();
-    if error.is_none() {
-        // The record is safe even if there is no space for this. The next write tries again.
-        let _ = files.reserve_space();
-    }
-    let _ = socket.send(&[error.map_or(0, error_byte)]);
+    // The record is safe even if there is no space for the reserve. The next write tries again.
+    let lacks_reserve = error.is_none() && files.reserve_space().is_err();
+    let _ = socket.send(&[error.map_or(0, error_byte), lacks_reserve.into()]);
 }
 
 /// The addresses of the node that wrote the file in this directory, if that node is a voter.
@@ -126,6 +124,8 @@ pub struct CouncilFile {
     due: Instant,
     trouble: Option<Trouble>,
     errors: u32,
+    /// The last write could not reserve space. So the next agent may be unable to store its record.
+    pub(crate) lacks_reserve: bool,
     /// The content of the slot that was read or written last. A copy goes to the other slot, so that a bad sector loses
     /// no vote.
     last: Slot,
@@ -151,6 +151,7 @@ impl CouncilFile {
             due: Instant::FAR_FUTURE,
             trouble: None,
             errors: 0,
+            lacks_reserve: false,
             last: [0; SLOT_BYTES],
             copy_at: Instant::FAR_FUTURE,
             is_copying: false,
@@ -306,7 +307,7 @@ impl CouncilFile {
         // The helper closes its socket right after its answer. One event may report both, so the loop goes on until
         // nothing is left to read.
         while let Some(helper) = &self.helper {
-            let mut answer = [0];
+            let mut answer = [0; 2];
             match helper.read(&mut answer) {
                 Ok(0) => {
                     self.helper = None;
@@ -316,7 +317,8 @@ impl CouncilFile {
                 }
                 Ok(_) => {
                     self.has_answered = true;
-                    if answer == [0] {
+                    if answer[0] == 0 {
+                        self.lacks_reserve = answer[1] != 0;
                         self.next_write.finish(true);
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);

@@ -22,7 +22,7 @@ use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
 use intention::Intention;
-use memory::{RememberedCouncil, StateHolder, Told};
+use memory::{ELECTION_TIME, RememberedCouncil, StateHolder, Told};
 use successor::Successor;
 
 /// The member that made an announcement repeats it in every fourth datagram.
@@ -96,8 +96,10 @@ struct UnrelatedCouncil {
     told_at: Instant,
     /// The leader that the member has announced.
     leader: Voter,
-    /// That leader has said that it leads no more.
-    is_leadership_over: bool,
+    /// The longest promise there.
+    promise_ms: u32,
+    /// When that leader said that it leads no more; `None` = it has not.
+    retracted_at: Option<Instant>,
 }
 
 impl Announcements {
@@ -124,7 +126,8 @@ impl Announcements {
             id: NOBODY,
             told_at: Instant::ZERO,
             leader: Voter { id: NOBODY, address: Address::NONE },
-            is_leadership_over: false,
+            promise_ms: 0,
+            retracted_at: None,
         },
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
@@ -170,8 +173,9 @@ impl Announcements {
         if is_leaderless {
             let other = &mut self.unrelated;
             let is_of_leader = announcement.addresses.first() == Some(&other.leader.address);
-            other.is_leadership_over |=
-                is_of_leader && cluster == other.cluster && id.term >= other.term;
+            if is_of_leader && cluster == other.cluster && id.term >= other.term {
+                other.retracted_at.get_or_insert(now);
+            }
             // An announcement without a leader tells of a council that a member remembers or is about to found.
             return self.handle_leaderless_announcement(protocols, now, from, announcement);
         }
@@ -347,7 +351,8 @@ impl Announcements {
                     id,
                     told_at: now,
                     leader,
-                    is_leadership_over: false,
+                    promise_ms: announcement.promise_ms,
+                    retracted_at: None,
                 }
             };
         } else if member == self.unrelated.member {
@@ -373,10 +378,29 @@ impl Announcements {
         &self,
         protocols: &Protocols<N>,
     ) -> Option<Address> {
-        let UnrelatedCouncil { cluster, term, leader, is_leadership_over, .. } = self.unrelated;
+        let UnrelatedCouncil { cluster, term, leader, retracted_at, .. } = self.unrelated;
         let is_unrelated = protocols.council.relation_to(cluster, term) == Relation::Unrelated;
-        let leads = !is_leadership_over && is_live(&protocols.swim, &leader);
+        let leads = retracted_at.is_none() && is_live(&protocols.swim, &leader);
         (is_unrelated && leads).then_some(leader.address)
+    }
+
+    /// Whether an unrelated council has lost its leader so lately that its voters may still elect another one.
+    pub(super) fn may_unrelated_council_elect<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> bool {
+        let UnrelatedCouncil { cluster, term, leader, promise_ms, retracted_at, .. } =
+            self.unrelated;
+        let changed_at = protocols.swim.member_with_last_change(leader.address).map(|(_, at)| at);
+        let span = Duration::from_millis(promise_ms.into()) + ELECTION_TIME;
+        protocols.council.relation_to(cluster, term) == Relation::Unrelated
+            && retracted_at.or(changed_at).is_some_and(|lost_at| now.since(lost_at) < span)
+    }
+
+    /// Whether a member has announced an unrelated council since this node started.
+    pub(super) fn has_heard_of_unrelated_council(&self) -> bool {
+        self.other_told_at != Instant::ZERO
     }
 
     /// The cluster id and the term of the unrelated council that was announced last.

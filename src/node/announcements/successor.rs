@@ -104,12 +104,16 @@ impl Announcements {
         let Successor { told, leader, leader_id, .. } = self.successor;
         let Told { cluster, term, promise_ms } = told;
         let is_needed = to != protocols.own_address()
-            && leader != Address::NONE
             && protocols.council.relation_to(cluster, term) == Relation::Successor;
         // This node knows only the leader of the successor, not the other voters. With the lowest version of the term,
         // this announcement does not replace a complete one.
-        let id = Version { term, seq: 1 };
-        let addresses = core::iter::once(leader).collect();
+        // Without a leader, this node announces that it remembers the successor, but lacks its state.
+        let (leader_id, seq, address) = if leader == Address::NONE {
+            (NOBODY, 0, protocols.own_address())
+        } else {
+            (leader_id, 1, leader)
+        };
+        let (id, addresses) = (Version { term, seq }, core::iter::once(address).collect());
         is_needed.then_some((to, Announcement { cluster, leader_id, id, promise_ms, addresses }))
     }
 

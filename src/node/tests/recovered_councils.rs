@@ -568,6 +568,27 @@ fn voters_keep_their_council_if_some_restart_beside_a_member_of_the_lost_recover
     assert!(cluster.token(cluster.leader().unwrap()) > last.token());
 }
 
+/// Only voter 1 reaches the member, which has restarted, and knows no leader of the recovered council.
+#[test]
+fn voter_tells_its_leader_of_a_recovered_council_that_a_member_remembers() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(10_000);
+    cluster.lose_voters();
+    let last = recover_and_lose(&mut cluster, 4);
+    let disk = cluster.remove(3).disk;
+    cluster.start(5, disk.as_ref());
+    cluster.walls = [[5, 2], [5, 3]].to_vec();
+    cluster.hosts[0].cut = false;
+    cluster.run(60_000);
+    assert!(has_heard_of_successor(&cluster.hosts[0]));
+    cluster.hosts[1].cut = false;
+    cluster.hosts[2].cut = false;
+    cluster.run(60_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
 fn has_heard_of_successor(host: &Host) -> bool {
     host.node.announcements.told_of_successor(host.node.council()).0 > Term::ZERO
 }

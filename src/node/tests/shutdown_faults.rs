@@ -188,3 +188,37 @@ fn two_voters_that_leave_wait_for_the_third_one_while_it_restarts() {
     cluster.run_and_exit(30_000);
     assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
 }
+
+#[test]
+fn only_voter_stays_when_its_successor_returns_without_the_last_version() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.distant = [(1, Duration::from_millis(5))].to_vec();
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("the last step", |cluster| {
+        cluster.hosts[0].node.council().may_still_have_vote()
+    });
+    let disk = cluster.remove(1).disk;
+    cluster.run_and_exit(14_000);
+    cluster.start(2, disk.as_ref());
+    cluster.run_and_exit(30_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}
+
+/// Both members have failed to become voters before the only voter leaves.
+#[test]
+fn only_voter_tries_members_with_stalled_disks_until_its_time_is_over() {
+    for stalls_ms in [12_000, 26_000] {
+        let mut cluster = Cluster::founded(0);
+        for host in [2, 3] {
+            let at = cluster.start(host, None);
+            cluster.hosts[at].disk_hangs = true;
+        }
+        cluster.run(15_000);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_and_exit(stalls_ms);
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+        cluster.run_and_exit(30_000);
+        assert!(cluster.hosts.len() == 2 && cluster.leader().is_some(), "{stalls_ms}");
+    }
+}

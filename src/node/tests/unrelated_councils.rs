@@ -452,3 +452,38 @@ fn recovery_is_refused_while_a_member_leads_another_council() {
     cluster.run(20_000);
     assert_eq!(cluster.hosts[returned].node.check_recovery(cluster.now), Ok(()));
 }
+
+#[test]
+fn recovery_is_refused_while_another_council_elects_its_next_leader() {
+    let mut old = Cluster::with_voters_in_2027();
+    let disk = old.remove(2).disk;
+    let now = old.now + Duration::from_secs(600);
+    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    cluster.found([11, 12, 13], &[]);
+    cluster.start(3, disk.as_ref());
+    cluster.run(30_000);
+    let disk = cluster.remove(0).disk;
+    cluster.start(11, disk.as_ref());
+    for _ in 0..2_000 {
+        cluster.run(10);
+        assert!(cluster.hosts[2].node.check_recovery(cluster.now).is_err());
+    }
+}
+
+/// The founder could not lead before its longest promise of 30 s is over. Its network comes up before that.
+#[test]
+fn restarted_founder_with_a_long_lease_joins_a_council_that_it_meets_late() {
+    let mut own = Cluster::new();
+    own.start(9, None);
+    own.hosts[0].node.found_by_claim(own.now, Constants::of_lease(20_000)).unwrap();
+    own.run(1_000);
+    let now = own.now + Duration::from_secs(60);
+    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    cluster.found([1, 2, 3], &[]);
+    let founder = cluster.start(9, own.hosts[0].disk.as_ref());
+    cluster.hosts[founder].cut = true;
+    cluster.run(22_000);
+    cluster.hosts[founder].cut = false;
+    cluster.run(120_000);
+    assert_eq!(cluster.leader(), Some(0));
+}

@@ -108,7 +108,7 @@ fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
     cluster.run(Duration::from_secs(20));
     let text = world(cluster).text("/v1/recover");
     assert!(text.contains("No recovery here: 10.0.0.2:6434 leads another council here"), "{text}");
-    assert!(text.contains("This node then has no vote in its former council"), "{text}");
+    assert!(text.contains("keep the one with the greater token"), "{text}");
 }
 
 #[test]

@@ -125,6 +125,17 @@ fn record_is_not_written_if_a_newer_one_comes_before_its_write_begins() {
     assert_eq!(folder.read(), Ok((Some(record(3)), None)));
 }
 
+#[test]
+fn record_is_not_written_to_a_reserved_file_that_has_another_link() {
+    let folder = Folder::new();
+    assert_eq!(Loop::new(&folder).write((1, &record(1))), Some(1));
+    let other = folder.path.join("of-another-agent");
+    fs::hard_link(folder.new_file(), &other).unwrap();
+    assert_eq!(Loop::new(&folder).write((2, &record(2))), Some(2));
+    assert!(fs::read(other).unwrap().iter().all(|byte| *byte == 0));
+    assert_eq!(folder.read(), Ok((Some(record(2)), None)));
+}
+
 /// Another program may take the space that the rename has freed.
 #[test]
 fn next_write_reserves_the_space_if_the_last_one_could_not() {
@@ -132,8 +143,13 @@ fn next_write_reserves_the_space_if_the_last_one_could_not() {
     let mut agent = Loop::new(&folder);
     assert_eq!(agent.write((1, &record(1))), Some(1));
     let reserved = fs::read(folder.new_file()).unwrap();
-    fs::write(folder.new_file(), []).unwrap();
+    fs::remove_file(folder.new_file()).unwrap();
+    fs::create_dir(folder.new_file()).unwrap();
     assert_eq!(agent.write((2, &record(2))), Some(2));
+    assert!(agent.file.lacks_reserve);
+    fs::remove_dir(folder.new_file()).unwrap();
+    assert_eq!(agent.write((3, &record(3))), Some(3));
+    assert!(!agent.file.lacks_reserve);
     assert_eq!(fs::read(folder.new_file()).unwrap(), reserved);
 }
 
