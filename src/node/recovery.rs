@@ -119,7 +119,8 @@ pub(super) fn check<const N: usize>(
     if announcements.may_unrelated_council_elect(protocols, now) {
         return Err(RecoverError::Suspected);
     }
-    if let Some(holder) = announcements.state_holder(protocols) {
+    let later = announcements.member_of_later_council(protocols);
+    if let Some(holder) = later.or_else(|| announcements.state_holder(protocols)) {
         return Err(RecoverError::Newer(holder));
     }
     // The replicated state counts as lost if this node lacks it, and finds no live member with it in time. A node that

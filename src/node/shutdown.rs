@@ -8,7 +8,7 @@ use super::protocols::Protocols;
 use super::voter_watch::VoterWatch;
 use super::voters::possible_voter;
 use crate::council::{NOBODY, Role, Term, Voter};
-use crate::member::State;
+use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
 /// A node waits at most this long until others have taken over its vote and leadership. If the council still needs the
@@ -79,7 +79,7 @@ impl Shutdown {
             || council.last_leader().map_or(may_have_missed_vote, may_be_learner);
         // If the only voter stops for a while, it keeps its vote. No other node can lead, so it has no successor.
         let keeps_vote = !is_leaving && configuration.old_set().len() == 1;
-        let is_replaceable = is_leaving && can_be_replaced(protocols);
+        let is_replaceable = is_leaving && can_be_replaced(protocols, now);
         let may_have_successor = is_replaceable
             || has_just_started
             || council.awaits_learners()
@@ -151,29 +151,36 @@ fn can_member_take_over<const N: usize>(
             // while, and needs this node until it has the last version.
             State::Alive => member.id == NOBODY || protocols.council.may_still_have_vote(),
             State::Suspect => true,
-            // The member may only be restarting.
-            State::Failed => is_leaving && now.since(since) < EXTRA_TIMEOUT,
-            State::Left => false,
+            State::Failed | State::Left => is_leaving && may_return(&member, since, now),
         };
         other.is_suitable && (other.answers || may_answer_soon)
     })
 }
 
-/// Whether this node is one of several voters, and a quorum of them is live. Such a node waits until the leader has
+/// Whether this node is one of several voters, and a quorum of them is live, or may return. Such a node waits until the leader has
 /// replaced it, even if the other voters are a majority without it: some of them may be about to leave, too, and only
 /// the leader knows this. During a change, a majority of one set is enough: the leader may abandon the change, and
 /// another voter may know that it is complete.
-fn can_be_replaced<const N: usize>(protocols: &Protocols<N>) -> bool {
+fn can_be_replaced<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
     let council = &protocols.council;
     let me = council.me().id;
     let configuration = &council.record().state.configuration;
     let is_live_voter = |id| {
         let voter = configuration.voters().find(|voter| voter.id == id);
         // A new voter may not know the ids of the other voters yet.
-        let member = voter.and_then(|voter| protocols.swim.member(voter.address));
-        id == me || member.is_some_and(|it| it.is_live() && (it.id == id || it.id == NOBODY))
+        let row = voter.and_then(|voter| protocols.swim.member_with_last_change(voter.address));
+        let is_there = |(member, since): (Member<'_>, Instant)| {
+            (member.is_live() || may_return(&member, since, now))
+                && (member.id == id || member.id == NOBODY)
+        };
+        id == me || row.is_some_and(is_there)
     };
     council.has_vote()
         && configuration.voters().any(|voter| voter.id != me && is_live_voter(voter.id))
         && configuration.has_majority_of_one_set(&is_live_voter)
+}
+
+/// Whether a member has failed so lately, at `since`, that it may only be restarting, or be cut off for a moment.
+fn may_return(member: &Member<'_>, since: Instant, now: Instant) -> bool {
+    member.state == State::Failed && now.since(since) < EXTRA_TIMEOUT
 }

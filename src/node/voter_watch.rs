@@ -15,7 +15,7 @@ use crate::time::{Duration, Instant};
 /// nothing for this long. Even a slow disk stores a version within a few seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for such a disk.
+/// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
 pub(super) const DISK_STALL: Duration = Duration::from_secs(5);
 
 /// The timeout is at least this many heartbeat intervals long. If a new version is lost on its way to a voter, the

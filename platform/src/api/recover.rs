@@ -20,7 +20,8 @@ impl fmt::Display for Refusal {
         let Some(leader) = self.other_leader else { return self.error.fmt(f) };
         write!(
             f,
-            "{leader} leads another council here, so a recovery would make a second leader. {TO_HAVE_ONE_CLUSTER}"
+            "{leader} leads another council here, so a recovery would make a second leader. {TO_HAVE_ONE_CLUSTER}. If you keep \
+             the cluster of this node, recover it after that"
         )
     }
 }

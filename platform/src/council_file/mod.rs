@@ -64,7 +64,7 @@ impl fmt::Display for Trouble {
                 "--state-dir, or a file in it, was removed; if this lasts, start midge again",
             ),
             Self::Failed(Errno::EACCES) => f.write_str(
-                "Permission denied; the agent's user needs access to --state-dir, and to all files in it",
+                "Permission denied; the agent's user needs access to --state-dir, and to all its files, `council.new` among them",
             ),
             Self::Failed(error) => Reason(*error).fmt(f),
             Self::Killed => f.write_str("the process that writes to the disk was killed"),

@@ -119,7 +119,7 @@ impl FailedLearners {
         timed_out_at: Instant::ZERO,
     };
 
-    /// Adds learners that have failed. They are remembered until `until` at least, and so are those that were added before.
+    /// Adds learners that have failed. They and all earlier ones are remembered until `until` at least.
     pub(crate) fn add(&mut self, now: Instant, ids: impl Iterator<Item = u64>, until: Instant) {
         if now >= self.until {
             *self = Self { since: now, ..Self::NONE };

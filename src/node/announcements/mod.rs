@@ -7,30 +7,26 @@ mod intention;
 mod memory;
 mod replaced_voters;
 mod successor;
+mod unrelated;
 
 use heapless::Vec;
 
-use super::protocols::{Protocols, is_live};
+use super::protocols::Protocols;
 use super::reports::Reports;
 use crate::address::Address;
-use crate::council::{
-    Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, Voter, relation,
-};
+use crate::council::{Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, relation};
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
 use intention::Intention;
-use memory::{ELECTION_TIME, RememberedCouncil, StateHolder, Told};
+use memory::{RememberedCouncil, StateHolder, Told};
 use successor::Successor;
+use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 
 /// The member that made an announcement repeats it in every fourth datagram.
 const REMINDER_INTERVAL: u8 = 4;
-
-/// If a member does not repeat its announcement of an unrelated council within this time, it may have left that
-/// council.
-const UNRELATED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// At most once in this time, this node announces its own council to the leader of another one, or to a member that
 /// knows no leader.
@@ -71,6 +67,7 @@ pub(super) struct Announcements {
     is_end_claimed: bool,
     intention: Intention,
     unrelated: UnrelatedCouncil,
+    leaderless: LeaderlessCouncil,
     /// When the leader of an unrelated council last announced that council. If the leader has not done so yet: when
     /// another member first announced the council.
     other_told_at: Instant,
@@ -83,23 +80,6 @@ pub(super) struct Announcements {
     /// announcement do not reset this count.
     skipped: u8,
     broadcast: Broadcast,
-}
-
-/// The member that last announced an unrelated council.
-#[derive(Debug)]
-struct UnrelatedCouncil {
-    cluster: u64,
-    term: Term,
-    member: Address,
-    /// The node id that the member had then.
-    id: u64,
-    told_at: Instant,
-    /// The leader that the member has announced.
-    leader: Voter,
-    /// The longest promise there.
-    promise_ms: u32,
-    /// When that leader said that it leads no more; `None` = it has not.
-    retracted_at: Option<Instant>,
 }
 
 impl Announcements {
@@ -119,16 +99,8 @@ impl Announcements {
         ended: EndedCouncil::NONE,
         is_end_claimed: false,
         intention: Intention::NONE,
-        unrelated: UnrelatedCouncil {
-            cluster: 0,
-            term: Term::ZERO,
-            member: Address::NONE,
-            id: NOBODY,
-            told_at: Instant::ZERO,
-            leader: Voter { id: NOBODY, address: Address::NONE },
-            promise_ms: 0,
-            retracted_at: None,
-        },
+        unrelated: UnrelatedCouncil::NONE,
+        leaderless: LeaderlessCouncil::NONE,
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
         sent: 0,
@@ -171,11 +143,7 @@ impl Announcements {
         }
         self.told.note(protocols.council.record().cluster, &announcement);
         if is_leaderless {
-            let other = &mut self.unrelated;
-            let is_of_leader = announcement.addresses.first() == Some(&other.leader.address);
-            if is_of_leader && cluster == other.cluster && id.term >= other.term {
-                other.retracted_at.get_or_insert(now);
-            }
+            self.note_leaderless_unrelated(protocols, now, from, &announcement);
             // An announcement without a leader tells of a council that a member remembers or is about to found.
             return self.handle_leaderless_announcement(protocols, now, from, announcement);
         }
@@ -323,89 +291,6 @@ impl Announcements {
         (!council.has_vote() || may_switch_as_voter)
             && has_live_leader(protocols, to)
             && self.known_leader(protocols, now).is_none()
-    }
-
-    fn note_unrelated<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        now: Instant,
-        member: Address,
-        announcement: &Announcement,
-        relation: Relation,
-    ) {
-        if relation == Relation::Unrelated {
-            let id = protocols.swim.member(member).map_or(NOBODY, |row| row.id);
-            let address = announcement.leader().unwrap_or(Address::NONE);
-            let leader = Voter { id: announcement.leader_id, address };
-            let (cluster, term) = (announcement.cluster, announcement.id.term);
-            let known = &self.unrelated;
-            // Other members may repeat an old announcement.
-            let is_old = known.cluster == cluster && term <= known.term && member != address;
-            self.unrelated = if is_old {
-                UnrelatedCouncil { member, id, told_at: now, ..*known }
-            } else {
-                UnrelatedCouncil {
-                    cluster,
-                    term,
-                    member,
-                    id,
-                    told_at: now,
-                    leader,
-                    promise_ms: announcement.promise_ms,
-                    retracted_at: None,
-                }
-            };
-        } else if member == self.unrelated.member {
-            self.unrelated.member = Address::NONE;
-        }
-    }
-
-    /// The live member that has announced an unrelated council within the last minute.
-    pub(super) fn unrelated_council<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        now: Instant,
-    ) -> Option<Address> {
-        let UnrelatedCouncil { member, id, told_at, .. } = self.unrelated;
-        let row = protocols.swim.member(member)?;
-        let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
-        (is_recent && row.is_live() && row.id == id).then_some(member)
-    }
-
-    /// The last announced leader of an unrelated council, if it is a live member, and has not said that it leads no
-    /// more. In a large cluster, minutes may pass between two announcements, so this does not expire.
-    pub(super) fn unrelated_leader<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-    ) -> Option<Address> {
-        let UnrelatedCouncil { cluster, term, leader, retracted_at, .. } = self.unrelated;
-        let is_unrelated = protocols.council.relation_to(cluster, term) == Relation::Unrelated;
-        let leads = retracted_at.is_none() && is_live(&protocols.swim, &leader);
-        (is_unrelated && leads).then_some(leader.address)
-    }
-
-    /// Whether an unrelated council has lost its leader so lately that its voters may still elect another one.
-    pub(super) fn may_unrelated_council_elect<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        now: Instant,
-    ) -> bool {
-        let UnrelatedCouncil { cluster, term, leader, promise_ms, retracted_at, .. } =
-            self.unrelated;
-        let changed_at = protocols.swim.member_with_last_change(leader.address).map(|(_, at)| at);
-        let span = Duration::from_millis(promise_ms.into()) + ELECTION_TIME;
-        protocols.council.relation_to(cluster, term) == Relation::Unrelated
-            && retracted_at.or(changed_at).is_some_and(|lost_at| now.since(lost_at) < span)
-    }
-
-    /// Whether a member has announced an unrelated council since this node started.
-    pub(super) fn has_heard_of_unrelated_council(&self) -> bool {
-        self.other_told_at != Instant::ZERO
-    }
-
-    /// The cluster id and the term of the unrelated council that was announced last.
-    pub(super) const fn unrelated_term(&self) -> (u64, Term) {
-        (self.unrelated.cluster, self.unrelated.term)
     }
 
     /// Stores a newer announcement that `from` has sent.

@@ -145,7 +145,7 @@ impl Announcements {
                 if may_answer {
                     return council.postpone_election(&clocks);
                 }
-                // A new leader does not claim to lead meanwhile, because its token is lower than those of the successor.
+                // A new leader does not claim to lead meanwhile: its token is lower than those of the successor.
                 // It stays elected, so that restarted voters do not give up their council.
                 let is_new = |at| self.successor.told_at.since(at) < ELECTION_TIME;
                 if council.elected_at().is_some_and(is_new) {

@@ -222,3 +222,21 @@ fn only_voter_tries_members_with_stalled_disks_until_its_time_is_over() {
         assert!(cluster.hosts.len() == 2 && cluster.leader().is_some(), "{stalls_ms}");
     }
 }
+
+/// The two voters are told to leave when they have seen all other nodes fail.
+#[test]
+fn voters_that_leave_wait_for_the_end_of_a_short_outage_of_the_network() {
+    let mut cluster = Cluster::founded(4);
+    cluster.run(35_000);
+    let voters = cluster.voters(0);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+    cluster.run(14_000);
+    for host in &voters[1..] {
+        let (at, now) = (cluster.position(*host), cluster.now);
+        cluster.hosts[at].node.leave(now);
+    }
+    cluster.run_and_exit(10_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    cluster.run_and_exit(30_000);
+    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
+}

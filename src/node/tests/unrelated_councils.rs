@@ -450,7 +450,9 @@ fn recovery_is_refused_while_a_member_leads_another_council() {
         cluster.hosts[at].cut = true;
     }
     cluster.run(20_000);
-    assert_eq!(cluster.hosts[returned].node.check_recovery(cluster.now), Ok(()));
+    let node = &cluster.hosts[returned].node;
+    assert_eq!(node.other_leader(), None);
+    assert_eq!(node.check_recovery(cluster.now), Err(RecoverError::Newer(address(11))));
 }
 
 #[test]
@@ -486,4 +488,26 @@ fn restarted_founder_with_a_long_lease_joins_a_council_that_it_meets_late() {
     cluster.hosts[founder].cut = false;
     cluster.run(120_000);
     assert_eq!(cluster.leader(), Some(0));
+}
+
+/// An old voter has missed that an operator started over. Then all machines lose power, and one voter of the new
+/// council returns long before the others.
+#[test]
+fn recovery_is_refused_while_a_member_remembers_a_later_council() {
+    let mut old = Cluster::with_voters_in_2027();
+    let now = old.now + Duration::from_secs(600);
+    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    cluster.found([11, 12, 13], &[]);
+    let disk = cluster.remove(0).disk;
+    cluster.hosts.clear();
+    cluster.start(11, disk.as_ref());
+    cluster.start(3, old.remove(2).disk.as_ref());
+    cluster.run(7_000);
+    let check = |cluster: &Cluster, at: usize| cluster.hosts[at].node.check_recovery(cluster.now);
+    assert_eq!([check(&cluster, 0), check(&cluster, 1)], [Err(RecoverError::Suspected); 2]);
+    cluster.run(60_000);
+    assert_eq!(
+        [check(&cluster, 0), check(&cluster, 1)],
+        [Ok(()), Err(RecoverError::Newer(address(11)))]
+    );
 }

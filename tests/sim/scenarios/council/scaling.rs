@@ -1,4 +1,4 @@
-//! Nodes leave at the worst moments: right after restarts or crashes, together with other nodes, and while voters change.
+//! Nodes leave at the worst moments: right after restarts or crashes, several at once, and while voters change.
 
 use midge::council::Constants;
 
