@@ -192,7 +192,9 @@ pub(super) fn recover<const N: usize>(
     let (term, told_ms) = announcements.told_of(cluster);
     // The council may have been recovered before, without this node. The new recovery has to replace that one.
     let (later_term, later_ms) = announcements.told_of_successor(&protocols.council);
-    let (term, told_ms) = (term.max(later_term), told_ms.max(later_ms));
+    let told_ms = told_ms.max(later_ms);
+    // A resource may also have seen the tokens of an unrelated council.
+    let term = term.max(later_term).max(announcements.greatest_unrelated_term());
     protocols.council.remember_council(&clocks, cluster, term, told_ms);
     let record = protocols.council.record();
     let own = LostCouncil {

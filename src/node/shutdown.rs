@@ -79,11 +79,12 @@ impl Shutdown {
             || council.last_leader().map_or(may_have_missed_vote, may_be_learner);
         // If the only voter stops for a while, it keeps its vote. No other node can lead, so it has no successor.
         let keeps_vote = !is_leaving && configuration.old_set().len() == 1;
-        let is_replaceable = is_leaving && can_be_replaced(protocols, now);
+        let begun_at = until - TIMEOUT;
+        let is_replaceable = is_leaving && can_be_replaced(protocols, begun_at);
         let may_have_successor = is_replaceable
             || has_just_started
             || council.awaits_learners()
-            || can_member_take_over(protocols, id_conflicts, is_leaving, now);
+            || can_member_take_over(protocols, id_conflicts, is_leaving, begun_at, now);
         let lacks_successor = keeps_vote || !may_have_successor;
         let has_uncommitted_version = council.committed() != council.record().state.id;
         let is_needed = is_replaceable
@@ -138,6 +139,7 @@ fn can_member_take_over<const N: usize>(
     protocols: &Protocols<N>,
     id_conflicts: &IdConflicts,
     is_leaving: bool,
+    begun_at: Instant,
     now: Instant,
 ) -> bool {
     let mut others = protocols.swim.members_with_last_change().filter(|(member, _)| !member.own);
@@ -151,17 +153,17 @@ fn can_member_take_over<const N: usize>(
             // while, and needs this node until it has the last version.
             State::Alive => member.id == NOBODY || protocols.council.may_still_have_vote(),
             State::Suspect => true,
-            State::Failed | State::Left => is_leaving && may_return(&member, since, now),
+            State::Failed | State::Left => is_leaving && may_return(&member, since, begun_at),
         };
         other.is_suitable && (other.answers || may_answer_soon)
     })
 }
 
-/// Whether this node is one of several voters, and a quorum of them is live, or may return. Such a node waits until the leader has
-/// replaced it, even if the other voters are a majority without it: some of them may be about to leave, too, and only
-/// the leader knows this. During a change, a majority of one set is enough: the leader may abandon the change, and
-/// another voter may know that it is complete.
-fn can_be_replaced<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+/// Whether this node is one of several voters, and a quorum of them is live, or may return. Such a node waits until the
+/// leader has replaced it, even if the other voters are a majority without it: some of them may be about to leave, too,
+/// and only the leader knows this. During a change, a majority of one set is enough: the leader may abandon the change,
+/// and another voter may know that it is complete.
+fn can_be_replaced<const N: usize>(protocols: &Protocols<N>, begun_at: Instant) -> bool {
     let council = &protocols.council;
     let me = council.me().id;
     let configuration = &council.record().state.configuration;
@@ -170,7 +172,7 @@ fn can_be_replaced<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bo
         // A new voter may not know the ids of the other voters yet.
         let row = voter.and_then(|voter| protocols.swim.member_with_last_change(voter.address));
         let is_there = |(member, since): (Member<'_>, Instant)| {
-            (member.is_live() || may_return(&member, since, now))
+            (member.is_live() || may_return(&member, since, begun_at))
                 && (member.id == id || member.id == NOBODY)
         };
         id == me || row.is_some_and(is_there)
@@ -180,7 +182,8 @@ fn can_be_replaced<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bo
         && configuration.has_majority_of_one_set(&is_live_voter)
 }
 
-/// Whether a member has failed so lately, at `since`, that it may only be restarting, or be cut off for a moment.
-fn may_return(member: &Member<'_>, since: Instant, now: Instant) -> bool {
-    member.state == State::Failed && now.since(since) < EXTRA_TIMEOUT
+/// Whether a member has failed, at `since`, but may only be restarting or be cut off for a moment. This holds if it
+/// failed shortly before the shutdown began, or after that.
+fn may_return(member: &Member<'_>, since: Instant, begun_at: Instant) -> bool {
+    member.state == State::Failed && begun_at.since(since) < EXTRA_TIMEOUT
 }

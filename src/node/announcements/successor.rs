@@ -147,7 +147,10 @@ impl Announcements {
                 }
                 // A new leader does not claim to lead meanwhile: its token is lower than those of the successor.
                 // It stays elected, so that restarted voters do not give up their council.
-                let is_new = |at| self.successor.told_at.since(at) < ELECTION_TIME;
+                let is_new = |at| {
+                    self.successor.told_at.since(at) < ELECTION_TIME
+                        || council.claim(&clocks).is_err()
+                };
                 if council.elected_at().is_some_and(is_new) {
                     council.wait_for_longest_promise(&clocks);
                 }

@@ -1,10 +1,13 @@
 //! Councils that were founded separately from this node's own. Two such councils do not become one, so this node
 //! reports the other one, and refuses a forced recovery that would give both a leader.
 
+use heapless::Vec;
+
 use super::Announcements;
 use super::memory::ELECTION_TIME;
 use crate::address::Address;
 use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
+use crate::limits::BEACON_ADDRESSES;
 use crate::node::protocols::{Protocols, is_live};
 use crate::time::{Duration, Instant};
 
@@ -23,6 +26,8 @@ pub(super) struct UnrelatedCouncil {
     told_at: Instant,
     /// The leader that the member has announced.
     leader: Voter,
+    /// The announced voters. An id is [`NOBODY`] if this node did not know it then.
+    voters: Vec<Voter, BEACON_ADDRESSES>,
     /// The longest promise there.
     promise_ms: u32,
     /// When that leader said that it leads no more; `None` = it has not.
@@ -37,6 +42,7 @@ impl UnrelatedCouncil {
         id: NOBODY,
         told_at: Instant::ZERO,
         leader: Voter { id: NOBODY, address: Address::NONE },
+        voters: Vec::new(),
         promise_ms: 0,
         retracted_at: None,
     };
@@ -78,7 +84,9 @@ impl Announcements {
         relation: Relation,
     ) {
         if relation == Relation::Unrelated {
-            let id = protocols.swim.member(member).map_or(NOBODY, |row| row.id);
+            let id_at = |address| protocols.swim.member(address).map_or(NOBODY, |row| row.id);
+            let voter_at = |address: &Address| Voter { id: id_at(*address), address: *address };
+            let id = id_at(member);
             let address = announcement.leader().unwrap_or(Address::NONE);
             let leader = Voter { id: announcement.leader_id, address };
             let (cluster, term) = (announcement.cluster, announcement.id.term);
@@ -86,7 +94,13 @@ impl Announcements {
             // Other members may repeat an old announcement.
             let is_old = known.cluster == cluster && term <= known.term && member != address;
             self.unrelated = if is_old {
-                UnrelatedCouncil { member, id, told_at: now, ..*known }
+                UnrelatedCouncil {
+                    member,
+                    id,
+                    told_at: now,
+                    voters: known.voters.clone(),
+                    ..*known
+                }
             } else {
                 UnrelatedCouncil {
                     cluster,
@@ -95,6 +109,7 @@ impl Announcements {
                     id,
                     told_at: now,
                     leader,
+                    voters: announcement.addresses.iter().map(voter_at).collect(),
                     promise_ms: announcement.promise_ms,
                     retracted_at: None,
                 }
@@ -190,7 +205,23 @@ impl Announcements {
         &self,
         protocols: &Protocols<N>,
     ) -> Option<Address> {
-        let is_later = self.leaderless.term > protocols.council.record().term;
-        (is_later && self.leaderless.is_there(protocols)).then_some(self.leaderless.member.address)
+        let Protocols { council, swim, .. } = protocols;
+        let own_term = council.record().term;
+        if self.leaderless.term > own_term && self.leaderless.is_there(protocols) {
+            return Some(self.leaderless.member.address);
+        }
+        // A voter whose leader has failed announces nothing new.
+        let UnrelatedCouncil { cluster, term, ref voters, .. } = self.unrelated;
+        let is_later = term > own_term && council.relation_to(cluster, term) == Relation::Unrelated;
+        let runs = |voter: &&Voter| {
+            let member = swim.member(voter.address).filter(|it| it.is_live() && !it.own);
+            member.is_some_and(|it| it.id == voter.id || voter.id == NOBODY)
+        };
+        voters.iter().find(runs).filter(|_| is_later).map(|voter| voter.address)
+    }
+
+    /// The greatest term of an unrelated council of which this node knows.
+    pub(in crate::node) fn greatest_unrelated_term(&self) -> Term {
+        self.unrelated.term.max(self.leaderless.term)
     }
 }

@@ -589,6 +589,37 @@ fn voter_tells_its_leader_of_a_recovered_council_that_a_member_remembers() {
     assert!(cluster.token(cluster.leader().unwrap()) > last.token());
 }
 
+/// With a long lease, the new leader still waits for earlier leases when it hears of the recovery.
+#[test]
+fn leader_that_has_not_claimed_yet_overtakes_a_recovered_council_first() {
+    let mut cluster = shutdown::with_lease(20_000, 2);
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(30_000);
+    cluster.lose_voters();
+    cluster.run(60_000);
+    cluster.hosts[3].node.recover(cluster.now).unwrap();
+    cluster.run(60_000);
+    let last = cluster.token(3);
+    cluster.remove(3);
+    cluster.run(30_000);
+    cluster.hosts[3].cut = true;
+    cluster.hosts[0].cut = false;
+    cluster.remove(2);
+    let disk = cluster.remove(1).disk;
+    cluster.start(2, disk.as_ref());
+    let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
+    cluster.run_until("a voter is elected", |cluster| cluster.hosts.iter().any(is_elected));
+    cluster.run(10_100);
+    cluster.hosts[1].cut = false;
+    cluster.hosts[1].node.join(cluster.now, address(1)).unwrap();
+    for _ in 0..1_200 {
+        cluster.run(100);
+        assert!(cluster.leader().is_none_or(|at| cluster.token(at) > last));
+    }
+    assert!(cluster.leader().is_some());
+}
+
 fn has_heard_of_successor(host: &Host) -> bool {
     host.node.announcements.told_of_successor(host.node.council()).0 > Term::ZERO
 }

@@ -240,3 +240,16 @@ fn voters_that_leave_wait_for_the_end_of_a_short_outage_of_the_network() {
     cluster.run_and_exit(30_000);
     assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
 }
+
+#[test]
+fn only_voter_waits_for_its_whole_time_for_a_member_that_failed_shortly_before() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.hosts[1].cut = true;
+    cluster.run(25_000);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_and_exit(20_000);
+    cluster.hosts.last_mut().unwrap().cut = false;
+    cluster.run_and_exit(20_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}

@@ -511,3 +511,25 @@ fn recovery_is_refused_while_a_member_remembers_a_later_council() {
         [Ok(()), Err(RecoverError::Newer(address(11)))]
     );
 }
+
+/// The later council loses two voters, and has no leader. Its third voter goes on running, and is then lost, too.
+#[test]
+fn recovery_waits_for_the_last_voter_of_a_later_council_and_exceeds_its_tokens() {
+    let mut old = Cluster::with_voters_in_2027();
+    let now = old.now + Duration::from_secs(30 * 86_400);
+    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    cluster.found([11, 12, 13], &[]);
+    let last = cluster.token(0);
+    cluster.start(3, old.remove(2).disk.as_ref());
+    cluster.run(30_000);
+    cluster.hosts.drain(..2);
+    cluster.run(60_000);
+    assert_eq!(cluster.hosts[1].node.recover(cluster.now), Err(RecoverError::Newer(address(13))));
+    cluster.remove(0);
+    cluster.run(60_000);
+    // The clock of this node is far behind, so only the term that it has heard can raise its token.
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.hosts[0].node.recover(cluster.now).unwrap();
+    cluster.run_until("it leads", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(0) > last);
+}
