@@ -21,6 +21,9 @@ SYMBOLS := -Csymbol-mangling-version=v0
 
 STATIC_FLAGS := $(SYMBOLS) -Clink-arg=-Wl,-Map=$(STATIC).map
 
+# Chooses the portable code for encryption, instead of that for vector instructions.
+PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft\"
+
 # Flags of the smallest binaries. Flags that save less than a hundredth are left out.
 # - The standard library is built with the program, for size. A panic stops the process at once and
 #   without a message, so no text for messages is linked.
@@ -35,7 +38,7 @@ TINY_FLAGS := $(SYMBOLS) -Zunstable-options -Cpanic=immediate-abort -Zlocation-d
 	-Clink-arg=-Wl,-z,noseparate-code -Clink-arg=-Wl,-z,norelro -Clink-arg=-Wl,--build-id=none \
 	-Clink-arg=-Wl,--no-eh-frame-hdr -Clink-arg=-Wl,-z,common-page-size=16 \
 	-Cllvm-args=-disable-machine-licm -Cllvm-args=-disable-machine-cse \
-	--cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft\"
+	$(PORTABLE_CIPHER)
 BUILD_STD := -Zbuild-std=std,panic_abort -Zbuild-std-features=optimize_for_size
 
 # Builds PROGRAM with these flags.
@@ -72,8 +75,9 @@ test-workspace:
 
 test-sim:
 	@.ci/setup base
-	cargo test --profile sim --test sim
-	cargo test --profile sim --features mutants --test council --test lock --test message
+	@# The simulator seals many short datagrams. For these, the portable code is faster.
+	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --test sim
+	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --features mutants --test council --test lock --test message
 
 build: ## build the agent and the library, for development
 	@.ci/setup base
@@ -217,7 +221,9 @@ nightly: sim model miri test-32 fuzz test-clockbound test-api size-embedded stat
 ##@ Sizes and figures
 
 size: tiny static mini clockless firmware ## check bytes, memory and stacks against their budgets (BASELINE=write)
-	cargo run --quiet --release --package size-report -- $(if $(filter write,$(BASELINE)),--write) \
+	@# With `--workspace` and an example, cargo finds what `make test` has built.
+	cargo build --quiet --workspace --bin size-report --example manual
+	$(TARGET_DIR)/debug/size-report $(if $(filter write,$(BASELINE)),--write) \
 		size-report/budget.toml size-report/baseline.toml $(TINY) \
 		static=$(STATIC) tiny=$(TINY) mini=$(MINI) firmware=$(FIRMWARE) \
 		clock=$(TINY),$(dir $(TINY))clockless

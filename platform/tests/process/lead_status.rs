@@ -100,17 +100,18 @@ fn input_output_arguments_and_environment_are_passed_on() {
     let mut env = lead(&council.agents[0], &["--", "env"]);
     env.env("MIDGE_TOKEN", "old").env("MIDGE_TOKENS", "kept").env("OTHER", "kept");
     let env = stdout(&env.output().unwrap());
-    let token = council.leader_after(0).token;
-    let api = council.agents[0].api().display();
-    for line in [
-        &format!("MIDGE_TOKEN={token}"),
-        &format!("MIDGE_API={api}"),
-        "MIDGE_TOKENS=kept",
-        "OTHER=kept",
-    ] {
-        assert_eq!(env.lines().filter(|of| *of == line).count(), 1, "{line}: {env}");
+    let token = council.leader_after(0).token.to_string();
+    let api = council.agents[0].api().display().to_string();
+    let expected = [
+        ("MIDGE_TOKEN", &*token),
+        ("MIDGE_API", &api),
+        ("MIDGE_TOKENS", "kept"),
+        ("OTHER", "kept"),
+    ];
+    for (name, value) in expected {
+        let values = env.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+        assert_eq!(values.collect::<Vec<_>>(), [value], "{name}");
     }
-    assert!(!env.contains("old"), "{env}");
 }
 
 #[test]
