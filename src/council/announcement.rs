@@ -46,6 +46,11 @@ impl Announcement {
         self.cluster != 0
     }
 
+    /// Whether a node announces only that it is about to found the council.
+    pub(crate) const fn is_intention(&self) -> bool {
+        self.promise_ms == 0
+    }
+
     /// The leader's address.
     #[must_use]
     #[inline(never)]

@@ -9,11 +9,19 @@
 
 use super::local::{Answer, LastLeader};
 use super::promise::Promise;
-use super::{Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version, VoterChange};
+use super::{
+    Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version, VoterChange,
+};
 use crate::time::{Duration, Instant};
 
 /// The shortest election timeout after [`Council::hurry_election`], however long the lease is.
 const HURRIED_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A candidate needs this long at most to collect its votes, even if disks are slow.
+const CANDIDATE_TIME: Duration = Duration::from_secs(5);
+
+/// For this many leases, a node repeats its requests for pre-votes quickly.
+const LEASES_AT_FULL_PACE: u32 = 3;
 
 impl Council {
     /// Rules 1 and 2: whether this node would vote for a candidate with this version. There is no check that the
@@ -110,6 +118,7 @@ impl Council {
             // If this node is asking for pre-votes itself, it stops, because two candidates could split the votes.
             self.step_down(now);
             self.vote_for(candidate, message.cluster);
+            self.election.note_vote(now.mono);
             self.restart_election_timeout(now);
         }
         // If two candidates are in the same term, maybe neither is elected. So the one with the greater id soon starts
@@ -192,6 +201,9 @@ impl Council {
             self.role = Role::Follower;
             return self.restart_election_timeout(now);
         }
+        if self.role != Role::PreCandidate {
+            self.election.begin_asking(now.mono);
+        }
         self.role = Role::PreCandidate;
         self.request_votes(now);
         self.count_votes(now);
@@ -222,7 +234,7 @@ impl Council {
         self.update_peers();
         self.peers.send_to_all();
         self.restart_election_timeout(now);
-        self.election.set_resend(now.mono + self.record.state.constants.resend_interval());
+        self.schedule_resend(now);
     }
 
     /// Repeats the request to the voters that have not agreed.
@@ -233,7 +245,22 @@ impl Council {
         } else {
             self.peers.send_only_to(|peer| !election.has_pre_vote(peer.voter.id));
         }
-        self.election.set_resend(now.mono + self.record.state.constants.resend_interval());
+        self.schedule_resend(now);
+    }
+
+    /// A node that has asked for pre-votes in vain for [`LEASES_AT_FULL_PACE`] repeats its requests only as often as a
+    /// leader sends heartbeats. It may be cut off, or lack a quorum, for days.
+    fn schedule_resend(&mut self, now: &Now) {
+        let constants = &self.record.state.constants;
+        let asked_for = now.mono.since(self.election.asking_since());
+        let is_in_vain = self.role == Role::PreCandidate
+            && asked_for >= constants.lease().times(LEASES_AT_FULL_PACE);
+        let interval = if is_in_vain {
+            constants.heartbeat().min(Constants::LONGEST_RESEND_INTERVAL)
+        } else {
+            constants.resend_interval()
+        };
+        self.election.set_resend(now.mono + interval);
     }
 
     /// Rule 4: this node is elected, and proposes its replicated state again, as a version of the new term. The node
@@ -317,12 +344,13 @@ impl Council {
     }
 
     /// Ends the election timeout of a follower within a second, if it has heard no leader since it started or was a
-    /// candidate.
+    /// candidate. A candidate for which it has just voted first gets [`CANDIDATE_TIME`].
     pub(crate) fn hurry_election(&mut self, now: Instant) {
         let timeout_at = self.election.timeout_at();
         let is_waiting = self.role == Role::Follower && timeout_at != Instant::FAR_FUTURE;
         let is_far = timeout_at.since(now) > HURRIED_TIMEOUT.times(2);
-        if is_waiting && is_far && self.election.last_leader().is_none() {
+        let has_voted = self.election.voted_at().is_some_and(|at| now.since(at) < CANDIDATE_TIME);
+        if is_waiting && is_far && !has_voted && self.election.last_leader().is_none() {
             let soon = now + self.election.random_timeout(HURRIED_TIMEOUT);
             self.election.set_timeout(soon.max(self.election.earliest_at()));
         }

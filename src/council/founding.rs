@@ -102,7 +102,7 @@ impl Council {
         if !self.follows(Rule::TermsFromTime) {
             next
         } else if self.is_founding() {
-            next.greatest_parts(self.least_term)
+            next.greatest_parts(self.least_term).greatest_parts(self.greatest_announced.next())
         } else if self.committed == Version::ZERO || next.is_counted_from_1(self.least_term) {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,
             // so the number is at least the Unix time. The same applies to a council of the first release, which
@@ -140,6 +140,13 @@ impl Council {
     /// ones, even if no node remembers those.
     pub const fn set_least_term(&mut self, term: Term) {
         self.least_term = term;
+    }
+
+    /// Notes a version that a member has announced, of any council. A resource may have seen the fencing tokens of this
+    /// version. So a council that this node founds or recovers gets greater ones, even if the clock is behind them.
+    pub(crate) fn note_announced_version(&mut self, version: Version) {
+        self.greatest_announced =
+            self.greatest_announced.greatest_parts(version.term.raised_by(version.seq));
     }
 
     /// Founds a council with this node as its only voter. `cluster` is the new cluster id: the section "State" of

@@ -61,6 +61,7 @@ pub use configuration::{Configuration, Voter, Voters};
 pub use ended::EndedCouncil;
 pub(crate) use ended::{OF_CLAIMANT, cluster_of_claimant, is_of_other_claimant};
 pub use lease::{LeaseEnd, Now, Round};
+pub(crate) use local::Gossip;
 pub use local::PeerStatus;
 pub use message::{Ack, Append, Body, Message};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
@@ -175,6 +176,8 @@ pub struct Council {
     other_promise: OtherPromise,
     /// See [`set_least_term`](Council::set_least_term).
     least_term: Term,
+    /// See [`note_announced_version`](Council::note_announced_version).
+    greatest_announced: Term,
 }
 
 impl Council {
@@ -201,6 +204,7 @@ impl Council {
         recovers_from: None,
         other_promise: OtherPromise::NONE,
         least_term: Term::ZERO,
+        greatest_announced: Term::ZERO,
     };
 
     /// A node that has never been in a council.

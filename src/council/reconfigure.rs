@@ -1,5 +1,6 @@
 //! Rules 7 and 9 of `docs/council.md`: how voters and constants change.
 
+use super::configuration::is_majority;
 use super::local::{FailedLearners, Stage};
 use super::{
     ChangeError, Configuration, Constants, Council, Now, Role, Rule, Voter, VoterChange, Voters,
@@ -218,11 +219,10 @@ impl Council {
     /// Abandons a proposed change of voters at once if one of the learners is gone, or most of the new voters are.
     pub fn abandon_change_if(&mut self, now: &Now, is_gone: &dyn Fn(&Voter) -> bool) {
         let old = self.record.state.configuration.old_set();
-        let mut learners = self.change.target().iter().filter(|voter| !old.contains(voter));
         let target = self.change.target();
-        let lacks_majority =
-            target.iter().filter(|voter| is_gone(voter)).count() > target.len() / 2;
-        if (learners.any(is_gone) || lacks_majority) && self.may_abandon_change() {
+        let mut learners = target.iter().filter(|voter| !old.contains(voter));
+        let is_there = |id| target.iter().any(|voter| voter.id == id && !is_gone(voter));
+        if self.may_abandon_change() && (learners.any(is_gone) || !is_majority(target, &is_there)) {
             self.abandon_change(now);
         }
     }
@@ -247,8 +247,8 @@ impl Council {
         self.peers.get(id).is_some_and(|peer| peer.is_leaving)
     }
 
-    /// Gives up a change that is not proposed yet, and remembers the learners for which `has_failed` holds. The
-    /// leader passes over them for [`FAILED_LEARNER_TIMEOUTS`] times `timeout`.
+    /// Gives up a change that is not proposed yet, and remembers the learners for which `has_failed` holds.
+    /// `timeout` is the time that the step could take.
     fn end_learning(
         &mut self,
         now: &Now,
@@ -256,9 +256,8 @@ impl Council {
         has_failed: &dyn Fn(&Self, u64) -> bool,
     ) {
         let ids = self.learners().map(|learner| learner.id).filter(|id| has_failed(self, *id));
-        let until = now.mono + timeout.times(FAILED_LEARNER_TIMEOUTS);
         let mut failed = self.failed_learners.clone();
-        failed.add(now.mono, ids, until);
+        failed.add(now.mono, ids, passed_over_until(now, timeout));
         self.failed_learners = failed;
         self.end_change();
     }
@@ -267,9 +266,9 @@ impl Council {
     /// members should be tried first. The change goes on until the leader chooses others.
     pub(super) fn receive_decline(&mut self, now: &Now, id: u64) {
         if self.is_any_voter_leaving() && self.learners().any(|learner| learner.id == id) {
-            let until =
-                now.mono + Constants::SHORTEST_CHANGE_TIMEOUT.times(FAILED_LEARNER_TIMEOUTS);
+            let until = passed_over_until(now, Constants::SHORTEST_CHANGE_TIMEOUT);
             self.failed_learners.add(now.mono, core::iter::once(id), until);
+            self.failed_learners.note_decline(now.mono);
         }
     }
 
@@ -298,6 +297,11 @@ impl Council {
     /// Whether a node has taken too long to become a voter, after `since`.
     pub(crate) fn has_slow_learners(&self, now: Instant, since: Instant) -> bool {
         self.failed_learners.have_timed_out(now, since)
+    }
+
+    /// Whether a node has failed to become a voter after `since`, but may succeed later.
+    pub(crate) fn may_learners_recover(&self, now: Instant, since: Instant) -> bool {
+        self.failed_learners.may_recover(now, since)
     }
 
     /// Returns a number for a member. The leader tries members with greater numbers first. All numbers are 0 unless
@@ -335,11 +339,10 @@ impl Council {
         // joins, or if one of the two sets has a single voter.
         let has_single = has_single_voter(old, target);
         let count_all = learners().next().is_none() || has_single;
-        let is_majority = |count: usize, of: &Voters| count > of.len() / 2;
-        let old_agree = is_majority(if count_all { answering } else { staying }, old);
+        let old_agree = (if count_all { answering } else { staying }) > old.len() / 2;
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
-        let new_agree = is_majority(staying + joining, target);
+        let new_agree = staying + joining > target.len() / 2;
         learners().all(is_ready) && old_agree && new_agree
     }
 
@@ -383,6 +386,11 @@ impl Council {
         self.change = VoterChange::NONE;
         self.propose(now, &|state| state.configuration = state.configuration.only_old());
     }
+}
+
+/// Until when the leader passes over a learner that has just failed in a step with this timeout.
+fn passed_over_until(now: &Now, timeout: Duration) -> Instant {
+    now.mono + timeout.times(FAILED_LEARNER_TIMEOUTS)
 }
 
 /// Whether one of the two sets has a single voter. Then the voters that stay cannot be a majority of both.

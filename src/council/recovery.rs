@@ -65,9 +65,9 @@ impl Council {
         // The fencing tokens of locks must rise. Their upper part is the sum of the term's number and `seq`. The next
         // `seq` is 1, so the sum rises if the number of the new term is at least the last sum.
         let last_sum = last.term.raised_by(last.seq);
-        let Some(term) = last_term.with_number_at_least(last_sum).recovered(self.least_term) else {
-            return false;
-        };
+        let greatest =
+            last_term.with_number_at_least(last_sum).greatest_parts(self.greatest_announced);
+        let Some(term) = greatest.recovered(self.least_term) else { return false };
         let me = self.settings.me;
         self.record.change(|record| {
             let state = &mut record.state;

@@ -1,7 +1,7 @@
 //! Rule 12 of `docs/council.md`: a leader transfers its leadership. The successor need not wait for the lease of the
 //! former leader to end, only for its client leases.
 
-use super::local::Transfer;
+use super::local::{Gossip, Transfer};
 use super::{
     ChangeError, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule, Voter,
 };
@@ -65,15 +65,9 @@ impl Council {
         RemainingPromise { hold: self.record.state.constants.stretched(rest.hold), ..rest }
     }
 
-    /// Stores which voters cannot grant locks, because a transfer prefers voters that can.
-    pub(crate) fn note_voters_without_locks(&mut self, lacks_locks: impl Fn(&Voter) -> bool) {
-        self.peers.note_lacking_locks(lacks_locks);
-    }
-
-    /// Stores which voters are not alive according to gossip. With a long lease, the leader would miss their answers
-    /// much later.
-    pub(crate) fn note_seeming_dead(&mut self, seems_dead: impl Fn(&Voter) -> bool) {
-        self.peers.note_seeming_dead(seems_dead);
+    /// Stores what gossip says about each voter, for the choice of a successor.
+    pub(crate) fn note_gossip(&mut self, gossip: impl Fn(&Voter) -> Gossip) {
+        self.peers.note_gossip(gossip);
     }
 
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
@@ -86,7 +80,9 @@ impl Council {
         let voters = self.record.state.configuration.old_set().iter().map(|v| v.id);
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
-            self.peers.get(*id).map(|peer| (peer.seems_dead, peer.is_leaving, peer.lacks_locks))
+            self.peers
+                .get(*id)
+                .map(|peer| (peer.gossip.seems_dead, peer.is_leaving, peer.gossip.lacks_locks))
         })
     }
 

@@ -7,7 +7,9 @@ use super::leadership::{find_leader, find_voters};
 use super::recovery;
 use super::requests::{Changes, LeaderRequest, Reply, Request};
 use super::shutdown::Shutdown;
-use super::{FoundError, Leadership, Node, RecoverError, VoterCounts, VoterStatus};
+use super::{
+    FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
+};
 use crate::address::Address;
 use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Round};
 use crate::limits::BEACON_ADDRESSES;
@@ -62,11 +64,10 @@ impl<const N: usize> Node<N> {
         self.announcements.unrelated_council(&self.protocols, self.now)
     }
 
-    /// The leader of such an [other council](Self::other_council), if it is a live member. While there is one, this
-    /// node refuses a forced recovery of its own council.
+    /// Says why a separately founded council prevents a forced recovery on this node, if one does.
     #[must_use]
-    pub fn other_leader(&self) -> Option<Address> {
-        self.announcements.unrelated_leader(&self.protocols)
+    pub fn recovery_obstacle(&self, now: Instant) -> Option<RecoveryObstacle> {
+        self.announcements.recovery_obstacle(&self.protocols, now)
     }
 
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no
@@ -283,7 +284,7 @@ impl<const N: usize> Node<N> {
     /// Leaves the cluster. [`Event::Left`](crate::Event::Left) says when the process may exit.
     ///
     /// A voter first waits until the leader has replaced it: for 30 s at most, or for a lease and 25 s if that is
-    /// longer. If most voters had been gone for 25 s by this call, and this node does not lead, the limit is 5 s.
+    /// longer. If most voters had been gone for 5 minutes by this call, and this node does not lead, the limit is 5 s.
     ///
     /// After [`stop`](Self::stop), a node can still leave until [`may_stop`](Self::may_stop) returns true.
     pub fn leave(&mut self, now: Instant) {

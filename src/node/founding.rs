@@ -8,7 +8,7 @@ use super::announcements::Announcements;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
 use crate::address::Address;
 use crate::council::{
-    Constants, NOBODY, OF_CLAIMANT, Term, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
+    Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
 };
 use crate::limits::VOTERS;
 use crate::member::Member;
@@ -105,8 +105,7 @@ impl Founders {
         }
         announcements.note_member_with_memory(protocols, now);
         let clocks = protocols.clocks(now);
-        let least_term = Term::at_unix_secs(protocols.unix_secs(now));
-        protocols.council.set_least_term(least_term);
+        protocols.update_least_term(now);
         let me = protocols.council.me().id;
         let has_later_claim = matches!(self, Self::Claimant(_))
             && is_of_other_claimant(announcements.remembered_cluster(), me);

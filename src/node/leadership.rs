@@ -138,12 +138,14 @@ fn voter_status<const N: usize>(
     // A suspect voter counts as answering for one lease after its last answer. An alive voter gets more time, because a
     // follower sends nothing to the other voters while it hears a leader. It starts an election at most one lease after
     // the leader's last heartbeat, and the voters have one heartbeat interval to answer. This node sends requests only
-    // to its peers, so any other voter only has to be alive.
+    // to its peers, and only if it has a vote. Otherwise a voter only has to be alive.
     let heard_at = council.last_leader().map_or(Instant::ZERO, |(.., at)| at);
     let constants = &council.record().state.constants;
     let lease = constants.lease();
     let (answers_from, answers_for) = match member {
-        Some(Member { state: State::Alive, .. }) if peer.is_none() => (now, lease),
+        Some(Member { state: State::Alive, .. }) if peer.is_none() || !council.has_vote() => {
+            (now, lease)
+        }
         Some(Member { state: State::Alive, .. }) => {
             (answered.max(since).max(heard_at), lease + constants.heartbeat())
         }

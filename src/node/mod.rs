@@ -68,7 +68,7 @@ pub use locks::WithLocks;
 pub use messages::WithMessages;
 pub use parts::WithParts;
 use protocols::Protocols;
-pub use recovery::{RecoverError, VoterCounts};
+pub use recovery::{RecoverError, RecoveryObstacle, VoterCounts};
 use reports::Reports;
 use requests::Requests;
 use tasks::Tasks;

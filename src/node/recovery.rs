@@ -9,7 +9,7 @@ use super::founding::DISCOVERY_TIME;
 use super::leadership::{VoterStatus, find_voters};
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Constants, LostCouncil, Rule, Term, Voters};
+use crate::council::{Constants, LostCouncil, Rule, Voters};
 use crate::member::State;
 use crate::time::Instant;
 
@@ -17,13 +17,13 @@ use crate::time::Instant;
 const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter. As a last resort, stop midge on all \
                        voters but one that works and has the greatest version, and recover the council there";
 
-/// Why a council is not recovered.
+/// Why a council is not recovered. If the cause is another council among the members,
+/// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoverError {
     /// This node knows of no council. Or [`init`](crate::Node::init) has not been called.
     Unknown,
-    /// A majority of the voters answers, so they can elect a leader. These may be the voters of another council: see
-    /// [`Node::other_leader`](crate::Node::other_leader).
+    /// A majority of the voters answers, so they can elect a leader.
     Majority,
     /// Too few voters answer, but others may still be there. A node that started or was paused less than 5 s ago may
     /// not have found them yet.
@@ -54,6 +54,29 @@ impl fmt::Display for RecoverError {
 }
 
 impl core::error::Error for RecoverError {}
+
+/// A separately founded council that prevents a forced recovery. Two such councils do not become one, so after a
+/// recovery, both could have a leader for good.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoveryObstacle {
+    /// The live member at this address leads that council.
+    Leader(Address),
+    /// That council has been without a leader so briefly that its voters may still elect one.
+    Election,
+    /// That council has greater fencing tokens, and the live member at this address belongs to it. If one of the two
+    /// councils is recovered, it has to be that one.
+    GreaterTokens(Address),
+}
+
+impl From<RecoveryObstacle> for RecoverError {
+    fn from(obstacle: RecoveryObstacle) -> Self {
+        match obstacle {
+            RecoveryObstacle::Leader(_) => Self::Majority,
+            RecoveryObstacle::Election => Self::Suspected,
+            RecoveryObstacle::GreaterTokens(member) => Self::Newer(member),
+        }
+    }
+}
 
 /// How many voters of one set remain. While the voters change, there is an old and a new set, and an election needs a
 /// majority of each.
@@ -112,15 +135,10 @@ pub(super) fn check<const N: usize>(
 ) -> Result<(), RecoverError> {
     let council = &protocols.council;
     let voters = find_voters(protocols, announcements, now);
-    // Councils that were founded separately do not become one, so both would have a leader for good.
-    if announcements.unrelated_leader(protocols).is_some() {
-        return Err(RecoverError::Majority);
+    if let Some(obstacle) = announcements.recovery_obstacle(protocols, now) {
+        return Err(obstacle.into());
     }
-    if announcements.may_unrelated_council_elect(protocols, now) {
-        return Err(RecoverError::Suspected);
-    }
-    let later = announcements.member_of_later_council(protocols);
-    if let Some(holder) = later.or_else(|| announcements.state_holder(protocols)) {
+    if let Some(holder) = announcements.state_holder(protocols) {
         return Err(RecoverError::Newer(holder));
     }
     // The replicated state counts as lost if this node lacks it, and finds no live member with it in time. A node that
@@ -185,16 +203,14 @@ pub(super) fn recover<const N: usize>(
     constants: Constants,
 ) {
     let clocks = protocols.clocks(now);
-    let least_term = Term::at_unix_secs(protocols.unix_secs(now));
     let random = protocols.draw_random();
     // Other members may know of a longer promise, or of a term in a later generation.
     let cluster = protocols.council.record().cluster;
     let (term, told_ms) = announcements.told_of(cluster);
     // The council may have been recovered before, without this node. The new recovery has to replace that one.
-    let (later_term, later_ms) = announcements.told_of_successor(&protocols.council);
-    let told_ms = told_ms.max(later_ms);
-    // A resource may also have seen the tokens of an unrelated council.
-    let term = term.max(later_term).max(announcements.greatest_unrelated_term());
+    let (later_term, later_ms) =
+        announcements.told_of_successor(&protocols.council).unwrap_or_default();
+    let (term, told_ms) = (term.max(later_term), told_ms.max(later_ms));
     protocols.council.remember_council(&clocks, cluster, term, told_ms);
     let record = protocols.council.record();
     let own = LostCouncil {
@@ -205,7 +221,7 @@ pub(super) fn recover<const N: usize>(
     let announced = announcements.latest().lost_council();
     let mut lost = if announced.id > own.id { announced } else { own };
     lost.promise_ms = lost.promise_ms.max(told_ms);
-    protocols.council.set_least_term(least_term);
+    protocols.update_least_term(now);
     protocols.council.set_unknown_constants(constants);
     protocols.council.recover(&clocks, &lost, random);
 }

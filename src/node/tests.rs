@@ -19,6 +19,7 @@ mod founders;
 mod known_leader;
 mod last_node;
 mod leases_elsewhere;
+mod lost_recoveries;
 mod lost_votes;
 mod messages;
 mod moved_voters;

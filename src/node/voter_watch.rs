@@ -124,10 +124,10 @@ impl VoterWatch {
     }
 
     /// Returns whether members that failed to become voters may try again, while the only voter leaves. They may once
-    /// in a term, and again whenever one has taken too long since then: its disk may answer later.
+    /// in a term, and again whenever one has declined or taken too long since then: its disk may answer later.
     pub(super) fn take_second_chance(&mut self, council: &Council, now: Instant) -> bool {
         let is_due = council.has_failed_learners(now)
-            && self.second_chance_at.is_none_or(|at| council.has_slow_learners(now, at));
+            && self.second_chance_at.is_none_or(|at| council.may_learners_recover(now, at));
         if is_due {
             self.second_chance_at = Some(now);
         }

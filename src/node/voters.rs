@@ -5,7 +5,8 @@ use super::protocols::{Protocols, is_live};
 use super::voter_watch::VoterWatch;
 use crate::config::tag;
 use crate::council::{
-    Eligible, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters, voter_target,
+    Eligible, Gossip, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
+    voter_target,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -70,109 +71,183 @@ pub(super) fn update_voters<const N: usize>(
     now: Instant,
 ) {
     let clocks = protocols.clocks(now);
-    let swim = &protocols.swim;
-    protocols.council.note_voters_without_locks(|voter| swim.lacks_locks(voter.address));
-    let is_alive =
-        |voter: &Voter| swim.member(voter.address).is_some_and(|it| it.state == State::Alive);
-    protocols.council.note_seeming_dead(|voter| !is_alive(voter));
-    watch.observe(&protocols.council, &clocks);
-    protocols.council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));
-    let state = &protocols.council.record().state;
-    if state.configuration.is_joint() || protocols.council.update_addresses(&clocks) {
+    let own = protocols.swim.member(protocols.own_address());
+    let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
+    let Protocols { council, swim, .. } = protocols;
+    council.note_gossip(|voter| Gossip {
+        seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
+        lacks_locks: swim.lacks_locks(voter.address),
+    });
+    watch.observe(council, &clocks);
+    council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));
+    if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
     }
-    if watch.is_check_due(now) && protocols.council.is_only_voter() {
+    if watch.is_check_due(now) && council.is_only_voter() {
         // The only voter checks its disk by storing its record again. It proposes no new version: a founder can give up
         // its council for another one only while the council is in its first version. See "After the first version" in
         // `docs/council.md`.
         watch.note_check(now);
-        protocols.council.store_again();
+        council.store_again();
     }
-    let state = &protocols.council.record().state;
-    let voters = state.configuration.old_set();
-    let members = protocols.swim.status();
-    let live = members.alive + members.suspect;
-    let target = voter_target(state.constants.voters, live, voters.len());
-    let me = protocols.council.me().id;
-    // A leader that leaves gives up its vote. So does a leader with the tag `voter=never`.
-    let own = protocols.swim.member(protocols.own_address());
-    let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
-    let is_urgent = protocols.council.is_any_voter_leaving();
+    let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
-    let seen = &*watch;
-    let candidate = |row| possible_voter(protocols, id_conflicts, seen, is_leaving, now, row);
-    let is_well = |voter: &Voter| {
-        let row = protocols.swim.member_with_last_change(voter.address).map(candidate);
-        row.is_some_and(|c| c.voter == *voter && c.is_suitable && c.answers)
+    let has_slow_learners = council.has_slow_learners(now, leaving_since);
+    let review = Review {
+        protocols,
+        id_conflicts,
+        watch,
+        eligible: if is_urgent { &Eligible::AT_ONCE } else { eligible },
+        is_leaving,
+        gives_up_vote,
+        is_urgent,
+        has_slow_learners,
+        now,
     };
-    let are_well = voters.iter().all(is_well);
-    if are_well && watch.is_check_due(now) {
-        // The new version shows whether the voters can still write to their disks. If this leader cannot propose it,
-        // the next call tries again.
-        let _ = protocols.council.renew_version(&clocks);
-        return;
-    }
-    if voters.len() == target && are_well {
-        return;
-    }
-    let eligible = if is_urgent { &Eligible::AT_ONCE } else { eligible };
-    let has_slow_learners = protocols.council.has_slow_learners(now, leaving_since);
-    // Voters that leave give up after a while. If the other voters are no majority, there is no time to try one slow
-    // learner after another. So after the first one, the leader removes the voters that leave without a replacement.
-    let is_only_voter = voters.len() == 1;
-    let stays = |voter: &Voter| if voter.id == me { !is_leaving } else { is_well(voter) };
-    let staying = voters.iter().filter(|voter| stays(voter)).count();
-    let only_removes =
-        is_urgent && !is_only_voter && has_slow_learners && staying <= voters.len() / 2;
-    let members = |see: &mut dyn FnMut(&PossibleVoter)| {
-        let rows = protocols.swim.members_with_last_change().map(candidate);
-        rows.filter(|c| !only_removes || voters.contains(&c.voter)).for_each(|c| see(&c));
-    };
-    let others = voters.iter().filter(|voter| voter.id != me && is_well(voter));
-    // The leader transfers its leadership if it has the tag `voter=never`. It also does so if its disk has failed, and
-    // the other voters that answer are a majority without it. If the leader leaves, `shutdown.rs` transfers the
-    // leadership, but first the leader replaces the other voters that leave. If it fails, its successor removes them.
-    let must_transfer = gives_up_vote && !is_leaving
-        || only_removes && is_leaving
-        || watch.is_useless(now, me) && others.clone().count() > voters.len() / 2;
-    // Voters that leave still vote. So one of them can lead instead of a leader that could not store their replacement.
-    if is_urgent && !is_only_voter && watch.is_useless(now, me) {
-        // If this fails, the next call tries again.
-        let _ = protocols.council.transfer(&clocks, NOBODY);
-        return;
-    }
-    if must_transfer
-        && !is_only_voter
-        && let Some(successor) = others.map(|voter| voter.id).next()
-    {
-        // If this fails, the next call tries again.
-        let _ = protocols.council.transfer(&clocks, successor);
-        return;
-    }
-    let chosen = if gives_up_vote && is_only_voter {
-        // If some members could not become voters together, one of them may still be able to lead alone.
-        let target = if has_slow_learners || watch.has_given_second_chance() { 1 } else { target };
-        choose_successors(me, voters, target, eligible, &members)
-    } else {
-        match choose_voters(me, voters, target, eligible, &members) {
-            // The machine of a leader that leaves may be switched off at any time. So the council must not depend on
-            // this node alone if another member stays.
-            Some(alone) if is_leaving && alone.len() == 1 => {
-                choose_successors(me, voters, 1, eligible, &members).or(Some(alone))
+    let Some(step) = review.next_step() else { return };
+    let council = &mut protocols.council;
+    // If the council refuses the step, the next call tries again.
+    let _ = match step {
+        Step::CheckDisks => council.renew_version(&clocks),
+        Step::Transfer(to) => council.transfer(&clocks, to),
+        Step::Change(voters) => council.change_voters(&clocks, &voters),
+        Step::RetryLearners => {
+            if watch.take_second_chance(council, now) {
+                council.forget_failed_learners();
             }
-            chosen => chosen,
+            Ok(())
         }
     };
-    let lacks_successor =
-        chosen.is_none() && is_leaving && is_only_voter && !protocols.council.awaits_learners();
-    if lacks_successor && watch.take_second_chance(&protocols.council, now) {
-        // The leader passes over members that have lately failed to become voters, for example because they are too far
-        // away. The distance of an only voter does not matter, so the leader tries these members again.
-        protocols.council.forget_failed_learners();
+}
+
+/// What the leader does next about its voters.
+#[allow(clippy::large_enum_variant, reason = "the core has no heap, and a step is not stored")]
+enum Step {
+    /// It proposes a new version, which shows whether the voters can still write to their disks.
+    CheckDisks,
+    /// It transfers its leadership to this voter, or to any voter if the id is [`NOBODY`].
+    Transfer(u64),
+    Change(Voters),
+    /// It leaves as the only voter, and has found no successor. It passes over members that have lately failed to
+    /// become voters, for example because they are too far away. The distance of an only voter does not matter, so it
+    /// tries these members again.
+    RetryLearners,
+}
+
+/// What the leader knows when it checks its voters. The configuration is not joint.
+struct Review<'a, const N: usize> {
+    protocols: &'a Protocols<N>,
+    id_conflicts: &'a IdConflicts,
+    watch: &'a VoterWatch,
+    eligible: &'a Eligible,
+    /// The leader is about to leave.
+    is_leaving: bool,
+    /// The leader is about to leave, or has the tag `voter=never`.
+    gives_up_vote: bool,
+    /// The leader or another voter is about to leave.
+    is_urgent: bool,
+    /// A learner has taken too long since a voter began to give up its vote.
+    has_slow_learners: bool,
+    now: Instant,
+}
+
+impl<const N: usize> Review<'_, N> {
+    fn next_step(&self) -> Option<Step> {
+        let are_well = self.voters().iter().all(|voter| self.is_well(voter));
+        if are_well && self.watch.is_check_due(self.now) {
+            return Some(Step::CheckDisks);
+        }
+        if are_well && self.voters().len() == self.target() {
+            return None;
+        }
+        if let Some(successor) = self.next_leader() {
+            return Some(Step::Transfer(successor));
+        }
+        let needs_successor =
+            self.is_leaving && self.is_only_voter() && !self.protocols.council.awaits_learners();
+        self.next_voters().map(Step::Change).or(needs_successor.then_some(Step::RetryLearners))
     }
-    if let Some(chosen) = chosen {
-        // If this fails, the next call tries again.
-        let _ = protocols.council.change_voters(&clocks, &chosen);
+
+    /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
+    /// usually replaces the other voters that leave first, and then `shutdown.rs` transfers its leadership.
+    fn next_leader(&self) -> Option<u64> {
+        if self.is_only_voter() {
+            return None;
+        }
+        let has_failed_disk = self.watch.is_useless(self.now, self.me());
+        if self.is_urgent && has_failed_disk {
+            // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
+            // replacement.
+            return Some(NOBODY);
+        }
+        let voters = self.voters();
+        let mut others = voters.iter().filter(|voter| voter.id != self.me() && self.is_well(voter));
+        let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
+        let must_transfer =
+            gives_way || has_failed_disk && others.clone().count() > voters.len() / 2;
+        others.next().filter(|_| must_transfer).map(|voter| voter.id)
+    }
+
+    /// The voters that should replace the present ones, if there are better ones.
+    fn next_voters(&self) -> Option<Voters> {
+        let (me, voters, only_removes) = (self.me(), self.voters(), self.only_removes());
+        let members = |see: &mut dyn FnMut(&PossibleVoter)| {
+            let rows = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
+            rows.filter(|c| !only_removes || voters.contains(&c.voter)).for_each(|c| see(&c));
+        };
+        let successors = |target| choose_successors(me, voters, target, self.eligible, &members);
+        if self.gives_up_vote && self.is_only_voter() {
+            // If some members could not become voters together, one of them may still be able to lead alone.
+            let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
+            return successors(if have_failed { 1 } else { self.target() });
+        }
+        match choose_voters(me, voters, self.target(), self.eligible, &members) {
+            // The machine of a leader that leaves may be switched off at any time. So the council must not depend on
+            // this node alone if another member stays.
+            Some(alone) if self.is_leaving && alone.len() == 1 => successors(1).or(Some(alone)),
+            chosen => chosen,
+        }
+    }
+
+    /// Whether the leader removes the voters that leave, without a replacement. These voters give up after a while. If
+    /// the other voters are no majority, there is no time to try one slow learner after another.
+    fn only_removes(&self) -> bool {
+        let stays = |voter: &&Voter| {
+            if voter.id == self.me() { !self.is_leaving } else { self.is_well(voter) }
+        };
+        let lacks_majority = self.voters().iter().filter(stays).count() <= self.voters().len() / 2;
+        self.is_urgent && !self.is_only_voter() && self.has_slow_learners && lacks_majority
+    }
+
+    /// How many voters the council should have.
+    fn target(&self) -> usize {
+        let wanted = self.protocols.council.record().state.constants.voters;
+        let members = self.protocols.swim.status();
+        voter_target(wanted, members.alive + members.suspect, self.voters().len())
+    }
+
+    /// Whether a voter can stay one.
+    fn is_well(&self, voter: &Voter) -> bool {
+        let row = self.protocols.swim.member_with_last_change(voter.address);
+        row.map(|row| self.describe(row))
+            .is_some_and(|c| c.voter == *voter && c.is_suitable && c.answers)
+    }
+
+    fn describe(&self, row: (Member<'_>, Instant)) -> PossibleVoter {
+        let Self { protocols, id_conflicts, watch, is_leaving, now, .. } = *self;
+        possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
+    }
+
+    fn voters(&self) -> &Voters {
+        self.protocols.council.record().state.configuration.old_set()
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.voters().len() == 1
+    }
+
+    fn me(&self) -> u64 {
+        self.protocols.council.me().id
     }
 }
 

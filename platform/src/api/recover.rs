@@ -2,8 +2,7 @@
 
 use core::fmt;
 
-use midge::Address;
-use midge::node::RecoverError;
+use midge::node::{RecoverError, RecoveryObstacle};
 
 use super::Api;
 use super::summary::TO_HAVE_ONE_CLUSTER;
@@ -12,24 +11,35 @@ use crate::http::{ContentType, Reply, Request, StatusCode, Values};
 /// Why this node refuses a recovery.
 pub(super) struct Refusal {
     error: RecoverError,
-    other_leader: Option<Address>,
+    obstacle: Option<RecoveryObstacle>,
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(leader) = self.other_leader else { return self.error.fmt(f) };
-        write!(
-            f,
-            "{leader} leads another council here, so a recovery would make a second leader. {TO_HAVE_ONE_CLUSTER}. If you keep \
-             the cluster of this node, recover it after that"
-        )
+        match self.obstacle {
+            None => self.error.fmt(f),
+            Some(RecoveryObstacle::Leader(leader)) => write!(
+                f,
+                "{leader} leads another council here, so a recovery would make a second leader. \
+                 {TO_HAVE_ONE_CLUSTER}. If you keep the cluster of this node, recover it after that"
+            ),
+            Some(RecoveryObstacle::Election) => f.write_str(
+                "some members are of another council, which may be about to elect a leader. A recovery could make a \
+                 second leader, so try again later",
+            ),
+            Some(RecoveryObstacle::GreaterTokens(member)) => write!(
+                f,
+                "{member} is of another council, which has greater fencing tokens. If it has no leader, recover that \
+                 council there. {TO_HAVE_ONE_CLUSTER}"
+            ),
+        }
     }
 }
 
 impl<const N: usize> Api<'_, N> {
     pub(super) fn explain_refusal(&self, error: RecoverError) -> Refusal {
         let has_leader = self.node.leader(self.now, None).leader.is_some();
-        Refusal { error, other_leader: self.node.other_leader().filter(|_| !has_leader) }
+        Refusal { error, obstacle: self.node.recovery_obstacle(self.now).filter(|_| !has_leader) }
     }
 
     pub(super) fn recover(

@@ -154,13 +154,7 @@ fn unusable_directory_is_refused() {
 fn full_or_read_only_disk_is_a_warning() {
     let directory = Directory::new();
     let state = directory.path("state");
-    fs::create_dir(&state).unwrap();
-    // Only root can mount.
-    if !mounted(&["-t", "tmpfs", "-o", "size=4k", "tmpfs"], &state) {
-        skip("full-disk");
-        return;
-    }
-    let unmount = Unmount(&state);
+    let Some(_disk) = small_disk(&state, "4k") else { return skip("full-disk") };
     fs::write(state.join("filler"), [0; 4096]).unwrap();
     let full = Agent::start(&with_state_dir(&state));
     full.wait_for_log(&[
@@ -174,8 +168,6 @@ fn full_or_read_only_disk_is_a_warning() {
     let agent = Agent::start(&with_state_dir(&state));
     agent.wait_for_log(&["cannot write the file `peers`, trying again: Read-only file system"]);
     assert_eq!(agent.get("/v1/status").unwrap()["joined"], true);
-    drop(agent);
-    drop(unmount);
 }
 
 /// The process ids of the running children of a process.
@@ -246,6 +238,12 @@ impl Drop for Unmount<'_> {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("--lazy").arg(self.0).status();
     }
+}
+
+/// Makes a directory with a file system of this size. Returns `None` without root.
+pub(crate) fn small_disk<'a>(path: &'a Path, size: &str) -> Option<Unmount<'a>> {
+    fs::create_dir(path).unwrap();
+    mounted(&["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"], path).then(|| Unmount(path))
 }
 
 /// Runs `mount`, which needs root. Returns whether it has worked.

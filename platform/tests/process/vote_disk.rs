@@ -12,7 +12,7 @@ use nix::unistd::mkfifo;
 
 use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{Directory, Options, eventually, midge, skip, stderr, stdout};
-use crate::state_dir::{Unmount, mounted};
+use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
 const DURABLE: &[&str] = &["--state-dir=STATE"];
@@ -90,11 +90,7 @@ fn slow_disks_only_delay_an_election() {
 fn voter_with_a_full_or_read_only_disk_does_not_vote() {
     let mut council = Council::found(1, DURABLE);
     let state = council.state(1);
-    fs::create_dir(&state).unwrap();
-    if !mounted(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &state) {
-        return skip("full-disk");
-    }
-    let _unmount = Unmount(&state);
+    let Some(_disk) = small_disk(&state, "64k") else { return skip("full-disk") };
     fs::write(state.join("filler"), [0; 65_536]).unwrap();
     let seed = council.agents[0].addr().to_string();
     let join = |more: &[&str]| Options { join: vec![seed.clone()], ..voter(more) };
@@ -127,11 +123,7 @@ fn voter_with_a_full_or_read_only_disk_does_not_vote() {
 fn voter_whose_disk_has_filled_up_leads_after_a_restart() {
     let directory = Directory::new();
     let state = directory.path("state");
-    fs::create_dir(&state).unwrap();
-    if !mounted(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &state) {
-        return skip("full-disk");
-    }
-    let _unmount = Unmount(&state);
+    let Some(_disk) = small_disk(&state, "64k") else { return skip("full-disk") };
     let state_dir = format!("--state-dir={}", state.display());
     let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", &state_dir]));
     let mut token = council.leader_after(0).token;

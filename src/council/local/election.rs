@@ -29,6 +29,10 @@ pub(crate) struct Election {
     earliest_at: Instant,
     /// When the node repeats its request for votes or pre-votes. Voters that have agreed do not get it again.
     resend_at: Instant,
+    /// When the node began to ask for pre-votes. Further rounds without an election in between do not change this.
+    asking_since: Instant,
+    /// When the node last voted for another one; `None` if it has not since its start.
+    voted_at: Option<Instant>,
     /// The ids of the voters that have granted the pre-vote.
     pre_votes: Vec<u64, COUNCIL_PEERS>,
     /// When the node became a candidate in its present term. `None` if it did not, or if that election is over. With
@@ -51,6 +55,8 @@ impl Election {
         timeout_at: Instant::ZERO,
         earliest_at: Instant::ZERO,
         resend_at: Instant::ZERO,
+        asking_since: Instant::ZERO,
+        voted_at: None,
         pre_votes: Vec::new(),
         candidate_since: None,
         is_transfer: false,
@@ -101,6 +107,22 @@ impl Election {
 
     pub(crate) const fn set_resend(&mut self, at: Instant) {
         self.resend_at = at;
+    }
+
+    pub(crate) const fn asking_since(&self) -> Instant {
+        self.asking_since
+    }
+
+    pub(crate) const fn begin_asking(&mut self, now: Instant) {
+        self.asking_since = now;
+    }
+
+    pub(crate) const fn voted_at(&self) -> Option<Instant> {
+        self.voted_at
+    }
+
+    pub(crate) const fn note_vote(&mut self, now: Instant) {
+        self.voted_at = Some(now);
     }
 
     pub(crate) fn clear_pre_votes(&mut self) {

@@ -15,6 +15,7 @@ pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
 pub(super) use leadership::{Leadership, Transfer};
 pub(super) use participation::Participation;
+pub(crate) use peers::Gossip;
 pub use peers::PeerStatus;
 pub(super) use peers::{Peer, Peers};
 pub(super) use promises::KeptPromises;

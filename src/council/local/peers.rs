@@ -28,15 +28,20 @@ pub(crate) struct Peer {
     pub(crate) records_true_time: bool,
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
-    /// It cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`. A transfer of the
-    /// leadership prefers other voters.
-    pub(crate) lacks_locks: bool,
-    /// Gossip says that it is not alive. A transfer of the leadership prefers other voters.
-    pub(crate) seems_dead: bool,
+    pub(crate) gossip: Gossip,
     /// It belongs to another council.
     pub(crate) is_elsewhere: bool,
     /// When it answered last.
     pub(crate) heard_at: Instant,
+}
+
+/// What gossip says about a peer. A transfer of the leadership prefers voters for which neither holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Gossip {
+    /// The peer is not alive. With a long lease, the leader would miss its answers much later.
+    pub(crate) seems_dead: bool,
+    /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
+    pub(crate) lacks_locks: bool,
 }
 
 /// What a node knows of another voter.
@@ -63,8 +68,7 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             is_leaving: false,
-            lacks_locks: false,
-            seems_dead: false,
+            gossip: Gossip { seems_dead: false, lacks_locks: false },
             is_elsewhere: false,
             heard_at: Instant::ZERO,
         }
@@ -119,14 +123,8 @@ impl Peers {
         }
     }
 
-    /// Notes which peers cannot grant locks.
-    pub(crate) fn note_lacking_locks(&mut self, lacks_locks: impl Fn(&Voter) -> bool) {
-        self.peers.iter_mut().for_each(|peer| peer.lacks_locks = lacks_locks(&peer.voter));
-    }
-
-    /// Notes which peers are not alive according to gossip.
-    pub(crate) fn note_seeming_dead(&mut self, seems_dead: impl Fn(&Voter) -> bool) {
-        self.peers.iter_mut().for_each(|peer| peer.seems_dead = seems_dead(&peer.voter));
+    pub(crate) fn note_gossip(&mut self, gossip: impl Fn(&Voter) -> Gossip) {
+        self.peers.iter_mut().for_each(|peer| peer.gossip = gossip(&peer.voter));
     }
 
     pub(crate) fn relocate(&mut self, voter: &Voter) {
@@ -144,9 +142,9 @@ impl Peers {
 
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.
     pub(crate) fn start_term(&mut self) {
-        self.peers.iter_mut().for_each(|peer| {
-            *peer = Peer { lacks_locks: peer.lacks_locks, ..Peer::new(peer.voter) }
-        });
+        self.peers
+            .iter_mut()
+            .for_each(|peer| *peer = Peer { gossip: peer.gossip, ..Peer::new(peer.voter) });
     }
 
     pub(crate) fn clear_votes(&mut self) {

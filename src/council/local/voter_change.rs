@@ -109,6 +109,8 @@ pub(crate) struct FailedLearners {
     until: Instant,
     /// When the leader last gave one up because it took too long. Zero if all of them left, or if there are none.
     timed_out_at: Instant,
+    /// When one of them last said that it could not vote now. Zero if none did.
+    declined_at: Instant,
 }
 
 impl FailedLearners {
@@ -117,11 +119,12 @@ impl FailedLearners {
         since: Instant::ZERO,
         until: Instant::ZERO,
         timed_out_at: Instant::ZERO,
+        declined_at: Instant::ZERO,
     };
 
     /// Adds learners that have failed. They and all earlier ones are remembered until `until` at least.
     pub(crate) fn add(&mut self, now: Instant, ids: impl Iterator<Item = u64>, until: Instant) {
-        if now >= self.until {
+        if self.is_empty(now) {
             *self = Self { since: now, ..Self::NONE };
         }
         for id in ids {
@@ -137,7 +140,7 @@ impl FailedLearners {
 
     pub(crate) fn contain(&self, now: Instant, id: u64) -> bool {
         let (at, bit) = self.place(id);
-        now < self.until && self.bits[at] & bit != 0
+        !self.is_empty(now) && self.bits[at] & bit != 0
     }
 
     /// Notes that learners have failed because they took too long. Call this after [`add`](Self::add).
@@ -147,14 +150,24 @@ impl FailedLearners {
 
     /// Whether any of them took too long, after `since`.
     pub(crate) fn have_timed_out(&self, now: Instant, since: Instant) -> bool {
-        now < self.until && self.timed_out_at > since
+        !self.is_empty(now) && self.timed_out_at > since
+    }
+
+    /// Notes that a learner has failed because it could not vote now. Call this after [`add`](Self::add).
+    pub(crate) const fn note_decline(&mut self, now: Instant) {
+        self.declined_at = now;
+    }
+
+    /// Whether any of them has failed after `since`, for a reason that may pass: it took too long, or could not vote.
+    pub(crate) fn may_recover(&self, now: Instant, since: Instant) -> bool {
+        !self.is_empty(now) && self.timed_out_at.max(self.declined_at) > since
     }
 
     /// Returns a number for a member. The leader tries members with greater numbers first. If many learners have
     /// failed, the numbers are random. Otherwise, all are 0, and other criteria decide.
     pub(crate) fn turn(&self, now: Instant, id: u64) -> u64 {
         let failures: u32 = self.bits.iter().map(|bits| bits.count_ones()).sum();
-        let is_random = now < self.until && failures >= FAILURES_BEFORE_RANDOM;
+        let is_random = !self.is_empty(now) && failures >= FAILURES_BEFORE_RANDOM;
         if is_random { mix(!id ^ self.since.as_micros()) } else { 0 }
     }
 

@@ -138,3 +138,37 @@ fn split_vote_ends_soon() {
     cluster.run(130);
     assert_eq!(cluster.node(3).role(), Role::Leader);
 }
+
+#[test]
+fn voter_that_is_cut_off_repeats_its_requests_less_often_after_a_while() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.cut.push(3);
+    cluster.run(2_000);
+    let mut requests_in_4_s = || {
+        cluster.sent.clear();
+        cluster.run(4_000);
+        cluster.sent.iter().filter(|it| (it.from.id, it.to.id) == (3, 2)).count()
+    };
+    let [first, _, later] = [(); 3].map(|()| requests_in_4_s());
+    assert!(first >= 32 && (8..=12).contains(&later), "{first}, then {later}");
+}
+
+/// Another election could split the votes, and the next one would begin only after half of the long lease.
+#[test]
+fn voter_in_a_hurry_gives_time_to_the_candidate_for_which_it_has_voted() {
+    let mut cluster = Cluster::with_three_voters(3);
+    let mut record = cluster.node(3).record().clone();
+    record.state.constants = Constants::of_lease(60_000);
+    let now = cluster.now();
+    *cluster.node(3) = Council::restore(settings(3), record, 3, &now);
+    let id = cluster.version_of(3);
+    let request = cluster.message(2, 3, 1, Body::Vote { id, transfer: true });
+    assert_eq!(votes(&cluster.deliver(3, &request).unwrap()), [true]);
+    for (later_ms, hurries) in [(4_000, false), (1_000, true)] {
+        cluster.us += later_ms * MS;
+        let (now, node) = (cluster.now().mono, cluster.node(3));
+        node.hurry_election(now);
+        let waits = node.election.timeout_at().since(now);
+        assert_eq!(waits <= Duration::from_secs(1), hurries, "{waits:?}");
+    }
+}

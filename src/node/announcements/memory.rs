@@ -16,6 +16,11 @@ use crate::time::{Duration, Instant};
 /// council founds another one.
 pub(super) const ELECTION_TIME: Duration = Duration::from_secs(10);
 
+/// How long the voters of a council with this longest promise have to elect a leader.
+pub(super) fn time_to_elect(promise_ms: u32) -> Duration {
+    Duration::from_millis(promise_ms.into()) + ELECTION_TIME
+}
+
 /// Two founders may wait for each other's council. Then one of them waits this much longer, so that the other one is
 /// elected first.
 const TURN: Duration = Duration::from_secs(5);
@@ -48,7 +53,7 @@ impl RememberedCouncil {
 
     /// Whether the voters may still need time to elect a leader.
     fn is_recent(&self, now: Instant) -> bool {
-        let longest = Duration::from_millis(self.announcement.promise_ms.into()) + ELECTION_TIME;
+        let longest = time_to_elect(self.announcement.promise_ms);
         self.announcement.is_some() && now.since(self.told_at) < longest
     }
 
@@ -61,7 +66,7 @@ impl RememberedCouncil {
     }
 
     /// Notes the member's node id as soon as possible, because another node may take over the address later.
-    fn learn_id<const N: usize>(&mut self, protocols: &Protocols<N>) {
+    pub(super) fn learn_id<const N: usize>(&mut self, protocols: &Protocols<N>) {
         if self.member_id == NOBODY
             && let Some(member) = self.member().and_then(|at| protocols.swim.member(at))
         {
@@ -108,8 +113,7 @@ impl Told {
     /// Notes the announcement if it is of the council `own_cluster`.
     pub(super) fn note(&mut self, own_cluster: u64, announcement: &Announcement) {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
-        // A node that is about to found a council announces a longest promise of 0.
-        if cluster != own_cluster || promise_ms == 0 {
+        if cluster != own_cluster || announcement.is_intention() {
             return;
         }
         if cluster != self.cluster {
@@ -152,7 +156,7 @@ impl Announcements {
         if other.leader() == Some(from) || self.other_told_at == Instant::ZERO {
             self.other_told_at = now;
         }
-        let span = Duration::from_millis(other.promise_ms.into()) + ELECTION_TIME;
+        let span = time_to_elect(other.promise_ms);
         // The founder of the other council may wait for this council, too. Then the founder with the greater term is
         // elected first, and the other one waits longer.
         let own = council.record();
@@ -194,8 +198,7 @@ impl Announcements {
 
     /// Whether the voters have had time to elect a leader since this node learned of the last one.
     pub(super) fn has_had_time_for_election(&self, now: Instant) -> bool {
-        let longest = Duration::from_millis(self.latest.promise_ms.into());
-        now.since(self.term_known_at) >= longest + ELECTION_TIME
+        now.since(self.term_known_at) >= time_to_elect(self.latest.promise_ms)
     }
 
     /// Handles an announcement without a leader. If the announcement comes from the leader that this node knows, that
@@ -208,8 +211,7 @@ impl Announcements {
         from: Address,
         mut announcement: Announcement,
     ) {
-        // A node that is about to found a council announces a longest promise of 0.
-        let is_intention = announcement.promise_ms == 0;
+        let is_intention = announcement.is_intention();
         if !is_intention && protocols.swim.reads_short_details(from) {
             // A member that reads only short details runs the first release. A voter of that release announces the
             // address of another voter instead of its own. If this node kept that address, it could believe that the

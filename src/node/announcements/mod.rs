@@ -142,6 +142,9 @@ impl Announcements {
             return;
         }
         self.told.note(protocols.council.record().cluster, &announcement);
+        if !announcement.is_intention() {
+            protocols.council.note_announced_version(id);
+        }
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
             // An announcement without a leader tells of a council that a member remembers or is about to found.
@@ -340,6 +343,17 @@ impl Announcements {
         self.sent = 0;
         self.broadcast.stop();
         self.learn_ids(protocols);
+    }
+
+    /// Handles the details that a member has sent. They contain its node id.
+    pub(super) fn handle_introduction<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        member: Address,
+    ) {
+        self.memory.learn_id(protocols);
+        self.learn_unrelated_ids(protocols);
+        self.ask_introduced_successor(protocols, member);
     }
 
     /// Adds missing `ids` from the member table. The id at this node's own address stays unknown, because the voter may

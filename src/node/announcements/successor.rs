@@ -2,11 +2,11 @@
 //! recovery while this node was away. `docs/council.md` has the rules ("Relations between councils").
 
 use super::Announcements;
-use super::memory::{ELECTION_TIME, Told};
+use super::memory::{ELECTION_TIME, Told, time_to_elect};
 use crate::address::Address;
 use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version};
 use crate::node::protocols::Protocols;
-use crate::time::{Duration, Instant};
+use crate::time::Instant;
 
 /// What this node knows about the successor.
 #[derive(Debug)]
@@ -30,6 +30,15 @@ impl Successor {
         leader_id: NOBODY,
         leader_to_tell: None,
     };
+
+    /// What members have told of the successor of `council`. The answer is `None` again when this node has switched to
+    /// the successor, or has overtaken it.
+    fn told_of(&self, council: &Council) -> Option<Told> {
+        let Told { cluster, term, .. } = self.told;
+        let is_successor =
+            cluster != 0 && council.relation_to(cluster, term) == Relation::Successor;
+        is_successor.then_some(self.told)
+    }
 }
 
 impl Announcements {
@@ -63,12 +72,11 @@ impl Announcements {
         let council = &protocols.council;
         let successor = &mut self.successor;
         // If there are several successors, `told` describes the one with the greatest term.
-        let Told { cluster: known, term, .. } = successor.told;
-        let is_first = council.relation_to(known, term) != Relation::Successor;
-        if is_first {
+        let known = successor.told_of(council);
+        if known.is_none() {
             *successor = Successor { told_at: now, ..Successor::NONE };
         }
-        if is_first || id.term >= term {
+        if known.is_none_or(|known| id.term >= known.term) {
             successor.told = Told { cluster, term: id.term, promise_ms };
             if let Some(leader) = announcement.leader() {
                 (successor.leader, successor.leader_id) = (leader, leader_id);
@@ -86,12 +94,9 @@ impl Announcements {
         }
     }
 
-    /// The term and the longest promise (ms) of the successor of this council; zeros if none is known.
-    pub(in crate::node) fn told_of_successor(&self, council: &Council) -> (Term, u32) {
-        let Told { cluster, term, promise_ms } = self.successor.told;
-        let is_successor =
-            cluster != 0 && council.relation_to(cluster, term) == Relation::Successor;
-        if is_successor { (term, promise_ms) } else { (Term::ZERO, 0) }
+    /// The term and the longest promise (ms) of the successor of this council, if one is known.
+    pub(in crate::node) fn told_of_successor(&self, council: &Council) -> Option<(Term, u32)> {
+        self.successor.told_of(council).map(|told| (told.term, told.promise_ms))
     }
 
     /// Returns an announcement of the successor, and its receiver: the leader of this node's own council. If that
@@ -100,11 +105,10 @@ impl Announcements {
         &mut self,
         protocols: &Protocols<N>,
     ) -> Option<(Address, Announcement)> {
-        let to = self.successor.leader_to_tell.take()?;
-        let Successor { told, leader, leader_id, .. } = self.successor;
-        let Told { cluster, term, promise_ms } = told;
-        let is_needed = to != protocols.own_address()
-            && protocols.council.relation_to(cluster, term) == Relation::Successor;
+        let to =
+            self.successor.leader_to_tell.take().filter(|to| *to != protocols.own_address())?;
+        let Told { cluster, term, promise_ms } = self.successor.told_of(&protocols.council)?;
+        let Successor { leader, leader_id, .. } = self.successor;
         // This node knows only the leader of the successor, not the other voters. With the lowest version of the term,
         // this announcement does not replace a complete one.
         // Without a leader, this node announces that it remembers the successor, but lacks its state.
@@ -114,7 +118,7 @@ impl Announcements {
             (leader_id, 1, leader)
         };
         let (id, addresses) = (Version { term, seq }, core::iter::once(address).collect());
-        is_needed.then_some((to, Announcement { cluster, leader_id, id, promise_ms, addresses }))
+        Some((to, Announcement { cluster, leader_id, id, promise_ms, addresses }))
     }
 
     /// Unites this node's council with its successor. Either this node switches to the successor, or it *overtakes* the
@@ -124,11 +128,10 @@ impl Announcements {
         protocols: &mut Protocols<N>,
         now: Instant,
     ) {
-        let Told { cluster, term, promise_ms } = self.successor.told;
         let council = &protocols.council;
-        if cluster == 0 || council.relation_to(cluster, term) != Relation::Successor {
+        let Some(Told { cluster, term, promise_ms }) = self.successor.told_of(council) else {
             return;
-        }
+        };
         let is_elected = council.role() == Role::Leader;
         let knows_commit = !is_elected && council.committed() != Version::ZERO;
         let has_leader =
@@ -140,7 +143,7 @@ impl Announcements {
             let is_cut_off = may_answer && self.is_cut_off_from_successor(protocols);
             let council = &mut protocols.council;
             // The successor has this time to elect a leader.
-            if waited < Duration::from_millis(promise_ms.into()) + ELECTION_TIME {
+            if waited < time_to_elect(promise_ms) {
                 // Until the leader of the successor answers, this node neither leads nor starts an election.
                 if may_answer {
                     return council.postpone_election(&clocks);
@@ -206,18 +209,14 @@ impl Announcements {
         protocols.swim.last_received(leader).is_none_or(|at| at < told_at)
     }
 
-    /// Handles the details that a member has sent. They contain its node id. Without the id of the successor's leader,
-    /// this node does not believe that leader's announcement. So when the id arrives, this node asks for the
-    /// announcement again.
-    pub(in crate::node) fn handle_introduction<const N: usize>(
+    /// Without the id of the successor's leader, this node does not believe that leader's announcement. So when the id
+    /// of this `member` arrives, the node asks for the announcement again.
+    pub(super) fn ask_introduced_successor<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         member: Address,
     ) {
-        let Told { cluster, term, .. } = self.successor.told;
-        if member == self.successor.leader
-            && protocols.council.relation_to(cluster, term) == Relation::Successor
-        {
+        if member == self.successor.leader && self.successor.told_of(&protocols.council).is_some() {
             self.send_announcement_to(member);
         }
     }

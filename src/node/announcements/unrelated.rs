@@ -4,10 +4,11 @@
 use heapless::Vec;
 
 use super::Announcements;
-use super::memory::ELECTION_TIME;
+use super::memory::time_to_elect;
 use crate::address::Address;
 use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
 use crate::limits::BEACON_ADDRESSES;
+use crate::node::RecoveryObstacle;
 use crate::node::protocols::{Protocols, is_live};
 use crate::time::{Duration, Instant};
 
@@ -15,18 +16,17 @@ use crate::time::{Duration, Instant};
 /// council.
 const UNRELATED_TIMEOUT: Duration = Duration::from_secs(60);
 
+const NO_MEMBER: Voter = Voter { id: NOBODY, address: Address::NONE };
+
 /// The member that last announced an unrelated council with a leader.
 #[derive(Debug)]
 pub(super) struct UnrelatedCouncil {
     cluster: u64,
     term: Term,
-    member: Address,
-    /// The node id that the member had then.
-    id: u64,
+    /// The member, with the node id that it had then.
+    member: Voter,
     told_at: Instant,
-    /// The leader that the member has announced.
-    leader: Voter,
-    /// The announced voters. An id is [`NOBODY`] if this node did not know it then.
+    /// The announced voters, the leader first. An id is [`NOBODY`] until this node knows it.
     voters: Vec<Voter, BEACON_ADDRESSES>,
     /// The longest promise there.
     promise_ms: u32,
@@ -38,14 +38,36 @@ impl UnrelatedCouncil {
     pub(super) const NONE: Self = Self {
         cluster: 0,
         term: Term::ZERO,
-        member: Address::NONE,
-        id: NOBODY,
+        member: NO_MEMBER,
         told_at: Instant::ZERO,
-        leader: Voter { id: NOBODY, address: Address::NONE },
         voters: Vec::new(),
         promise_ms: 0,
         retracted_at: None,
     };
+
+    /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
+    /// between two announcements, so this does not expire.
+    fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
+        let leader = self.voters.first().filter(|leader| is_live(&protocols.swim, leader))?;
+        self.retracted_at.is_none().then_some(leader.address)
+    }
+
+    /// Whether the council has lost its leader so lately that its voters may still elect another one.
+    fn may_elect<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        let row =
+            self.voters.first().and_then(|it| protocols.swim.member_with_last_change(it.address));
+        let lost_at = self.retracted_at.or(row.map(|(_, changed_at)| changed_at));
+        lost_at.is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
+    }
+
+    /// A voter that still runs. If its leader has failed, it announces nothing new.
+    fn live_voter<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
+        let runs = |voter: &&Voter| {
+            let member = protocols.swim.member(voter.address).filter(|it| it.is_live() && !it.own);
+            member.is_some_and(|it| it.id == voter.id || voter.id == NOBODY)
+        };
+        self.voters.iter().find(runs).map(|voter| voter.address)
+    }
 }
 
 /// The unrelated council with the greatest term that a member remembers, without knowing a leader.
@@ -59,12 +81,8 @@ pub(super) struct LeaderlessCouncil {
 }
 
 impl LeaderlessCouncil {
-    pub(super) const NONE: Self = Self {
-        cluster: 0,
-        term: Term::ZERO,
-        member: Voter { id: NOBODY, address: Address::NONE },
-        elected_by: Instant::ZERO,
-    };
+    pub(super) const NONE: Self =
+        Self { cluster: 0, term: Term::ZERO, member: NO_MEMBER, elected_by: Instant::ZERO };
 
     /// Whether the member is live, and its council is still unrelated to that of this node.
     fn is_there<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
@@ -83,39 +101,33 @@ impl Announcements {
         announcement: &Announcement,
         relation: Relation,
     ) {
-        if relation == Relation::Unrelated {
-            let id_at = |address| protocols.swim.member(address).map_or(NOBODY, |row| row.id);
-            let voter_at = |address: &Address| Voter { id: id_at(*address), address: *address };
-            let id = id_at(member);
-            let address = announcement.leader().unwrap_or(Address::NONE);
-            let leader = Voter { id: announcement.leader_id, address };
-            let (cluster, term) = (announcement.cluster, announcement.id.term);
-            let known = &self.unrelated;
-            // Other members may repeat an old announcement.
-            let is_old = known.cluster == cluster && term <= known.term && member != address;
-            self.unrelated = if is_old {
-                UnrelatedCouncil {
-                    member,
-                    id,
-                    told_at: now,
-                    voters: known.voters.clone(),
-                    ..*known
-                }
-            } else {
-                UnrelatedCouncil {
-                    cluster,
-                    term,
-                    member,
-                    id,
-                    told_at: now,
-                    leader,
-                    voters: announcement.addresses.iter().map(voter_at).collect(),
-                    promise_ms: announcement.promise_ms,
-                    retracted_at: None,
-                }
-            };
-        } else if member == self.unrelated.member {
-            self.unrelated.member = Address::NONE;
+        let known = &mut self.unrelated;
+        if relation != Relation::Unrelated {
+            if member == known.member.address {
+                known.member = NO_MEMBER;
+            }
+            return;
+        }
+        let Announcement { cluster, id, promise_ms, leader_id, .. } = *announcement;
+        (known.member, known.told_at) = (member_at(protocols, member), now);
+        // Other members may repeat an old announcement.
+        let is_old = known.cluster == cluster && id.term <= known.term;
+        if !is_old || announcement.leader() == Some(member) {
+            known.voters =
+                announcement.addresses.iter().map(|at| member_at(protocols, *at)).collect();
+            known.voters.iter_mut().take(1).for_each(|leader| leader.id = leader_id);
+            (known.cluster, known.term) = (cluster, id.term);
+            (known.promise_ms, known.retracted_at) = (promise_ms, None);
+        }
+    }
+
+    /// Notes node ids that were unknown so far, because other nodes may take over the addresses later.
+    pub(super) fn learn_unrelated_ids<const N: usize>(&mut self, protocols: &Protocols<N>) {
+        let Self { unrelated, leaderless, .. } = self;
+        let members =
+            unrelated.voters.iter_mut().chain([&mut unrelated.member, &mut leaderless.member]);
+        for member in members.filter(|member| member.id == NOBODY) {
+            *member = member_at(protocols, member.address);
         }
     }
 
@@ -125,37 +137,33 @@ impl Announcements {
         protocols: &Protocols<N>,
         now: Instant,
     ) -> Option<Address> {
-        let UnrelatedCouncil { member, id, told_at, .. } = self.unrelated;
-        let row = protocols.swim.member(member)?;
+        let UnrelatedCouncil { member, told_at, .. } = self.unrelated;
         let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
-        (is_recent && row.is_live() && row.id == id).then_some(member)
+        (is_recent && is_live(&protocols.swim, &member)).then_some(member.address)
     }
 
-    /// The last announced leader of an unrelated council, if it is a live member, and has not said that it leads no
-    /// more. In a large cluster, minutes may pass between two announcements, so this does not expire.
-    pub(in crate::node) fn unrelated_leader<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-    ) -> Option<Address> {
-        let UnrelatedCouncil { cluster, term, leader, retracted_at, .. } = self.unrelated;
-        let is_unrelated = protocols.council.relation_to(cluster, term) == Relation::Unrelated;
-        let leads = retracted_at.is_none() && is_live(&protocols.swim, &leader);
-        (is_unrelated && leads).then_some(leader.address)
-    }
-
-    /// Whether an unrelated council has been without a leader so briefly that its voters may still elect one.
-    pub(in crate::node) fn may_unrelated_council_elect<const N: usize>(
+    /// See [`Node::recovery_obstacle`](crate::Node::recovery_obstacle).
+    pub(in crate::node) fn recovery_obstacle<const N: usize>(
         &self,
         protocols: &Protocols<N>,
         now: Instant,
-    ) -> bool {
-        let UnrelatedCouncil { cluster, term, leader, promise_ms, retracted_at, .. } =
-            self.unrelated;
-        let changed_at = protocols.swim.member_with_last_change(leader.address).map(|(_, at)| at);
-        let span = Duration::from_millis(promise_ms.into()) + ELECTION_TIME;
-        let has_lost_leader = protocols.council.relation_to(cluster, term) == Relation::Unrelated
-            && retracted_at.or(changed_at).is_some_and(|lost_at| now.since(lost_at) < span);
-        has_lost_leader || now < self.leaderless.elected_by && self.leaderless.is_there(protocols)
+    ) -> Option<RecoveryObstacle> {
+        let council = &protocols.council;
+        let led = Some(&self.unrelated)
+            .filter(|it| council.relation_to(it.cluster, it.term) == Relation::Unrelated);
+        let leaderless = Some(&self.leaderless).filter(|it| it.is_there(protocols));
+        if let Some(leader) = led.and_then(|it| it.live_leader(protocols)) {
+            return Some(RecoveryObstacle::Leader(leader));
+        }
+        if led.is_some_and(|it| it.may_elect(protocols, now))
+            || leaderless.is_some_and(|it| now < it.elected_by)
+        {
+            return Some(RecoveryObstacle::Election);
+        }
+        let own_term = council.record().term;
+        let member = leaderless.filter(|it| it.term > own_term).map(|it| it.member.address);
+        let voter = || led.filter(|it| it.term > own_term)?.live_voter(protocols);
+        member.or_else(voter).map(RecoveryObstacle::GreaterTokens)
     }
 
     /// Whether a member has announced an unrelated council since this node started.
@@ -179,49 +187,27 @@ impl Announcements {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
         let address = announcement.addresses.first().copied();
         let other = &mut self.unrelated;
-        if address == Some(other.leader.address)
+        if address == other.voters.first().map(|leader| leader.address)
             && cluster == other.cluster
             && id.term >= other.term
         {
             other.retracted_at.get_or_insert(now);
         }
         let known = &self.leaderless;
-        // A node that is about to found a council announces a longest promise of 0.
-        if promise_ms != 0
+        if !announcement.is_intention()
             && address == Some(from)
             && protocols.council.relation_to(cluster, id.term) == Relation::Unrelated
             && (id.term > known.term || !known.is_there(protocols))
-            && let Some(member) = protocols.swim.member(from)
+            && protocols.swim.member(from).is_some()
         {
-            let member = Voter { id: member.id, address: from };
-            let elected_by = now + Duration::from_millis(promise_ms.into()) + ELECTION_TIME;
+            let (member, elected_by) =
+                (member_at(protocols, from), now + time_to_elect(promise_ms));
             self.leaderless = LeaderlessCouncil { cluster, term: id.term, member, elected_by };
         }
     }
+}
 
-    /// A live member that remembers an unrelated council with a greater term than that of this node. If one of the two
-    /// councils is recovered, it has to be that one: its voters may return, and its fencing tokens are greater.
-    pub(in crate::node) fn member_of_later_council<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-    ) -> Option<Address> {
-        let Protocols { council, swim, .. } = protocols;
-        let own_term = council.record().term;
-        if self.leaderless.term > own_term && self.leaderless.is_there(protocols) {
-            return Some(self.leaderless.member.address);
-        }
-        // A voter whose leader has failed announces nothing new.
-        let UnrelatedCouncil { cluster, term, ref voters, .. } = self.unrelated;
-        let is_later = term > own_term && council.relation_to(cluster, term) == Relation::Unrelated;
-        let runs = |voter: &&Voter| {
-            let member = swim.member(voter.address).filter(|it| it.is_live() && !it.own);
-            member.is_some_and(|it| it.id == voter.id || voter.id == NOBODY)
-        };
-        voters.iter().find(runs).filter(|_| is_later).map(|voter| voter.address)
-    }
-
-    /// The greatest term of an unrelated council of which this node knows.
-    pub(in crate::node) fn greatest_unrelated_term(&self) -> Term {
-        self.unrelated.term.max(self.leaderless.term)
-    }
+/// The member at this address. Its id is [`NOBODY`] if this node does not know it.
+fn member_at<const N: usize>(protocols: &Protocols<N>, address: Address) -> Voter {
+    Voter { id: protocols.swim.member(address).map_or(NOBODY, |member| member.id), address }
 }

@@ -9,7 +9,7 @@ const CLAIMANT: u64 = crate::node_id(0x1234_5678_9abc_def0, false);
 
 impl Cluster {
     /// Host 1 founds a council. It has the id [`CLAIMANT`].
-    fn founded_by_claimant() -> Self {
+    pub(super) fn founded_by_claimant() -> Self {
         let mut cluster = Self { id: Some(CLAIMANT), ..Self::new() };
         cluster.start(1, None);
         cluster.found_at_once(0);
@@ -227,7 +227,7 @@ fn node_that_may_be_cut_off_ends_no_council() {
     let mut cluster = Cluster::founded(1);
     cluster.run(10_000);
     cluster.hosts[1].cut = true;
-    cluster.run(40_000);
+    cluster.run(20_000);
     assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1].into()));
     let mut record = cluster.hosts[0].disk.clone();
     for restarts in [false, true] {
@@ -244,8 +244,12 @@ fn node_that_may_be_cut_off_ends_no_council() {
         let node = &mut cluster.hosts[0].node;
         node.set_ends_council(true);
         node.leave(now);
-        assert!(node.last_of_council(now).is_none() && !node.end_council(now));
-        assert!(node.has_left());
+        assert!(!node.end_council(now));
+        let ms = cluster.run_until("it has left", |cluster| {
+            assert_eq!(cluster.hosts[0].node.last_of_council(cluster.now), None);
+            cluster.hosts[0].node.has_left()
+        });
+        assert!((30_000..31_000).contains(&ms), "it waits for the member to return: {ms} ms");
     }
 }
 

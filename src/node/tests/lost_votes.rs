@@ -173,3 +173,16 @@ fn founder_that_loses_its_vote_before_its_council_exists_keeps_no_record() {
     record.state.configuration = Configuration::of([me].into_iter().collect());
     assert_eq!(record.without_vote(2), None);
 }
+
+/// The node has the state of the council, but sends nothing to the voters. So it must not expect answers.
+#[test]
+fn node_without_its_vote_does_not_say_that_alive_voters_are_silent() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let record = cluster.remove(2).disk.unwrap().without_vote(9_009);
+    let at = cluster.start(9, record.as_ref());
+    cluster.run(5_000);
+    let voters = cluster.hosts[at].node.voters(cluster.now);
+    let answering = voters.iter().filter(|voter| voter.answers).map(|voter| voter.address);
+    assert!(answering.eq([address(1), address(2)]), "{voters:?}");
+}

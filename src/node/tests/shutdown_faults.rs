@@ -246,10 +246,30 @@ fn only_voter_waits_for_its_whole_time_for_a_member_that_failed_shortly_before()
     let mut cluster = Cluster::founded(1);
     cluster.run(10_000);
     cluster.hosts[1].cut = true;
-    cluster.run(25_000);
+    cluster.run(240_000);
     cluster.hosts[0].node.leave(cluster.now);
     cluster.run_and_exit(20_000);
     cluster.hosts.last_mut().unwrap().cut = false;
     cluster.run_and_exit(20_000);
     assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}
+
+/// The voters have restarted, and have never had the node that stays in their member tables.
+#[test]
+fn voters_that_leave_after_a_restart_wait_for_a_node_that_they_have_not_found() {
+    for others in [1, 2] {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(10_000);
+        let mut disks: List<_> = cluster.hosts.drain(..).map(|host| host.disk).collect();
+        let (staying, disk) = (others + 1, disks.pop().unwrap());
+        for (host, disk) in (1..).zip(&disks) {
+            let at = cluster.start(host, disk.as_ref());
+            cluster.hosts[at].node.join(cluster.now, address(staying)).unwrap();
+            cluster.hosts[at].node.leave(cluster.now);
+        }
+        cluster.run_and_exit(15_000);
+        cluster.start(staying, disk.as_ref());
+        cluster.run_and_exit(30_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{others}");
+    }
 }

@@ -423,14 +423,19 @@ fn two_councils_in_one_cluster_are_reported_until_one_has_ended() {
     assert!(cluster.hosts.iter().all(|host| host.node.announcement().leader() == Some(address(1))));
 }
 
+/// Returns a cluster without nodes, this many seconds after a council was lost. Also returns the disk of voter 3 of
+/// that council.
+fn after_lost_council(seconds: u64) -> (Cluster, Option<Record>) {
+    let mut old = Cluster::with_voters_in_2027();
+    let now = old.now + Duration::from_secs(seconds);
+    (Cluster { now, nodes_started: 50, ..Cluster::new() }, old.remove(2).disk)
+}
+
 /// An operator has started over with a new cluster, but one of the old voters was off, and has kept its record. In a
 /// cluster of this size, that voter hears of the other leader less than once a minute.
 #[test]
 fn recovery_is_refused_while_a_member_leads_another_council() {
-    let mut old = Cluster::with_voters_in_2027();
-    let disk = old.remove(2).disk;
-    let now = old.now + Duration::from_secs(600);
-    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    let (mut cluster, disk) = after_lost_council(600);
     cluster.start(11, None);
     cluster.found_at_once(0);
     for host in 12..=24 {
@@ -441,7 +446,10 @@ fn recovery_is_refused_while_a_member_leads_another_council() {
     for _ in 0..80 {
         cluster.run(5_000);
         let node = &mut cluster.hosts[returned].node;
-        assert_eq!(node.other_leader(), Some(address(11)));
+        assert_eq!(
+            node.recovery_obstacle(cluster.now),
+            Some(RecoveryObstacle::Leader(address(11)))
+        );
         assert_eq!(node.recover(cluster.now), Err(RecoverError::Majority));
     }
     // The other leader loses its quorum, but stays alive.
@@ -451,16 +459,16 @@ fn recovery_is_refused_while_a_member_leads_another_council() {
     }
     cluster.run(20_000);
     let node = &cluster.hosts[returned].node;
-    assert_eq!(node.other_leader(), None);
+    assert_eq!(
+        node.recovery_obstacle(cluster.now),
+        Some(RecoveryObstacle::GreaterTokens(address(11)))
+    );
     assert_eq!(node.check_recovery(cluster.now), Err(RecoverError::Newer(address(11))));
 }
 
 #[test]
 fn recovery_is_refused_while_another_council_elects_its_next_leader() {
-    let mut old = Cluster::with_voters_in_2027();
-    let disk = old.remove(2).disk;
-    let now = old.now + Duration::from_secs(600);
-    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    let (mut cluster, disk) = after_lost_council(600);
     cluster.found([11, 12, 13], &[]);
     cluster.start(3, disk.as_ref());
     cluster.run(30_000);
@@ -494,14 +502,12 @@ fn restarted_founder_with_a_long_lease_joins_a_council_that_it_meets_late() {
 /// council returns long before the others.
 #[test]
 fn recovery_is_refused_while_a_member_remembers_a_later_council() {
-    let mut old = Cluster::with_voters_in_2027();
-    let now = old.now + Duration::from_secs(600);
-    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    let (mut cluster, old_disk) = after_lost_council(600);
     cluster.found([11, 12, 13], &[]);
     let disk = cluster.remove(0).disk;
     cluster.hosts.clear();
     cluster.start(11, disk.as_ref());
-    cluster.start(3, old.remove(2).disk.as_ref());
+    cluster.start(3, old_disk.as_ref());
     cluster.run(7_000);
     let check = |cluster: &Cluster, at: usize| cluster.hosts[at].node.check_recovery(cluster.now);
     assert_eq!([check(&cluster, 0), check(&cluster, 1)], [Err(RecoverError::Suspected); 2]);
@@ -515,12 +521,10 @@ fn recovery_is_refused_while_a_member_remembers_a_later_council() {
 /// The later council loses two voters, and has no leader. Its third voter goes on running, and is then lost, too.
 #[test]
 fn recovery_waits_for_the_last_voter_of_a_later_council_and_exceeds_its_tokens() {
-    let mut old = Cluster::with_voters_in_2027();
-    let now = old.now + Duration::from_secs(30 * 86_400);
-    let mut cluster = Cluster { now, nodes_started: 50, ..Cluster::new() };
+    let (mut cluster, old_disk) = after_lost_council(30 * 86_400);
     cluster.found([11, 12, 13], &[]);
     let last = cluster.token(0);
-    cluster.start(3, old.remove(2).disk.as_ref());
+    cluster.start(3, old_disk.as_ref());
     cluster.run(30_000);
     cluster.hosts.drain(..2);
     cluster.run(60_000);

@@ -95,14 +95,21 @@ fn status_names_the_leader_or_the_missing_voters() {
     assert_eq!(world.request_json("GET /v1/status").1["council"]["valid"], "no");
 }
 
-#[test]
-fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
+/// Two nodes that have not met, and lead a council each. The second council has the greater tokens.
+fn two_councils() -> Cluster {
     let mut cluster = started(2);
+    cluster.nodes[1].handle_unix_time(START, 3_000_000_000_000);
     for node in &mut cluster.nodes {
         node.drop_seed(address(0));
         node.found_by_claim(START, Constants::DEFAULT).unwrap();
     }
     cluster.run(Duration::from_secs(1));
+    cluster
+}
+
+#[test]
+fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
+    let mut cluster = two_councils();
     cluster.nodes[0].stop_leading(cluster.now);
     cluster.nodes[1].join(cluster.now, address(0)).unwrap();
     cluster.run(Duration::from_secs(20));
@@ -112,13 +119,25 @@ fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
 }
 
 #[test]
-fn status_names_a_member_of_another_council() {
-    let mut cluster = started(2);
-    for node in &mut cluster.nodes {
-        node.drop_seed(address(0));
-        node.found_by_claim(START, Constants::DEFAULT).unwrap();
+fn plan_says_why_another_council_without_a_leader_prevents_a_recovery() {
+    let why = [
+        (5, "some members are of another council, which may be about to elect a leader"),
+        (30, "10.0.0.2:6434 is of another council, which has greater fencing tokens"),
+    ];
+    for (seconds, why) in why {
+        let mut cluster = two_councils();
+        cluster.nodes.iter_mut().for_each(|node| node.stop_leading(cluster.now));
+        cluster.run(Duration::from_secs(2));
+        cluster.nodes[1].join(cluster.now, address(0)).unwrap();
+        cluster.run(Duration::from_secs(seconds));
+        let text = world(cluster).text("/v1/recover");
+        assert!(text.contains(&format!("No recovery here: {why}")), "{text}");
     }
-    cluster.run(Duration::from_secs(1));
+}
+
+#[test]
+fn status_names_a_member_of_another_council() {
+    let mut cluster = two_councils();
     cluster.nodes[1].join(cluster.now, address(0)).unwrap();
     cluster.run(Duration::from_secs(20));
     let mut world = world(cluster);

@@ -1,10 +1,11 @@
-//! Nodes leave at the worst moments: right after restarts or crashes, several at once, and while voters change.
+//! Nodes leave at the worst moments: beside restarts, crashes and network outages, several at once, and while voters
+//! change.
 
 use midge::council::Constants;
 
 use super::council_rules;
 use crate::harness::council::VOTERS_WITHIN;
-use crate::harness::{Equipment, HostId, MS, Micros, SECOND, Start, Violation, World};
+use crate::harness::{Equipment, HostId, MS, Micros, ProcessId, SECOND, Start, Violation, World};
 use crate::runner::{Outcome, Params, Report, Scenario};
 use crate::scenarios::{ms, process_on};
 
@@ -14,6 +15,9 @@ pub(crate) const SCALING: Scenario =
     Scenario { name: "council_scaling", seeds: 300, nodes: 7, run: scale };
 
 const ROUNDS: usize = 4;
+
+/// Nodes that leave wait for 30 s. That is enough for two outages of this length, one after the other.
+const LONGEST_OUTAGE: Micros = 12 * SECOND;
 
 fn scale(params: Params) -> Outcome {
     let mut world = World::new(params.seed, council_rules(Equipment::default()));
@@ -48,6 +52,11 @@ fn scale(params: Params) -> Outcome {
         let restarts = if faulty.is_empty() { world.between(0, 2 * hosts.len() as u64) } else { 0 };
         let mut steps = vec![Step::Restart; restarts as usize];
         steps.extend((faulty.is_empty() && world.rng.below(2) == 0).then_some(Step::Stall));
+        if faulty.is_empty() {
+            for _ in 0..world.between(0, 2) {
+                steps.push(pick(&mut world, &[Step::Crash, Step::Stop, Step::Cut]));
+            }
+        }
         shrink(&mut world, &mut hosts, steps)?;
         for host in faulty {
             world.hosts[host].running.clone().into_iter().for_each(|process| world.stop(process));
@@ -97,44 +106,102 @@ fn shrink(
 ) -> Result<(), Violation> {
     let longest_pause = pick(world, &[0, 2 * MS, 100 * MS, 2 * SECOND]);
     steps.extend((0..world.between(1, hosts.len() as u64 - 1)).map(|_| Step::Leave));
-    let mut leaving = Vec::new();
+    let mut fleet = Fleet { staying: hosts, leaving: Vec::new(), outages: Vec::new() };
     while !steps.is_empty() {
         let step = steps.swap_remove(world.rng.below(steps.len() as u32) as usize);
-        let all: Vec<HostId> = hosts.iter().chain(&leaving).copied().collect();
-        match step {
-            Step::Restart => {
-                let host = pick(world, &all);
-                let Some(&process) = world.hosts[host].running.first() else { continue };
-                world.stop(process);
-                let process = world.start(host, &Start::with_seeds(&all));
-                if leaving.contains(&host) {
-                    world.leave(process);
-                }
-            }
-            Step::Stall => {
-                let host = pick(world, &all);
-                world.hosts[host].disk.stalled_until =
-                    world.now + world.between(SECOND, 8 * SECOND);
-            }
-            Step::Leave => {
-                let host = hosts.swap_remove(world.rng.below(hosts.len() as u32) as usize);
-                world.leave(process_on(world, host));
-                leaving.push(host);
-            }
-        }
+        fleet.take_step(world, step);
         let pause = world.between(0, longest_pause);
-        world.run_for(pause)?;
+        fleet.run_for(world, pause)?;
     }
-    while leaving.iter().any(|host| !world.hosts[*host].running.is_empty()) {
-        world.run_for(100 * MS)?;
+    while !fleet.outages.is_empty() || fleet.leaving.iter().any(|host| is_running(world, *host)) {
+        fleet.run_for(world, 100 * MS)?;
     }
     Ok(())
 }
 
+/// The hosts of a cluster that shrinks.
+struct Fleet<'a> {
+    staying: &'a mut Vec<HostId>,
+    /// These hosts have been told to leave. If one of them restarts, it is told to leave again.
+    leaving: Vec<HostId>,
+    /// The hosts that are off or cut off, and until when.
+    outages: Vec<(HostId, Micros)>,
+}
+
+impl Fleet<'_> {
+    fn take_step(&mut self, world: &mut World, step: Step) {
+        if let Step::Leave = step {
+            let host =
+                self.staying.swap_remove(world.rng.below(self.staying.len() as u32) as usize);
+            world.hosts[host].running.clone().into_iter().for_each(|process| world.leave(process));
+            return self.leaving.push(host);
+        }
+        let host = pick(world, &self.hosts());
+        let Some(&process) = world.hosts[host].running.first() else { return };
+        match step {
+            Step::Leave => {}
+            Step::Restart => {
+                world.stop(process);
+                self.start(world, host);
+            }
+            Step::Stall => {
+                world.hosts[host].disk.stalled_until =
+                    world.now + world.between(SECOND, 8 * SECOND);
+            }
+            Step::Crash => world.stop(process),
+            Step::Stop => world.stop_and_return(process),
+            Step::Cut => {
+                world.net.set_group(host, 1);
+                world.net.split(0, 1);
+            }
+        }
+        if let Step::Crash | Step::Stop | Step::Cut = step {
+            self.outages.push((host, world.now + world.between(SECOND, LONGEST_OUTAGE)));
+        }
+    }
+
+    /// Runs the world, and ends the outages that are over.
+    fn run_for(&mut self, world: &mut World, span: Micros) -> Result<(), Violation> {
+        world.run_for(span)?;
+        let is_over = |(host, until): &mut (HostId, Micros)| {
+            let is_stopping = |process: &ProcessId| world.processes[*process].stopping;
+            world.now >= *until && !world.hosts[*host].running.iter().any(is_stopping)
+        };
+        for (host, _) in self.outages.extract_if(.., is_over).collect::<Vec<_>>() {
+            world.net.set_group(host, 0);
+            if !is_running(world, host) {
+                self.start(world, host);
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&self, world: &mut World, host: HostId) {
+        let process = world.start(host, &Start::with_seeds(&self.hosts()));
+        if self.leaving.contains(&host) {
+            world.leave(process);
+        }
+    }
+
+    fn hosts(&self) -> Vec<HostId> {
+        self.staying.iter().chain(&self.leaving).copied().collect()
+    }
+}
+
+fn is_running(world: &World, host: HostId) -> bool {
+    !world.hosts[host].running.is_empty()
+}
+
 #[derive(Clone, Copy)]
 enum Step {
-    /// A node crashes and restarts. If it was leaving, it is told to leave again.
+    /// A node crashes, and restarts at once.
     Restart,
+    /// A node crashes, and restarts after an outage.
+    Crash,
+    /// A node is told to stop, and restarts after an outage.
+    Stop,
+    /// A node has no network during an outage.
+    Cut,
     /// A disk stalls for some seconds.
     Stall,
     Leave,

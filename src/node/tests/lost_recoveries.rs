@@ -1,0 +1,164 @@
+//! A council is recovered by force, and then loses its leader for good. Its members still tell of it, so later leaders
+//! must have greater fencing tokens.
+
+use super::*;
+
+/// Recovers the council on this host, and lets the host fail for good after 10 s. Returns the term of its leadership.
+fn recover_and_lose(cluster: &mut Cluster, host: u8) -> Term {
+    let (at, now) = (cluster.position(host), cluster.now);
+    cluster.hosts[at].node.recover(now).unwrap();
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(at));
+    let term = cluster.remove(at).node.council().record().term;
+    cluster.run(30_000);
+    term
+}
+
+/// Voters 1, 2 and 3 are cut off. Member 5 remains of the council that was recovered meanwhile. Also returns the last
+/// term of that council.
+fn with_member_of_lost_recovery() -> (Cluster, Term) {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(10_000);
+    cluster.lose_voters();
+    let last = recover_and_lose(&mut cluster, 4);
+    (cluster, last)
+}
+
+/// The voters were cut off, and have not restarted. So they had a leader before, but its token was not too low.
+#[test]
+fn tokens_do_not_fall_when_voters_that_were_cut_off_meet_a_member_of_the_recovered_council() {
+    let (mut cluster, last) = with_member_of_lost_recovery();
+    cluster.hosts[0].cut = false;
+    cluster.run(60_000);
+    cluster.hosts[1].cut = false;
+    cluster.hosts[2].cut = false;
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+/// The only voter is elected at once when it continues, and hears of the recovery only after that.
+#[test]
+fn paused_only_voter_stops_leading_when_it_hears_of_the_recovered_council() {
+    let mut cluster = Cluster::founded(2);
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(10_000);
+    let paused = cluster.remove(0);
+    cluster.run(30_000);
+    let last = recover_and_lose(&mut cluster, 2);
+    cluster.hosts.push(paused);
+    cluster.run_until("it has heard of the recovery", |cluster| {
+        has_heard_of_successor(&cluster.hosts[1])
+    });
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+#[test]
+fn recovery_on_a_voter_that_missed_two_recoveries_replaces_both() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    for host in [4, 5, 6] {
+        let at = cluster.start(host, None);
+        cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
+    }
+    cluster.run(10_000);
+    cluster.hosts.drain(..2);
+    cluster.hosts[0].cut = true;
+    cluster.run(30_000);
+    recover_and_lose(&mut cluster, 4);
+    let last = recover_and_lose(&mut cluster, 5);
+    cluster.hosts[0].cut = false;
+    cluster.run(15_000);
+    assert!(recover_and_lose(&mut cluster, 3) > last);
+}
+
+/// One voter returns, and hears of the lost recovered council. The other two restart soon after that. They wait only
+/// briefly for a leader of their own council, so the first one must not delay its election.
+#[test]
+fn voters_keep_their_council_if_some_restart_beside_a_member_of_the_lost_recovered_one() {
+    let (mut cluster, last) = with_member_of_lost_recovery();
+    cluster.hosts[0].cut = false;
+    cluster.run_until("the voter has heard of the recovery", |cluster| {
+        has_heard_of_successor(&cluster.hosts[0])
+    });
+    cluster.run(5_000);
+    for host in [2, 3] {
+        let disk = cluster.remove(1).disk;
+        cluster.start(host, disk.as_ref());
+    }
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+/// Only voter 1 reaches the member, which has restarted, and knows no leader of the recovered council.
+#[test]
+fn voter_tells_its_leader_of_a_recovered_council_that_a_member_remembers() {
+    let (mut cluster, last) = with_member_of_lost_recovery();
+    let disk = cluster.remove(3).disk;
+    cluster.start(5, disk.as_ref());
+    cluster.walls = [[5, 2], [5, 3]].to_vec();
+    cluster.hosts[0].cut = false;
+    cluster.run(60_000);
+    assert!(has_heard_of_successor(&cluster.hosts[0]));
+    cluster.hosts[1].cut = false;
+    cluster.hosts[2].cut = false;
+    cluster.run(60_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+/// With a long lease, the new leader still waits for earlier leases when it hears of the recovery.
+#[test]
+fn leader_that_has_not_claimed_yet_overtakes_a_recovered_council_first() {
+    let mut cluster = shutdown::with_lease(20_000, 2);
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(30_000);
+    cluster.lose_voters();
+    cluster.run(60_000);
+    cluster.hosts[3].node.recover(cluster.now).unwrap();
+    cluster.run(60_000);
+    let last = cluster.token(3);
+    cluster.remove(3);
+    cluster.run(30_000);
+    cluster.hosts[3].cut = true;
+    cluster.hosts[0].cut = false;
+    cluster.remove(2);
+    let disk = cluster.remove(1).disk;
+    cluster.start(2, disk.as_ref());
+    let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
+    cluster.run_until("a voter is elected", |cluster| cluster.hosts.iter().any(is_elected));
+    cluster.run(10_100);
+    cluster.hosts[1].cut = false;
+    cluster.hosts[1].node.join(cluster.now, address(1)).unwrap();
+    for _ in 0..1_200 {
+        cluster.run(100);
+        assert!(cluster.leader().is_none_or(|at| cluster.token(at) > last));
+    }
+    assert!(cluster.leader().is_some());
+}
+
+fn has_heard_of_successor(host: &Host) -> bool {
+    host.node.announcements.told_of_successor(host.node.council()).is_some()
+}
+
+/// Somebody removes the founding claim on the day of a recovery. The recovered council is a generation ahead of the
+/// clock.
+#[test]
+fn holder_of_a_new_claim_exceeds_the_tokens_that_a_member_remembers() {
+    let mut lost = Cluster::founded_by_claimant();
+    for host in 2..=5 {
+        lost.start(host, None);
+        lost.run(10_000);
+    }
+    lost.lose_voters();
+    let last = recover_and_lose(&mut lost, 4);
+    let mut cluster =
+        Cluster { now: lost.now, nodes_started: 50, id: Some(u64::MAX), ..Cluster::new() };
+    cluster.start(5, lost.hosts[3].disk.as_ref());
+    let founder = cluster.start(11, None);
+    cluster.run(15_000);
+    cluster.found_at_once(founder);
+    cluster.run_until("it leads", |cluster| cluster.leader() == Some(founder));
+    assert!(cluster.token(founder) > last.token());
+}
