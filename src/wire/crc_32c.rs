@@ -4,8 +4,9 @@
 const POLYNOMIAL: u32 = 0x82F6_3B78;
 
 /// The remainder of each byte value after division by the polynomial. The table has 1 kB. With a smaller one, each byte
-/// of a datagram would take more instructions.
-const TABLE: [u32; 256] = table();
+/// of a datagram would take more instructions. It is a reference, because an unoptimised build copies a constant array
+/// at each use.
+const TABLE: &[u32; 256] = &table();
 
 const fn table() -> [u32; 256] {
     let mut table = [0; 256];
