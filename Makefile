@@ -221,9 +221,7 @@ nightly: sim model miri test-32 fuzz test-clockbound test-api size-embedded stat
 ##@ Sizes and figures
 
 size: tiny static mini clockless firmware ## check bytes, memory and stacks against their budgets (BASELINE=write)
-	@# With `--workspace` and an example, cargo finds what `make test` has built.
-	cargo build --quiet --workspace --bin size-report --example manual
-	$(TARGET_DIR)/debug/size-report $(if $(filter write,$(BASELINE)),--write) \
+	cargo run --quiet --release --package size-report -- $(if $(filter write,$(BASELINE)),--write) \
 		size-report/budget.toml size-report/baseline.toml $(TINY) \
 		static=$(STATIC) tiny=$(TINY) mini=$(MINI) firmware=$(FIRMWARE) \
 		clock=$(TINY),$(dir $(TINY))clockless

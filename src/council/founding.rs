@@ -102,7 +102,7 @@ impl Council {
         if !self.follows(Rule::TermsFromTime) {
             next
         } else if self.is_founding() {
-            next.greatest_parts(self.least_term).greatest_parts(self.greatest_announced.next())
+            next.greatest_parts(self.least_term)
         } else if self.committed == Version::ZERO || next.is_counted_from_1(self.least_term) {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,
             // so the number is at least the Unix time. The same applies to a council of the first release, which
@@ -143,10 +143,16 @@ impl Council {
     }
 
     /// Notes a version that a member has announced, of any council. A resource may have seen the fencing tokens of this
-    /// version. So a council that this node founds or recovers gets greater ones, even if the clock is behind them.
+    /// version. So this node takes greater ones when it founds, recovers or overtakes a council, even if the clock is
+    /// behind them.
     pub(crate) fn note_announced_version(&mut self, version: Version) {
         self.greatest_announced =
             self.greatest_announced.greatest_parts(version.term.raised_by(version.seq));
+    }
+
+    /// Whether a member has announced greater fencing tokens than those of this node's term, for a leader or for locks.
+    pub(crate) fn is_behind_announced(&self) -> bool {
+        self.record.term.greatest_parts(self.greatest_announced) > self.record.term
     }
 
     /// Founds a council with this node as its only voter. `cluster` is the new cluster id: the section "State" of
@@ -206,6 +212,10 @@ impl Council {
             return false;
         }
         self.founds_alone = founders.len() == 1;
+        if self.is_behind_announced() {
+            // The first election has a later term, whichever founder begins it.
+            self.record.enter_term(self.record.term.greatest_parts(self.greatest_announced));
+        }
         let configuration = Configuration::of(founders);
         self.record.change(|record| {
             record.cluster = cluster;

@@ -115,7 +115,8 @@ impl Council {
     /// Another council of the same origin has reached the term `other`. If this node leads, it starts an election in a
     /// later generation than those of both councils. So its council becomes the successor of the other one.
     pub(crate) fn overtake(&mut self, now: &Now, other: Term) {
-        let later = self.record.term.max(other).recovered(self.least_term);
+        let greatest = self.record.term.max(other).greatest_parts(self.greatest_announced);
+        let later = greatest.recovered(self.least_term);
         if let Some(later) = later.filter(|_| self.check_may_propose().is_ok()) {
             self.enter_term(now, later);
             self.start_election(now);

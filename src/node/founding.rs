@@ -114,9 +114,10 @@ impl Founders {
         } else {
             announcements.expects_leader(protocols, now)
         };
-        if was_paused || expects_leader || protocols.swim.has_other_council(now) {
-            // Another council may exist, or another founder goes first. So this node gives up what it has begun. A
-            // later call begins anew.
+        let has_low_term = has_begun && protocols.council.is_behind_announced();
+        if was_paused || expects_leader || has_low_term || protocols.swim.has_other_council(now) {
+            // Another council may exist or has had greater tokens, or another founder goes first. So this node gives up
+            // what it has begun. A later call begins anew.
             announcements.end_intention();
             if has_begun {
                 protocols.council.leave_council(&clocks);

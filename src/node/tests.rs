@@ -28,6 +28,7 @@ mod node_ids;
 mod recovered_councils;
 mod recovery;
 mod recovery_advice;
+mod recovery_obstacles;
 mod requests;
 mod restarts;
 mod restored_disks;

@@ -45,6 +45,32 @@ impl UnrelatedCouncil {
         retracted_at: None,
     };
 
+    /// Whether this node should know the announced council instead. Members may repeat old announcements, so these must
+    /// not hide a council that prevents a recovery.
+    fn is_replaced_by<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        member: Address,
+        announcement: &Announcement,
+    ) -> bool {
+        let is_later = announcement.id.term > self.term;
+        if announcement.leader() == Some(member) || !self.is_unrelated(protocols) {
+            return true;
+        }
+        if announcement.cluster == self.cluster {
+            return is_later;
+        }
+        let may_lead = self.live_leader(protocols).is_some() || self.may_elect(protocols, now);
+        !may_lead && (is_later || self.live_voter(protocols).is_none())
+    }
+
+    /// Whether there is such a council, and it is still unrelated to that of this node.
+    fn is_unrelated<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.cluster != 0
+            && protocols.council.relation_to(self.cluster, self.term) == Relation::Unrelated
+    }
+
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
     /// between two announcements, so this does not expire.
     fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
@@ -110,9 +136,7 @@ impl Announcements {
         }
         let Announcement { cluster, id, promise_ms, leader_id, .. } = *announcement;
         (known.member, known.told_at) = (member_at(protocols, member), now);
-        // Other members may repeat an old announcement.
-        let is_old = known.cluster == cluster && id.term <= known.term;
-        if !is_old || announcement.leader() == Some(member) {
+        if known.is_replaced_by(protocols, now, member, announcement) {
             known.voters =
                 announcement.addresses.iter().map(|at| member_at(protocols, *at)).collect();
             known.voters.iter_mut().take(1).for_each(|leader| leader.id = leader_id);
@@ -149,8 +173,7 @@ impl Announcements {
         now: Instant,
     ) -> Option<RecoveryObstacle> {
         let council = &protocols.council;
-        let led = Some(&self.unrelated)
-            .filter(|it| council.relation_to(it.cluster, it.term) == Relation::Unrelated);
+        let led = Some(&self.unrelated).filter(|it| it.is_unrelated(protocols));
         let leaderless = Some(&self.leaderless).filter(|it| it.is_there(protocols));
         if let Some(leader) = led.and_then(|it| it.live_leader(protocols)) {
             return Some(RecoveryObstacle::Leader(leader));
@@ -160,7 +183,8 @@ impl Announcements {
         {
             return Some(RecoveryObstacle::Election);
         }
-        let own_term = council.record().term;
+        // A member without a vote does not store each term.
+        let own_term = council.record().term.max(self.told_of(council.record().cluster).0);
         let member = leaderless.filter(|it| it.term > own_term).map(|it| it.member.address);
         let voter = || led.filter(|it| it.term > own_term)?.live_voter(protocols);
         member.or_else(voter).map(RecoveryObstacle::GreaterTokens)
@@ -193,17 +217,20 @@ impl Announcements {
         {
             other.retracted_at.get_or_insert(now);
         }
-        let known = &self.leaderless;
-        if !announcement.is_intention()
-            && address == Some(from)
-            && protocols.council.relation_to(cluster, id.term) == Relation::Unrelated
-            && (id.term > known.term || !known.is_there(protocols))
-            && protocols.swim.member(from).is_some()
-        {
-            let (member, elected_by) =
-                (member_at(protocols, from), now + time_to_elect(promise_ms));
-            self.leaderless = LeaderlessCouncil { cluster, term: id.term, member, elected_by };
+        let is_unrelated = protocols.council.relation_to(cluster, id.term) == Relation::Unrelated;
+        let is_of_sender = address == Some(from) && !announcement.is_intention();
+        let row =
+            protocols.swim.member_with_last_change(from).filter(|_| is_unrelated && is_of_sender);
+        let Some((_, alive_since)) = row else { return };
+        let known = &mut self.leaderless;
+        // Each member that returns may complete a quorum.
+        let mut elected_by = known.elected_by.max(alive_since + time_to_elect(promise_ms));
+        if id.term > known.term || !known.is_there(protocols) {
+            (known.cluster, known.term, known.member) =
+                (cluster, id.term, member_at(protocols, from));
+            elected_by = elected_by.max(now + time_to_elect(promise_ms));
         }
+        known.elected_by = elected_by;
     }
 }
 

@@ -142,10 +142,9 @@ fn has_heard_of_successor(host: &Host) -> bool {
     host.node.announcements.told_of_successor(host.node.council()).is_some()
 }
 
-/// Somebody removes the founding claim on the day of a recovery. The recovered council is a generation ahead of the
-/// clock.
-#[test]
-fn holder_of_a_new_claim_exceeds_the_tokens_that_a_member_remembers() {
+/// Returns a cluster without nodes, the disk of member 5 of a council that was recovered and lost, and the last term
+/// there. That term is a generation ahead of the clock.
+fn after_lost_recovery() -> (Cluster, Option<Record>, Term) {
     let mut lost = Cluster::founded_by_claimant();
     for host in 2..=5 {
         lost.start(host, None);
@@ -153,12 +152,73 @@ fn holder_of_a_new_claim_exceeds_the_tokens_that_a_member_remembers() {
     }
     lost.lose_voters();
     let last = recover_and_lose(&mut lost, 4);
-    let mut cluster =
-        Cluster { now: lost.now, nodes_started: 50, id: Some(u64::MAX), ..Cluster::new() };
-    cluster.start(5, lost.hosts[3].disk.as_ref());
-    let founder = cluster.start(11, None);
-    cluster.run(15_000);
-    cluster.found_at_once(founder);
-    cluster.run_until("it leads", |cluster| cluster.leader() == Some(founder));
-    assert!(cluster.token(founder) > last.token());
+    (Cluster { now: lost.now, nodes_started: 50, ..Cluster::new() }, lost.remove(3).disk, last)
+}
+
+/// Somebody has removed the founding claim. The next holder hears of the lost council before it founds, or while it
+/// writes its first record.
+#[test]
+fn holder_of_a_new_claim_exceeds_the_tokens_that_a_member_remembers() {
+    for founds_after_ms in [15_000, 0] {
+        let (mut cluster, disk, last) = after_lost_recovery();
+        cluster.id = Some(u64::MAX);
+        cluster.start(5, disk.as_ref());
+        let founder = cluster.start(11, None);
+        if founds_after_ms > 0 {
+            cluster.run(founds_after_ms);
+        }
+        cluster.hosts[founder].disk_hangs = true;
+        cluster.found_at_once(founder);
+        cluster.run(500);
+        cluster.hosts[founder].disk_hangs = false;
+        cluster.run_until("it leads", |cluster| cluster.leader() == Some(founder));
+        assert!(cluster.token(founder) > last.token(), "{founds_after_ms}");
+    }
+}
+
+/// Only founder 11 has met the member, and another founder is elected.
+#[test]
+fn listed_founders_exceed_the_tokens_that_one_of_them_has_heard_of() {
+    let (mut cluster, disk, last) = after_lost_recovery();
+    cluster.start(11, None);
+    cluster.hosts[0].node.stop_leading(cluster.now);
+    cluster.start(5, disk.as_ref());
+    cluster.run(5_000);
+    cluster.remove(1);
+    cluster.run(60_000);
+    cluster.start(12, None);
+    cluster.start(13, None);
+    for host in &mut cluster.hosts {
+        host.node.found_with(cluster.now, &[11, 12, 13].map(address), Constants::DEFAULT).unwrap();
+    }
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+/// The clock of the recovered leader is an hour ahead, and its council has had several versions.
+#[test]
+fn tokens_of_locks_rise_when_the_old_council_overtakes_a_lost_recovered_one() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    for host in [4, 5, 6] {
+        cluster.start(host, None);
+    }
+    cluster.start_without_vote(7);
+    cluster.run(10_000);
+    cluster.lose_voters();
+    cluster.hosts[3]
+        .node
+        .handle_unix_time(cluster.now, cluster.now.as_micros() / 1_000 + 3_600_000);
+    cluster.hosts[3].node.recover(cluster.now).unwrap();
+    for tags in ["", "voter=never", "", "voter=never"] {
+        cluster.hosts[5].node.set_tags(cluster.now, tags).unwrap();
+        cluster.run(40_000);
+    }
+    let block = cluster.lock_block();
+    cluster.hosts.drain(3..6);
+    cluster.run(30_000);
+    cluster.hosts[0].cut = false;
+    cluster.run(60_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(cluster.lock_block() > block, "{} after {block}", cluster.lock_block());
 }

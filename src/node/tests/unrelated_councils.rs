@@ -3,13 +3,13 @@
 use super::*;
 
 impl Cluster {
-    fn start_without_vote(&mut self, host: u8) {
+    pub(super) fn start_without_vote(&mut self, host: u8) {
         let (at, now) = (self.start(host, None), self.now);
         self.hosts[at].node.set_tags(now, "voter=never").unwrap();
     }
 
     /// Starts a council with these three voters. The nodes `others` join it, and never vote.
-    fn found(&mut self, voters: [u8; 3], others: &[u8]) {
+    pub(super) fn found(&mut self, voters: [u8; 3], others: &[u8]) {
         let first = self.start(voters[0], None);
         self.found_at_once(first);
         for host in &voters[1..] {
@@ -423,63 +423,6 @@ fn two_councils_in_one_cluster_are_reported_until_one_has_ended() {
     assert!(cluster.hosts.iter().all(|host| host.node.announcement().leader() == Some(address(1))));
 }
 
-/// Returns a cluster without nodes, this many seconds after a council was lost. Also returns the disk of voter 3 of
-/// that council.
-fn after_lost_council(seconds: u64) -> (Cluster, Option<Record>) {
-    let mut old = Cluster::with_voters_in_2027();
-    let now = old.now + Duration::from_secs(seconds);
-    (Cluster { now, nodes_started: 50, ..Cluster::new() }, old.remove(2).disk)
-}
-
-/// An operator has started over with a new cluster, but one of the old voters was off, and has kept its record. In a
-/// cluster of this size, that voter hears of the other leader less than once a minute.
-#[test]
-fn recovery_is_refused_while_a_member_leads_another_council() {
-    let (mut cluster, disk) = after_lost_council(600);
-    cluster.start(11, None);
-    cluster.found_at_once(0);
-    for host in 12..=24 {
-        cluster.start(host, None);
-    }
-    cluster.run(20_000);
-    let returned = cluster.start(3, disk.as_ref());
-    for _ in 0..80 {
-        cluster.run(5_000);
-        let node = &mut cluster.hosts[returned].node;
-        assert_eq!(
-            node.recovery_obstacle(cluster.now),
-            Some(RecoveryObstacle::Leader(address(11)))
-        );
-        assert_eq!(node.recover(cluster.now), Err(RecoverError::Majority));
-    }
-    // The other leader loses its quorum, but stays alive.
-    for host in cluster.voters(0).split_off(1) {
-        let at = cluster.position(host);
-        cluster.hosts[at].cut = true;
-    }
-    cluster.run(20_000);
-    let node = &cluster.hosts[returned].node;
-    assert_eq!(
-        node.recovery_obstacle(cluster.now),
-        Some(RecoveryObstacle::GreaterTokens(address(11)))
-    );
-    assert_eq!(node.check_recovery(cluster.now), Err(RecoverError::Newer(address(11))));
-}
-
-#[test]
-fn recovery_is_refused_while_another_council_elects_its_next_leader() {
-    let (mut cluster, disk) = after_lost_council(600);
-    cluster.found([11, 12, 13], &[]);
-    cluster.start(3, disk.as_ref());
-    cluster.run(30_000);
-    let disk = cluster.remove(0).disk;
-    cluster.start(11, disk.as_ref());
-    for _ in 0..2_000 {
-        cluster.run(10);
-        assert!(cluster.hosts[2].node.check_recovery(cluster.now).is_err());
-    }
-}
-
 /// The founder could not lead before its longest promise of 30 s is over. Its network comes up before that.
 #[test]
 fn restarted_founder_with_a_long_lease_joins_a_council_that_it_meets_late() {
@@ -496,44 +439,4 @@ fn restarted_founder_with_a_long_lease_joins_a_council_that_it_meets_late() {
     cluster.hosts[founder].cut = false;
     cluster.run(120_000);
     assert_eq!(cluster.leader(), Some(0));
-}
-
-/// An old voter has missed that an operator started over. Then all machines lose power, and one voter of the new
-/// council returns long before the others.
-#[test]
-fn recovery_is_refused_while_a_member_remembers_a_later_council() {
-    let (mut cluster, old_disk) = after_lost_council(600);
-    cluster.found([11, 12, 13], &[]);
-    let disk = cluster.remove(0).disk;
-    cluster.hosts.clear();
-    cluster.start(11, disk.as_ref());
-    cluster.start(3, old_disk.as_ref());
-    cluster.run(7_000);
-    let check = |cluster: &Cluster, at: usize| cluster.hosts[at].node.check_recovery(cluster.now);
-    assert_eq!([check(&cluster, 0), check(&cluster, 1)], [Err(RecoverError::Suspected); 2]);
-    cluster.run(60_000);
-    assert_eq!(
-        [check(&cluster, 0), check(&cluster, 1)],
-        [Ok(()), Err(RecoverError::Newer(address(11)))]
-    );
-}
-
-/// The later council loses two voters, and has no leader. Its third voter goes on running, and is then lost, too.
-#[test]
-fn recovery_waits_for_the_last_voter_of_a_later_council_and_exceeds_its_tokens() {
-    let (mut cluster, old_disk) = after_lost_council(30 * 86_400);
-    cluster.found([11, 12, 13], &[]);
-    let last = cluster.token(0);
-    cluster.start(3, old_disk.as_ref());
-    cluster.run(30_000);
-    cluster.hosts.drain(..2);
-    cluster.run(60_000);
-    assert_eq!(cluster.hosts[1].node.recover(cluster.now), Err(RecoverError::Newer(address(13))));
-    cluster.remove(0);
-    cluster.run(60_000);
-    // The clock of this node is far behind, so only the term that it has heard can raise its token.
-    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
-    cluster.hosts[0].node.recover(cluster.now).unwrap();
-    cluster.run_until("it leads", |cluster| cluster.leader().is_some());
-    assert!(cluster.token(0) > last);
 }
