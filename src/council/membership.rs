@@ -161,6 +161,14 @@ impl Council {
         }
     }
 
+    /// A member without a vote stores an announced term whose number is ahead of `present`, the term of the present
+    /// time. After a restart, the clock would not tell it that fencing tokens have been so great.
+    pub(crate) fn remember_early_term(&mut self, now: &Now, term: Term, present: Term) {
+        if !self.has_vote() && term > self.record.term && term.number() > present.number() {
+            self.enter_term(now, term);
+        }
+    }
+
     /// Leaves the council for another one. The node forgets its replicated state and its vote. So it must not vote in
     /// the old council any more. It refuses the messages of that council, but the old council may later replace the
     /// other one. If this node has a version of the replicated state, call [`replace_id`](Self::replace_id) first: with

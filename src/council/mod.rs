@@ -220,11 +220,11 @@ impl Council {
     /// A node that was in a council before it stopped. It assumes the longest promise that it can have made (rule 9).
     #[must_use]
     pub fn restore(settings: Settings, record: Record, seed: u64, now: &Now) -> Self {
-        let me = settings.me.id;
-        let has_proposed = record.voted_for == me && record.state.id.term == record.term;
-        let has_removed_itself = has_proposed && !record.state.configuration.contains(me);
+        // The record does not say who has proposed its version.
+        let voters = &record.state.configuration;
+        let may_have_removed_itself = !voters.is_empty() && !voters.contains(settings.me.id);
         let mut council = Self::with(settings, record, seed);
-        council.participation.has_removed_itself = has_removed_itself;
+        council.participation.has_removed_itself = may_have_removed_itself;
         council.assume_longest_promise(now);
         council.update_peers();
         council.restart_election_timeout(now);

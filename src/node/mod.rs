@@ -435,6 +435,10 @@ impl<const N: usize> Node<N> {
         let council = &self.protocols.council;
         let is_heartbeat =
             matches!(message.body, Body::Append(_)) && message.to.id == council.me().id;
+        if is_heartbeat && self.protocols.swim.status().leaving && !council.has_vote() {
+            // The process is about to exit, and waits for no successor any more. So it must not get a vote now.
+            return true;
+        }
         if is_heartbeat
             && council.has_council()
             && council.is_replaced_by(message.cluster, message.term)

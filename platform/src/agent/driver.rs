@@ -20,7 +20,7 @@ use super::networks::allows;
 use super::signals::{Request, Signals};
 use super::systemd::Manager;
 use super::udp::{Buffer, Received, Sent, Udp};
-use super::voting::Voting;
+use super::voting::{Voting, warn_of_kept_vote};
 use super::{
     CAPACITY, DISK, EMBEDDER, Embedder, NAMES, PROGRAM, SIGNALS, Settings, StartError, UDP,
     log_lines, start_node_with_locks,
@@ -182,6 +182,7 @@ impl<E: Embedder> Driver<'_, E> {
                 // A node that has left cannot renew the leases of its locks, and the loop does not wake up when they
                 // end. So the clients lose their locks at once.
                 self.locks.lose_leases();
+                warn_of_kept_vote(self.node);
             }
             self.lose_messages();
             self.flush();

@@ -492,6 +492,20 @@ fn new_id(bootstrap: Bootstrap) -> Result<u64, StartError> {
     Ok(node_id(u64::from_le_bytes(random), bootstrap == Bootstrap::Alone))
 }
 
+/// Warns if this node has left with its vote, while other members remain.
+pub(super) fn warn_of_kept_vote<const N: usize>(node: &Node<N>) {
+    let has_others = node.members(0).any(|(_, member)| !member.own && member.is_live());
+    if has_others && node.council().has_vote() {
+        say(
+            Level::Warn,
+            format_args!(
+                "vote=kept note=\"no other node has taken over the vote of this one. If nobody leads now, start this \
+                 node again with its state directory, or run on another node: midge recover --plan\""
+            ),
+        );
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use midge::council::{Voter, Voters};

@@ -6,28 +6,35 @@ use midge::node::{RecoverError, RecoveryObstacle};
 
 use super::Api;
 use super::summary::TO_HAVE_ONE_CLUSTER;
+use crate::council_file::Trouble;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values};
 
 /// Why this node refuses a recovery.
-pub(super) struct Refusal {
-    error: RecoverError,
-    obstacle: Option<RecoveryObstacle>,
+pub(super) enum Refusal {
+    Council(RecoverError),
+    OtherCouncil(RecoveryObstacle),
+    Disk(Trouble),
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.obstacle {
-            None => self.error.fmt(f),
-            Some(RecoveryObstacle::Leader(leader)) => write!(
+        match self {
+            Self::Council(error) => error.fmt(f),
+            Self::Disk(trouble) => write!(
+                f,
+                "this node cannot store its vote, so it could not lead: {trouble}. Repair the disk, or stop midge here \
+                 and recover the council on another node"
+            ),
+            Self::OtherCouncil(RecoveryObstacle::Leader(leader)) => write!(
                 f,
                 "{leader} leads another council here, so a recovery would make a second leader. \
                  {TO_HAVE_ONE_CLUSTER}. If you keep the cluster of this node, recover it after that"
             ),
-            Some(RecoveryObstacle::Election) => f.write_str(
+            Self::OtherCouncil(RecoveryObstacle::Election) => f.write_str(
                 "some members are of another council, which may be about to elect a leader. A recovery could make a \
                  second leader, so try again later",
             ),
-            Some(RecoveryObstacle::GreaterTokens(member)) => write!(
+            Self::OtherCouncil(RecoveryObstacle::GreaterTokens(member)) => write!(
                 f,
                 "{member} is of another council, which has greater fencing tokens. If it has no leader, recover that \
                  council there. {TO_HAVE_ONE_CLUSTER}"
@@ -37,9 +44,14 @@ impl fmt::Display for Refusal {
 }
 
 impl<const N: usize> Api<'_, N> {
-    pub(super) fn explain_refusal(&self, error: RecoverError) -> Refusal {
+    /// Why this node would refuse a recovery now; `None` if it would not.
+    pub(super) fn refusal_of_recovery(&self) -> Option<Refusal> {
+        let Err(error) = self.node.check_recovery(self.now) else {
+            return self.voting.disk.filter(|trouble| *trouble != Trouble::Slow).map(Refusal::Disk);
+        };
         let has_leader = self.node.leader(self.now, None).leader.is_some();
-        Refusal { error, obstacle: self.node.recovery_obstacle(self.now).filter(|_| !has_leader) }
+        let obstacle = self.node.recovery_obstacle(self.now).filter(|_| !has_leader);
+        Some(obstacle.map_or(Refusal::Council(error), Refusal::OtherCouncil))
     }
 
     pub(super) fn recover(
@@ -53,8 +65,11 @@ impl<const N: usize> Api<'_, N> {
                        POST /v1/recover?force=1";
             return reply.error(StatusCode::BadRequest, content, &why);
         }
-        if let Err(error) = self.node.recover_with(self.now, self.voting.constants) {
-            return reply.error(StatusCode::Conflict, content, &self.explain_refusal(error));
+        let refusal = self.refusal_of_recovery().or_else(|| {
+            self.node.recover_with(self.now, self.voting.constants).err().map(Refusal::Council)
+        });
+        if let Some(refusal) = refusal {
+            return reply.error(StatusCode::Conflict, content, &refusal);
         }
         let templates = "this node is the only voter, and leads as soon as earlier leases expire\n\
                          |{\"recovering\":true}\n";

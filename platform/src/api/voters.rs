@@ -138,8 +138,7 @@ impl<const N: usize> Api<'_, N> {
             (record.cluster, record.term)
         };
         let is_tolerant = is_fault_tolerant(&self.node.voter_counts(self.now));
-        let trouble = if is_plan { self.node.check_recovery(self.now).err() } else { None };
-        let trouble = trouble.map(|error| self.explain_refusal(error));
+        let trouble = if is_plan { self.refusal_of_recovery() } else { None };
         let numbers = &[
             term.generation().into(),
             term.number(),

@@ -12,6 +12,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::sys::signal::Signal;
 
 use crate::electing::hosts;
+use crate::electing::{Council, voter};
 use crate::harness::{
     Agent, DEADLINE, Directory, Options, Running, cluster, command, command_with_default_signals,
     eventually, takes_less_than, wait_for_one_view,
@@ -294,4 +295,14 @@ fn agent_leaves_in_time_if_no_member_answers() {
         assert_eq!(agent.wait_for_end().code(), Some(0), "{}", agent.log());
         start.elapsed()
     });
+}
+
+#[test]
+fn only_voter_warns_if_it_leaves_without_a_successor() {
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    let seed = council.agents[0].addr().to_string();
+    council.join(vec![Options { join: vec![seed], ..voter(&["--voter=never"]) }]);
+    council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
+    assert!(council.agents[0].client(&["leave"]).status.success());
+    council.agents[0].wait_for_log(&["warn vote=kept", "midge recover --plan"]);
 }

@@ -16,8 +16,8 @@ pub(crate) struct Participation {
     pub(crate) has_stopped_leading: bool,
     /// The driver of this node can check whether the council has ended while the node knew no leader.
     pub(crate) checks_end: bool,
-    /// As the leader, the node has proposed a configuration without itself. While this version is not committed, the
-    /// node may still have a vote.
+    /// As the leader, the node has proposed a configuration without itself, or may have done so before its restart.
+    /// While this version is not committed, the node may still have a vote.
     pub(crate) has_removed_itself: bool,
 }
 

@@ -219,6 +219,8 @@ impl Announcements {
                 // An old announcement may have a longer promise than this node's newer version.
                 if id >= protocols.council.record().state.id {
                     protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
+                    let present = Term::at_unix_secs(protocols.unix_secs(now));
+                    protocols.council.remember_early_term(&clocks, id.term, present);
                 }
                 if relation == Relation::Successor
                     && let Some(leader) = self.latest.leader()

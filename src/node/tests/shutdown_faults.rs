@@ -5,8 +5,17 @@ use std::collections::BTreeMap;
 
 use super::shutdown::with_lease;
 use super::*;
+use crate::council::Council;
 
 impl Cluster {
+    /// Lets host 1 leave, and runs the cluster until its council has reached a step. Datagrams get a delay, because
+    /// otherwise all steps would happen at the same instant.
+    fn leave_until(&mut self, what: &str, has_reached: impl Fn(&Council) -> bool) {
+        self.distant = [(1, Duration::from_millis(5))].to_vec();
+        self.hosts[0].node.leave(self.now);
+        self.run_until(what, |cluster| has_reached(cluster.hosts[0].node.council()));
+    }
+
     /// Runs the cluster, and removes each node as soon as it has left.
     fn run_and_exit(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
@@ -134,11 +143,7 @@ fn only_voter_that_leaves_passes_over_members_that_cannot_vote() {
 fn only_voter_waits_for_a_successor_whose_disk_stalls_during_the_change() {
     let mut cluster = Cluster::founded(1);
     cluster.run(10_000);
-    cluster.distant = [(1, Duration::from_millis(5))].to_vec();
-    cluster.hosts[0].node.leave(cluster.now);
-    cluster.run_until("the joint configuration", |cluster| {
-        cluster.hosts[0].node.council().record().state.configuration.is_joint()
-    });
+    cluster.leave_until("the joint configuration", |it| it.record().state.configuration.is_joint());
     cluster.hosts[1].disk_hangs = true;
     cluster.run_and_exit(7_000);
     cluster.hosts.last_mut().unwrap().disk_hangs = false;
@@ -193,11 +198,7 @@ fn two_voters_that_leave_wait_for_the_third_one_while_it_restarts() {
 fn only_voter_stays_when_its_successor_returns_without_the_last_version() {
     let mut cluster = Cluster::founded(1);
     cluster.run(10_000);
-    cluster.distant = [(1, Duration::from_millis(5))].to_vec();
-    cluster.hosts[0].node.leave(cluster.now);
-    cluster.run_until("the last step", |cluster| {
-        cluster.hosts[0].node.council().may_still_have_vote()
-    });
+    cluster.leave_until("the last step", Council::may_still_have_vote);
     let disk = cluster.remove(1).disk;
     cluster.run_and_exit(14_000);
     cluster.start(2, disk.as_ref());
@@ -272,4 +273,50 @@ fn voters_that_leave_after_a_restart_wait_for_a_node_that_they_have_not_found() 
         cluster.run_and_exit(30_000);
         assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{others}");
     }
+}
+
+/// The chosen successor leaves, too, and misses the joint configuration. Its network returns just before it exits.
+#[test]
+fn learner_that_has_begun_to_exit_takes_no_vote() {
+    for cut_ms in (950..1_200).step_by(50) {
+        let mut cluster = Cluster::new();
+        cluster.start(1, None);
+        let constants = Constants { voters: 1, ..Constants::of_lease(1_500) };
+        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+        for host in [2, 3] {
+            cluster.start(host, None);
+            cluster.run(20_000);
+        }
+        cluster.leave_until("the joint configuration", |it| {
+            it.record().state.configuration.is_joint()
+        });
+        cluster.hosts[1].node.leave(cluster.now);
+        cluster.hosts[1].cut = true;
+        cluster.run(cut_ms);
+        cluster.hosts[1].cut = false;
+        cluster.run_and_exit(40_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{cut_ms}");
+    }
+}
+
+/// Between its restarts, the former voter enters a later term. Its successor lacks the last version.
+#[test]
+fn only_voter_that_restarts_twice_in_its_last_step_waits_for_its_successor() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.leave_until("the last step", Council::may_still_have_vote);
+    cluster.travelling.clear();
+    let disk = cluster.remove(0).disk;
+    let former = cluster.start(1, disk.as_ref());
+    cluster
+        .run_until("a candidate", |it| it.hosts[former].node.council().role() == Role::Candidate);
+    cluster.hosts[0].cut = true;
+    cluster.run(20);
+    let disk = cluster.remove(former).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.hosts[former].node.leave(cluster.now);
+    cluster.run_and_exit(10_000);
+    cluster.hosts[0].cut = false;
+    cluster.run_and_exit(30_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
 }

@@ -375,3 +375,23 @@ fn tokens_of_locks_rise_if_a_council_is_lost_soon_after_it_has_overtaken_another
     next.run(1_000);
     assert!(next.lock_block() > last, "{} after {last}", next.lock_block());
 }
+
+/// The only voter restarts with a clock that is an hour ahead. The other member has no vote, and restarts later.
+#[test]
+fn member_stores_a_term_that_is_ahead_of_its_clock_and_no_other_one() {
+    for (ahead_ms, stores) in [(0, false), (3_600_000, true)] {
+        let mut cluster =
+            Cluster { now: Instant::from_micros(1_800_000_000_000_000), ..Cluster::new() };
+        cluster.start(1, None);
+        cluster.found_at_once(0);
+        cluster.start(2, None);
+        cluster.run(10_000);
+        let disk = cluster.remove(0).disk;
+        let voter = cluster.start(1, disk.as_ref());
+        let term = Term::at_unix_secs((cluster.now.as_micros() / 1_000 + ahead_ms) / 1_000);
+        cluster.hosts[voter].node.protocols.council.set_least_term(term);
+        cluster.run(20_000);
+        let stored = cluster.hosts[0].disk.as_ref().unwrap().term;
+        assert_eq!(stored.token() == cluster.token(voter), stores, "{stored:?}");
+    }
+}

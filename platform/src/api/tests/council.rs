@@ -186,6 +186,20 @@ fn status_says_that_the_disk_prevents_voting() {
 }
 
 #[test]
+fn node_that_cannot_store_its_vote_refuses_a_recovery() {
+    let mut world = founded(3, 0);
+    world.keep_first(1);
+    world.run_ms(60_000);
+    world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
+    let why = "this node cannot store its vote, so it could not lead: the disk does not answer";
+    assert!(world.text("/v1/recover").contains(why));
+    let (status, answer) = world.request_json("POST /v1/recover?force=1");
+    assert!(status == 409 && answer.to_string().contains(why), "{answer}");
+    world.app.voting.disk = Some(crate::council_file::Trouble::Slow);
+    assert_eq!(world.request_json("POST /v1/recover?force=1").0, 202);
+}
+
+#[test]
 fn lease_with_a_bounded_clock_has_two_guarantees() {
     let source = clock::Source::new("council");
     source.write(&source.fresh());

@@ -1,7 +1,7 @@
 //! Nodes leave at the worst moments: beside restarts, crashes and network outages, several at once, and while voters
 //! change.
 
-use midge::council::Constants;
+use midge::council::{Constants, Term, Version};
 
 use super::council_rules;
 use crate::harness::council::VOTERS_WITHIN;
@@ -104,14 +104,22 @@ fn shrink(
     hosts: &mut Vec<HostId>,
     mut steps: Vec<Step>,
 ) -> Result<(), Violation> {
-    let longest_pause = pick(world, &[0, 2 * MS, 100 * MS, 2 * SECOND]);
+    // Without a longest pause, each step follows right after a change of a term or a version.
+    let longest_pause =
+        pick(world, &[Some(0), Some(2 * MS), Some(100 * MS), Some(2 * SECOND), None, None]);
     steps.extend((0..world.between(1, hosts.len() as u64 - 1)).map(|_| Step::Leave));
     let mut fleet = Fleet { staying: hosts, leaving: Vec::new(), outages: Vec::new() };
     while !steps.is_empty() {
         let step = steps.swap_remove(world.rng.below(steps.len() as u32) as usize);
         fleet.take_step(world, step);
-        let pause = world.between(0, longest_pause);
-        fleet.run_for(world, pause)?;
+        if let Some(longest) = longest_pause {
+            let pause = world.between(0, longest);
+            fleet.run_for(world, pause)?;
+        } else {
+            let before = records(world);
+            world.run_until(world.now + SECOND, |world| records(world) != before)?;
+            fleet.run_for(world, 0)?;
+        }
     }
     while !fleet.outages.is_empty() || fleet.leaving.iter().any(|host| is_running(world, *host)) {
         fleet.run_for(world, 100 * MS)?;
@@ -156,7 +164,8 @@ impl Fleet<'_> {
             }
         }
         if let Step::Crash | Step::Stop | Step::Cut = step {
-            self.outages.push((host, world.now + world.between(SECOND, LONGEST_OUTAGE)));
+            let longest = pick(world, &[2 * SECOND, LONGEST_OUTAGE]);
+            self.outages.push((host, world.now + world.between(100 * MS, longest)));
         }
     }
 
@@ -186,6 +195,12 @@ impl Fleet<'_> {
     fn hosts(&self) -> Vec<HostId> {
         self.staying.iter().chain(&self.leaving).copied().collect()
     }
+}
+
+/// The term and the version of each node that runs.
+fn records(world: &World) -> Vec<(Term, Version)> {
+    let nodes = world.processes.iter().filter_map(|process| process.node.as_ref());
+    nodes.map(|node| node.seat().council().record()).map(|it| (it.term, it.state.id)).collect()
 }
 
 fn is_running(world: &World, host: HostId) -> bool {
