@@ -5,7 +5,7 @@
 
 use super::Node;
 use super::announcements::Announcements;
-use super::founding::knows_council;
+use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
 use crate::council::{EndedCouncil, NOBODY};
@@ -103,6 +103,8 @@ impl<const N: usize> Node<N> {
         let Some(ended) = self.last_of_council(now) else { return false };
         let lease = self.protocols.council.record().state.constants.lease();
         self.tasks.ending = Ending::Ended(now + lease + CLAIM_TIMEOUT);
+        // If the council has just been founded, the tasks may not have noticed yet, and would found it again.
+        self.tasks.founders = Founders::None;
         self.forget_ended(now, ended, NOBODY);
         true
     }

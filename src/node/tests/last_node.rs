@@ -557,3 +557,17 @@ fn node_that_was_away_while_two_councils_ended_joins_the_third() {
         assert_eq!(third.hosts[1].node.leader(third.now, None).leader, Some(address(12)));
     }
 }
+
+/// All this happens before the periodic tasks of the node notice that the founding is complete.
+#[test]
+fn founder_that_ends_its_council_at_once_does_not_found_it_again() {
+    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.hosts[0].node.set_ends_council(true);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.found_at_once(0);
+    cluster.run(1);
+    assert!(cluster.hosts[0].node.end_council(cluster.now));
+    cluster.run(3_000);
+    assert!(!cluster.hosts[0].node.council().has_council());
+}
