@@ -289,6 +289,11 @@ impl Council {
         self.failed_learners.contain(now, id)
     }
 
+    /// When this leader last failed to make a node a voter.
+    pub(crate) const fn last_failed_learner_at(&self) -> Instant {
+        self.failed_learners.last_at()
+    }
+
     /// Whether this leader has lately failed to make any node a voter.
     pub(crate) fn has_failed_learners(&self, now: Instant) -> bool {
         !self.failed_learners.is_empty(now)

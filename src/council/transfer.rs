@@ -3,7 +3,8 @@
 
 use super::local::{Gossip, Transfer};
 use super::{
-    ChangeError, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule, Voter,
+    ChangeError, Constants, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule,
+    Voter,
 };
 use crate::time::Duration;
 
@@ -20,7 +21,9 @@ impl Council {
             return Err(ChangeError::Busy);
         }
         let to = self.choose_successor(now, to).ok_or(ChangeError::NotReady)?;
-        let until = now.mono + self.record.state.constants.election_timeout();
+        // Meanwhile, no voter can be replaced, and a voter that leaves does not wait for two long timeouts.
+        let timeout = self.record.state.constants.election_timeout();
+        let until = now.mono + timeout.min(Constants::SHORTEST_CHANGE_TIMEOUT);
         self.change = super::VoterChange::NONE;
         self.leadership.start_transfer(Transfer { to, until });
         let keeps_client_lease = self.follows(Rule::WaitForClientLeases);

@@ -151,8 +151,8 @@ impl<const N: usize> Departure<'_, N> {
     fn may_get_successor(&self, id_conflicts: &IdConflicts) -> bool {
         let council = &self.protocols.council;
         // If the only voter stops for a while, it keeps its vote. No other node can lead, so it has no successor.
-        let keeps_vote =
-            !self.is_leaving && council.record().state.configuration.old_set().len() == 1;
+        let voters = council.record().state.configuration.old_set();
+        let keeps_vote = !self.is_leaving && voters.iter().all(|voter| voter.id == council.me().id);
         !keeps_vote
             && (self.can_be_replaced()
                 || self.leaves_after_restart()

@@ -55,6 +55,8 @@ pub(super) struct VoterWatch {
     second_chance_at: Option<Instant>,
     /// Since when a voter has been about to give up its vote.
     leaving_since: Option<Instant>,
+    /// In this term or an earlier one, this leader has let another voter look for a successor.
+    has_passed_on: bool,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
 
@@ -67,6 +69,7 @@ impl VoterWatch {
         disk_timeout: Duration::ZERO,
         second_chance_at: None,
         leaving_since: None,
+        has_passed_on: false,
         seen: Vec::new(),
     };
 
@@ -75,7 +78,7 @@ impl VoterWatch {
         let now = clocks.mono;
         let Record { term, state, .. } = council.record();
         if *term != self.term {
-            *self = Self { term: *term, ..Self::NONE };
+            *self = Self { term: *term, has_passed_on: self.has_passed_on, ..Self::NONE };
         }
         if state.id != self.newest {
             (self.newest, self.checked_at) = (state.id, now);
@@ -136,6 +139,14 @@ impl VoterWatch {
 
     pub(super) const fn has_given_second_chance(&self) -> bool {
         self.second_chance_at.is_some()
+    }
+
+    pub(super) const fn has_passed_on(&self) -> bool {
+        self.has_passed_on
+    }
+
+    pub(super) const fn note_passed_on(&mut self) {
+        self.has_passed_on = true;
     }
 
     /// Notes that the only voter checks its disk. It stores its record again, without a new version.

@@ -41,10 +41,14 @@ pub(super) fn possible_voter<const N: usize>(
     } else {
         is_alive && voter.id != NOBODY
     };
+    // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
+    // to wait until the leader forgets that failure.
+    let has_returned =
+        is_alive && since > council.last_failed_learner_at() && council.is_any_voter_leaving();
     let is_unfit = member.own && is_leaving
         || member.state == State::Left
         || id_conflicts.contains(voter.id)
-        || !votes && council.has_failed_to_join(now, voter.id)
+        || !votes && !has_returned && council.has_failed_to_join(now, voter.id)
         || peer.is_some_and(|peer| peer.resigns);
     PossibleVoter {
         voter,
@@ -110,6 +114,7 @@ pub(super) fn update_voters<const N: usize>(
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
         Step::Transfer(to) => council.transfer(&clocks, to),
+        Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::RetryLearners => {
             if watch.take_second_chance(council, now) {
@@ -127,6 +132,8 @@ enum Step {
     CheckDisks,
     /// It transfers its leadership to this voter, or to any voter if the id is [`NOBODY`].
     Transfer(u64),
+    /// It leaves, and has found no successor. It lets another voter lead, which may reach more members.
+    PassOn,
     Change(Voters),
     /// It leaves as the only voter, and has found no successor. It passes over members that have lately failed to
     /// become voters, for example because they are too far away. The distance of an only voter does not matter, so it
@@ -165,7 +172,28 @@ impl<const N: usize> Review<'_, N> {
         }
         let needs_successor =
             self.is_leaving && self.is_only_voter() && !self.protocols.council.awaits_learners();
-        self.next_voters().map(Step::Change).or(needs_successor.then_some(Step::RetryLearners))
+        match self.next_voters() {
+            Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
+            Some(next) => Some(Step::Change(next)),
+            None => needs_successor.then_some(Step::RetryLearners),
+        }
+    }
+
+    /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
+    /// member that stays may be cut off from this leader only. Each voter does this once.
+    fn should_pass_on(&self, next: &Voters) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let would_be_alone = self.is_leaving && next.iter().all(|voter| voter.id == self.me());
+        let others = || swim.members_with_last_change().filter(|(member, _)| !member.own);
+        let may_stay = |member: &Member<'_>| {
+            let resigns = council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
+            member.is_live() && !resigns && !must_not_vote(member)
+        };
+        let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
+        would_be_alone
+            && !self.watch.has_passed_on()
+            && others().any(|(member, _)| may_stay(&member))
+            && others().map(|row| self.describe(row)).any(can_lead)
     }
 
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves

@@ -46,10 +46,12 @@ impl fmt::Display for Refusal {
 impl<const N: usize> Api<'_, N> {
     /// Why this node would refuse a recovery now; `None` if it would not.
     pub(super) fn refusal_of_recovery(&self) -> Option<Refusal> {
-        let Err(error) = self.node.check_recovery(self.now) else {
-            return self.voting.disk.filter(|trouble| *trouble != Trouble::Slow).map(Refusal::Disk);
-        };
         let has_leader = self.node.leader(self.now, None).leader.is_some();
+        let broken_disk = self.voting.disk.filter(|trouble| *trouble != Trouble::Slow);
+        if let Some(trouble) = broken_disk.filter(|_| !has_leader) {
+            return Some(Refusal::Disk(trouble));
+        }
+        let error = self.node.check_recovery(self.now).err()?;
         let obstacle = self.node.recovery_obstacle(self.now).filter(|_| !has_leader);
         Some(obstacle.map_or(Refusal::Council(error), Refusal::OtherCouncil))
     }

@@ -105,6 +105,8 @@ pub(crate) struct FailedLearners {
     bits: [u64; 8],
     /// When the first of these learners failed. The hash of an id depends on this time.
     since: Instant,
+    /// When the last of them failed.
+    last_at: Instant,
     /// When the leader forgets all of them.
     until: Instant,
     /// When the leader last gave one up because it took too long. Zero if all of them left, or if there are none.
@@ -117,6 +119,7 @@ impl FailedLearners {
     pub(crate) const NONE: Self = Self {
         bits: [0; _],
         since: Instant::ZERO,
+        last_at: Instant::ZERO,
         until: Instant::ZERO,
         timed_out_at: Instant::ZERO,
         declined_at: Instant::ZERO,
@@ -131,7 +134,11 @@ impl FailedLearners {
             let (at, bit) = self.place(id);
             self.bits[at] |= bit;
         }
-        self.until = self.until.max(until);
+        (self.last_at, self.until) = (now, self.until.max(until));
+    }
+
+    pub(crate) const fn last_at(&self) -> Instant {
+        self.last_at
     }
 
     pub(crate) fn is_empty(&self, now: Instant) -> bool {

@@ -130,6 +130,9 @@ impl Announcements {
         announcement: Announcement,
     ) {
         let Announcement { cluster, id, leader_id, .. } = announcement;
+        if !announcement.is_intention() {
+            protocols.council.note_announced_version(id);
+        }
         let is_leaderless = leader_id == NOBODY;
         // After a forced recovery, the lost voters may return when the recovered council has ended, and elect a leader.
         // They may lead until the founding claim says that the council has ended.
@@ -142,9 +145,6 @@ impl Announcements {
             return;
         }
         self.told.note(protocols.council.record().cluster, &announcement);
-        if !announcement.is_intention() {
-            protocols.council.note_announced_version(id);
-        }
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
             // An announcement without a leader tells of a council that a member remembers or is about to found.

@@ -26,7 +26,8 @@ pub(super) struct UnrelatedCouncil {
     /// The member, with the node id that it had then.
     member: Voter,
     told_at: Instant,
-    /// The announced voters, the leader first. An id is [`NOBODY`] until this node knows it.
+    /// The announced leader, and then the announced voters that this node has seen live. A node that appears later at
+    /// the address of a lost voter may be another one. An id is [`NOBODY`] until this node knows it.
     voters: Vec<Voter, BEACON_ADDRESSES>,
     /// The longest promise there.
     promise_ms: u32,
@@ -61,6 +62,12 @@ impl UnrelatedCouncil {
         if announcement.cluster == self.cluster {
             return is_later;
         }
+        let names_live_leader = announcement.leader().is_some_and(|address| {
+            may_be_live(protocols, &Voter { id: announcement.leader_id, address })
+        });
+        if names_live_leader {
+            return self.live_leader(protocols).is_none();
+        }
         let may_lead = self.live_leader(protocols).is_some() || self.may_elect(protocols, now);
         !may_lead && (is_later || self.live_voter(protocols).is_none())
     }
@@ -74,7 +81,7 @@ impl UnrelatedCouncil {
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
     /// between two announcements, so this does not expire.
     fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
-        let leader = self.voters.first().filter(|leader| is_live(&protocols.swim, leader))?;
+        let leader = self.voters.first().filter(|leader| may_be_live(protocols, leader))?;
         self.retracted_at.is_none().then_some(leader.address)
     }
 
@@ -88,11 +95,7 @@ impl UnrelatedCouncil {
 
     /// A voter that still runs. If its leader has failed, it announces nothing new.
     fn live_voter<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
-        let runs = |voter: &&Voter| {
-            let member = protocols.swim.member(voter.address).filter(|it| it.is_live() && !it.own);
-            member.is_some_and(|it| it.id == voter.id || voter.id == NOBODY)
-        };
-        self.voters.iter().find(runs).map(|voter| voter.address)
+        self.voters.iter().find(|voter| may_be_live(protocols, voter)).map(|voter| voter.address)
     }
 }
 
@@ -137,11 +140,18 @@ impl Announcements {
         let Announcement { cluster, id, promise_ms, leader_id, .. } = *announcement;
         (known.member, known.told_at) = (member_at(protocols, member), now);
         if known.is_replaced_by(protocols, now, member, announcement) {
-            known.voters =
-                announcement.addresses.iter().map(|at| member_at(protocols, *at)).collect();
-            known.voters.iter_mut().take(1).for_each(|leader| leader.id = leader_id);
+            let leader = announcement.leader().map(|address| Voter { id: leader_id, address });
+            let others = announcement.addresses.iter().skip(1).map(|at| member_at(protocols, *at));
+            let live = others.filter(|voter| may_be_live(protocols, voter));
+            known.voters = leader.into_iter().chain(live).collect();
             (known.cluster, known.term) = (cluster, id.term);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
+        } else if known.cluster == cluster
+            && announcement.addresses.contains(&member)
+            && known.voters.iter().all(|voter| voter.address != member)
+        {
+            // If the list is full, it has enough voters that were live.
+            let _ = known.voters.push(known.member);
         }
     }
 
@@ -213,7 +223,8 @@ impl Announcements {
         let other = &mut self.unrelated;
         if address == other.voters.first().map(|leader| leader.address)
             && cluster == other.cluster
-            && id.term >= other.term
+            // A leader that has restarted with a disk from a backup announces an earlier term.
+            && (id.term >= other.term || address == Some(from))
         {
             other.retracted_at.get_or_insert(now);
         }
@@ -237,4 +248,11 @@ impl Announcements {
 /// The member at this address. Its id is [`NOBODY`] if this node does not know it.
 fn member_at<const N: usize>(protocols: &Protocols<N>, address: Address) -> Voter {
     Voter { id: protocols.swim.member(address).map_or(NOBODY, |member| member.id), address }
+}
+
+/// Whether `voter` may be another live member. This node does not know the id of a member that it reaches only through
+/// others.
+fn may_be_live<const N: usize>(protocols: &Protocols<N>, voter: &Voter) -> bool {
+    let member = protocols.swim.member(voter.address).filter(|it| it.is_live() && !it.own);
+    member.is_some_and(|it| it.id == voter.id || it.id == NOBODY)
 }

@@ -176,6 +176,21 @@ fn holder_of_a_new_claim_exceeds_the_tokens_that_a_member_remembers() {
     }
 }
 
+/// The founder has stored its first version, and restarts before it has met the member.
+#[test]
+fn restarted_founder_exceeds_the_tokens_that_a_member_remembers() {
+    let (mut cluster, disk, last) = after_lost_recovery();
+    cluster.id = Some(u64::MAX);
+    cluster.start(11, None);
+    cluster.found_at_once(0);
+    cluster.run(1);
+    let own = cluster.remove(0).disk;
+    cluster.start(5, disk.as_ref());
+    let founder = cluster.start(11, own.as_ref());
+    cluster.run_until("it leads", |cluster| cluster.leader() == Some(founder));
+    assert!(cluster.token(founder) > last.token());
+}
+
 /// Only founder 11 has met the member, and another founder is elected.
 #[test]
 fn listed_founders_exceed_the_tokens_that_one_of_them_has_heard_of() {

@@ -99,7 +99,8 @@ fn recovery_waits_for_the_last_voter_of_a_later_council_and_exceeds_its_tokens()
     assert!(cluster.token(0) > last);
 }
 
-/// Council 5 is lost, but its last voter still announces its leader. Council 11 leads. Council 1 has the greatest tokens.
+/// Council 5 is lost, but its last voter still announces its leader. Council 11 leads. Council 1 has the greatest
+/// tokens.
 #[test]
 fn old_announcement_of_a_third_council_does_not_hide_a_live_leader() {
     let (mut cluster, _) = after_lost_council(0);
@@ -161,4 +162,48 @@ fn recovery_is_refused_again_when_another_voter_of_the_other_council_returns() {
         cluster.hosts[0].node.recovery_obstacle(cluster.now),
         Some(RecoveryObstacle::Election)
     );
+}
+
+/// The node hears of the leader only from other members, so it does not know the leader's id. In the second run, it
+/// first hears of a lost third council.
+#[test]
+fn recovery_is_refused_beside_a_leader_that_the_node_does_not_reach() {
+    for has_third in [false, true] {
+        let (mut cluster, _) = after_lost_council(0);
+        cluster.found([11, 12, 13], &[]);
+        let [mut third, mut own] = [(10, 80), (60, 90)].map(|(seconds, nodes_started)| Cluster {
+            now: cluster.now + Duration::from_secs(seconds),
+            nodes_started,
+            ..Cluster::new()
+        });
+        third.found([5, 6, 7], &[]);
+        own.found([1, 2, 3], &[]);
+        cluster.run(120_000);
+        cluster.walls = [[3, 11]].to_vec();
+        let at = cluster.start(3, own.hosts[2].disk.as_ref());
+        if has_third {
+            cluster.hosts.push(third.remove(2));
+            cluster.hosts[at].node.join(cluster.now, address(7)).unwrap();
+            cluster.run(60_000);
+        }
+        cluster.hosts[at].node.join(cluster.now, address(12)).unwrap();
+        cluster.run(120_000);
+        let obstacle = cluster.hosts[at].node.recovery_obstacle(cluster.now);
+        assert_eq!(obstacle, Some(RecoveryObstacle::Leader(address(11))), "{has_third}");
+    }
+}
+
+#[test]
+fn new_node_at_the_address_of_a_lost_voter_of_another_council_is_no_obstacle() {
+    let (mut cluster, old_disk) = after_lost_council(600);
+    cluster.found([11, 12, 13], &[14]);
+    cluster.hosts.drain(..3);
+    cluster.run(30_000);
+    cluster.start(3, old_disk.as_ref());
+    cluster.run(30_000);
+    cluster.remove(0);
+    cluster.run(30_000);
+    cluster.start(12, None);
+    cluster.run(30_000);
+    assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Ok(()));
 }

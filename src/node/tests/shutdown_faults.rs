@@ -320,3 +320,60 @@ fn only_voter_that_restarts_twice_in_its_last_step_waits_for_its_successor() {
     cluster.run_and_exit(30_000);
     assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
 }
+
+/// The leader tries member 2 twice while that member is leaving. It goes on waiting, because member 3 has failed.
+#[test]
+fn only_voter_that_leaves_takes_a_member_that_has_left_and_returned() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    cluster.hosts[0]
+        .node
+        .found_by_claim(cluster.now, Constants { voters: 1, ..Constants::DEFAULT })
+        .unwrap();
+    cluster.start(2, None);
+    cluster.start(3, None);
+    cluster.run(10_000);
+    cluster.remove(2);
+    cluster.run(20_000);
+    cluster.hosts[1].disk_hangs = true;
+    cluster.leave_until("it has a learner", Council::awaits_learners);
+    cluster.run(20);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.hosts[1].disk_hangs = false;
+    cluster.run_until("the member has left", |it| it.hosts[1].node.has_left());
+    let disk = cluster.remove(1).disk;
+    cluster.start(2, disk.as_ref());
+    cluster.run_and_exit(40_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}
+
+/// The node that stays reaches only one of the two voters that leave.
+#[test]
+fn voters_that_leave_hand_over_to_a_node_that_only_one_of_them_reaches() {
+    for (staying, cut_off_from) in [(3, 1), (2, 1), (2, 3), (3, 2), (1, 2), (1, 3)] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        cluster.walls = [[staying, cut_off_from]].to_vec();
+        cluster.run(100);
+        let now = cluster.now;
+        let leaving = cluster.hosts.iter_mut().filter(|host| host.address != address(staying));
+        leaving.for_each(|host| host.node.leave(now));
+        cluster.run_and_exit(40_000);
+        assert_eq!(
+            (cluster.hosts.len(), cluster.leader()),
+            (1, Some(0)),
+            "{staying} {cut_off_from}"
+        );
+    }
+}
+
+/// While the leader waits for its successor, it cannot replace a voter that leaves.
+#[test]
+fn leader_gives_up_a_transfer_to_a_lost_voter_after_10_s_however_long_the_lease_is() {
+    let mut cluster = with_lease(200_000, 2);
+    let to = cluster.remove(2).node.council().me().id;
+    cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+    let ms =
+        cluster.run_until("it steps down", |it| it.hosts[0].node.council().role() != Role::Leader);
+    assert!((9_000..=10_100).contains(&ms), "{ms} ms");
+}
