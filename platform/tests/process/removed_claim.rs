@@ -119,7 +119,7 @@ fn nodes_without_records_found_a_cluster_only_after_the_claim_is_removed() {
             if trouble.contains(&awaited) { Ok(()) } else { Err(trouble) }
         });
     }
-    store.remove_claim();
+    lose_all(&store, &mut council);
     restart_without_records(&mut council);
     council.leader_after(token);
     council.check_claims();
