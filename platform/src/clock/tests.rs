@@ -375,6 +375,9 @@ fn good_segment_replaces_a_less_precise_one() {
     assert_eq!(clock.read().map(|read| read.status), Ok(ClockStatus::Synchronized));
     first.update(&fresh(Layout::V3, Now::read(), MINUTE_NS));
     assert_eq!(update(&mut clock), Layout::V2, "the reader first opens the second file again");
+    // The counter of this machine may be slower than the segment says. So the segment has to be newer than the last
+    // reading, or the time would seem to step back.
+    first.update(&fresh(Layout::V3, Now::read(), MINUTE_NS));
     assert_eq!(update(&mut clock), Layout::V3);
     resize(&files[0], 0);
     assert_eq!(update(&mut clock), Layout::V3, "the reader uses the copy");
