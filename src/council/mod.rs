@@ -220,7 +220,7 @@ impl Council {
     /// A node that was in a council before it stopped. It assumes the longest promise that it can have made (rule 9).
     #[must_use]
     pub fn restore(settings: Settings, record: Record, seed: u64, now: &Now) -> Self {
-        // The record does not say who has proposed its version.
+        // The record does not name the leader that proposed its version, so this node may have been that leader.
         let voters = &record.state.configuration;
         let may_have_removed_itself = !voters.is_empty() && !voters.contains(settings.me.id);
         let mut council = Self::with(settings, record, seed);

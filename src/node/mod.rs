@@ -435,7 +435,7 @@ impl<const N: usize> Node<N> {
         let council = &self.protocols.council;
         let is_heartbeat =
             matches!(message.body, Body::Append(_)) && message.to.id == council.me().id;
-        if is_heartbeat && self.protocols.swim.status().leaving && !council.has_vote() {
+        if is_heartbeat && !council.has_vote() && self.protocols.swim.status().leaving {
             // The process is about to exit, and waits for no successor any more. So it must not get a vote now.
             return true;
         }

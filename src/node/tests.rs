@@ -137,9 +137,14 @@ impl Cluster {
 
     /// Host 1 founds a council. Then `others` more hosts start.
     fn founded(others: u8) -> Self {
+        Self::founded_with(Constants::DEFAULT, others)
+    }
+
+    /// Like [`founded`](Self::founded), with these constants.
+    fn founded_with(constants: Constants, others: u8) -> Self {
         let mut cluster = Self::new();
-        let first = cluster.start(1, None);
-        cluster.found_at_once(first);
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
         for host in 2..2 + others {
             cluster.start(host, None);
         }

@@ -11,8 +11,7 @@ use std::{fs, thread};
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::signal::Signal;
 
-use crate::electing::hosts;
-use crate::electing::{Council, voter};
+use crate::electing::{Council, hosts, voter};
 use crate::harness::{
     Agent, DEADLINE, Directory, Options, Running, cluster, command, command_with_default_signals,
     eventually, takes_less_than, wait_for_one_view,

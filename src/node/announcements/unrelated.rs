@@ -234,14 +234,14 @@ impl Announcements {
             protocols.swim.member_with_last_change(from).filter(|_| is_unrelated && is_of_sender);
         let Some((_, alive_since)) = row else { return };
         let known = &mut self.leaderless;
-        // Each member that returns may complete a quorum.
-        let mut elected_by = known.elected_by.max(alive_since + time_to_elect(promise_ms));
-        if id.term > known.term || !known.is_there(protocols) {
+        let is_news = id.term > known.term || !known.is_there(protocols);
+        if is_news {
             (known.cluster, known.term, known.member) =
                 (cluster, id.term, member_at(protocols, from));
-            elected_by = elected_by.max(now + time_to_elect(promise_ms));
         }
-        known.elected_by = elected_by;
+        // Each member that returns may complete a quorum.
+        let since = if is_news { now } else { alive_since };
+        known.elected_by = known.elected_by.max(since + time_to_elect(promise_ms));
     }
 }
 

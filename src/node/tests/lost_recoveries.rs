@@ -34,8 +34,7 @@ fn tokens_do_not_fall_when_voters_that_were_cut_off_meet_a_member_of_the_recover
     cluster.run(60_000);
     cluster.hosts[1].cut = false;
     cluster.hosts[2].cut = false;
-    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
-    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+    assert!(first_token(&mut cluster) > last.token());
 }
 
 /// The only voter is elected at once when it continues, and hears of the recovery only after that.
@@ -51,8 +50,7 @@ fn paused_only_voter_stops_leading_when_it_hears_of_the_recovered_council() {
     cluster.run_until("it has heard of the recovery", |cluster| {
         has_heard_of_successor(&cluster.hosts[1])
     });
-    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
-    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+    assert!(first_token(&mut cluster) > last.token());
 }
 
 #[test]
@@ -87,8 +85,7 @@ fn voters_keep_their_council_if_some_restart_beside_a_member_of_the_lost_recover
         let disk = cluster.remove(1).disk;
         cluster.start(host, disk.as_ref());
     }
-    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
-    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+    assert!(first_token(&mut cluster) > last.token());
 }
 
 /// Only voter 1 reaches the member, which has restarted, and knows no leader of the recovered council.
@@ -136,6 +133,12 @@ fn leader_that_has_not_claimed_yet_overtakes_a_recovered_council_first() {
         assert!(cluster.leader().is_none_or(|at| cluster.token(at) > last));
     }
     assert!(cluster.leader().is_some());
+}
+
+/// Runs the cluster until a node leads, and returns its fencing token.
+fn first_token(cluster: &mut Cluster) -> u64 {
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    cluster.token(cluster.leader().unwrap())
 }
 
 fn has_heard_of_successor(host: &Host) -> bool {
@@ -206,8 +209,7 @@ fn listed_founders_exceed_the_tokens_that_one_of_them_has_heard_of() {
     for host in &mut cluster.hosts {
         host.node.found_with(cluster.now, &[11, 12, 13].map(address), Constants::DEFAULT).unwrap();
     }
-    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
-    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+    assert!(first_token(&mut cluster) > last.token());
 }
 
 /// The clock of the recovered leader is an hour ahead, and its council has had several versions.

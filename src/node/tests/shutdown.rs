@@ -218,12 +218,7 @@ fn new_leader_whose_voter_leaves_does_not_believe_that_it_was_paused() {
 }
 
 pub(super) fn with_lease(lease_ms: u32, others: u8) -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start(1, None);
-    cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
-    for host in 2..2 + others {
-        cluster.start(host, None);
-    }
+    let mut cluster = Cluster::founded_with(Constants::of_lease(lease_ms), others);
     cluster.run(60_000);
     assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), 3));
     cluster

@@ -29,10 +29,7 @@ impl Cluster {
 #[test]
 fn only_voter_that_leaves_right_after_its_restart_is_replaced() {
     for lease_ms in [1_000, 200_000] {
-        let mut cluster = Cluster::new();
-        cluster.start(1, None);
-        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
-        cluster.start(2, None);
+        let mut cluster = Cluster::founded_with(Constants::of_lease(lease_ms), 1);
         cluster.run(10_000);
         let (voter, member) = (cluster.remove(0), cluster.remove(0));
         cluster.start(1, voter.disk.as_ref());
@@ -122,12 +119,7 @@ fn leader_repeats_a_lost_transfer_within_a_second() {
 /// before it tried the last member.
 #[test]
 fn only_voter_that_leaves_passes_over_members_that_cannot_vote() {
-    let mut cluster = Cluster::new();
-    cluster.start(1, None);
-    cluster.hosts[0]
-        .node
-        .found_by_claim(cluster.now, Constants { voters: 1, ..Constants::DEFAULT })
-        .unwrap();
+    let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 0);
     cluster.need_clocks = (2..=9).collect();
     for host in 2..=10 {
         cluster.start(host, None);
@@ -279,10 +271,8 @@ fn voters_that_leave_after_a_restart_wait_for_a_node_that_they_have_not_found() 
 #[test]
 fn learner_that_has_begun_to_exit_takes_no_vote() {
     for cut_ms in (950..1_200).step_by(50) {
-        let mut cluster = Cluster::new();
-        cluster.start(1, None);
-        let constants = Constants { voters: 1, ..Constants::of_lease(1_500) };
-        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+        let mut cluster =
+            Cluster::founded_with(Constants { voters: 1, ..Constants::of_lease(1_500) }, 0);
         for host in [2, 3] {
             cluster.start(host, None);
             cluster.run(20_000);
@@ -324,14 +314,7 @@ fn only_voter_that_restarts_twice_in_its_last_step_waits_for_its_successor() {
 /// The leader tries member 2 twice while that member is leaving. It goes on waiting, because member 3 has failed.
 #[test]
 fn only_voter_that_leaves_takes_a_member_that_has_left_and_returned() {
-    let mut cluster = Cluster::new();
-    cluster.start(1, None);
-    cluster.hosts[0]
-        .node
-        .found_by_claim(cluster.now, Constants { voters: 1, ..Constants::DEFAULT })
-        .unwrap();
-    cluster.start(2, None);
-    cluster.start(3, None);
+    let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 2);
     cluster.run(10_000);
     cluster.remove(2);
     cluster.run(20_000);

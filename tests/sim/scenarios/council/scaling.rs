@@ -50,14 +50,14 @@ fn scale(params: Params) -> Outcome {
         // If a leader restarts while it makes a lost node a voter, only a forced recovery helps. So there are no
         // restarts after a loss.
         let restarts = if faulty.is_empty() { world.between(0, 2 * hosts.len() as u64) } else { 0 };
-        let mut steps = vec![Step::Restart; restarts as usize];
-        steps.extend((faulty.is_empty() && world.rng.below(2) == 0).then_some(Step::Stall));
+        let mut faults = vec![Fault::Restart; restarts as usize];
+        faults.extend((faulty.is_empty() && world.rng.below(2) == 0).then_some(Fault::Stall));
         if faulty.is_empty() {
             for _ in 0..world.between(0, 2) {
-                steps.push(pick(&mut world, &[Step::Crash, Step::Stop, Step::Cut]));
+                faults.push(pick(&mut world, &[Fault::Crash, Fault::Stop, Fault::Cut]));
             }
         }
-        shrink(&mut world, &mut hosts, steps)?;
+        shrink(&mut world, &mut hosts, faults)?;
         for host in faulty {
             world.hosts[host].running.clone().into_iter().for_each(|process| world.stop(process));
         }
@@ -98,20 +98,20 @@ fn fail_voters(world: &mut World, hosts: &mut Vec<HostId>) -> Result<Vec<HostId>
     Ok(faulty)
 }
 
-/// Some nodes leave, in random order with the other `steps`. Returns when these nodes have left.
-fn shrink(
-    world: &mut World,
-    hosts: &mut Vec<HostId>,
-    mut steps: Vec<Step>,
-) -> Result<(), Violation> {
+/// Some nodes leave, in random order with the `faults`. Returns when these nodes have left.
+fn shrink(world: &mut World, hosts: &mut Vec<HostId>, faults: Vec<Fault>) -> Result<(), Violation> {
     // Without a longest pause, each step follows right after a change of a term or a version.
     let longest_pause =
         pick(world, &[Some(0), Some(2 * MS), Some(100 * MS), Some(2 * SECOND), None, None]);
+    let mut steps: Vec<Step> = faults.into_iter().map(Step::Fault).collect();
     steps.extend((0..world.between(1, hosts.len() as u64 - 1)).map(|_| Step::Leave));
     let mut fleet = Fleet { staying: hosts, leaving: Vec::new(), outages: Vec::new() };
     while !steps.is_empty() {
         let step = steps.swap_remove(world.rng.below(steps.len() as u32) as usize);
-        fleet.take_step(world, step);
+        match step {
+            Step::Fault(fault) => fleet.disturb(world, fault),
+            Step::Leave => fleet.leave(world),
+        }
         if let Some(longest) = longest_pause {
             let pause = world.between(0, longest);
             fleet.run_for(world, pause)?;
@@ -137,33 +137,32 @@ struct Fleet<'a> {
 }
 
 impl Fleet<'_> {
-    fn take_step(&mut self, world: &mut World, step: Step) {
-        if let Step::Leave = step {
-            let host =
-                self.staying.swap_remove(world.rng.below(self.staying.len() as u32) as usize);
-            world.hosts[host].running.clone().into_iter().for_each(|process| world.leave(process));
-            return self.leaving.push(host);
-        }
+    fn leave(&mut self, world: &mut World) {
+        let host = self.staying.swap_remove(world.rng.below(self.staying.len() as u32) as usize);
+        world.hosts[host].running.clone().into_iter().for_each(|process| world.leave(process));
+        self.leaving.push(host);
+    }
+
+    fn disturb(&mut self, world: &mut World, fault: Fault) {
         let host = pick(world, &self.hosts());
         let Some(&process) = world.hosts[host].running.first() else { return };
-        match step {
-            Step::Leave => {}
-            Step::Restart => {
+        match fault {
+            Fault::Restart => {
                 world.stop(process);
                 self.start(world, host);
             }
-            Step::Stall => {
+            Fault::Stall => {
                 world.hosts[host].disk.stalled_until =
                     world.now + world.between(SECOND, 8 * SECOND);
             }
-            Step::Crash => world.stop(process),
-            Step::Stop => world.stop_and_return(process),
-            Step::Cut => {
+            Fault::Crash => world.stop(process),
+            Fault::Stop => world.stop_and_return(process),
+            Fault::Cut => {
                 world.net.set_group(host, 1);
                 world.net.split(0, 1);
             }
         }
-        if let Step::Crash | Step::Stop | Step::Cut = step {
+        if let Fault::Crash | Fault::Stop | Fault::Cut = fault {
             let longest = pick(world, &[2 * SECOND, LONGEST_OUTAGE]);
             self.outages.push((host, world.now + world.between(100 * MS, longest)));
         }
@@ -209,6 +208,12 @@ fn is_running(world: &World, host: HostId) -> bool {
 
 #[derive(Clone, Copy)]
 enum Step {
+    Fault(Fault),
+    Leave,
+}
+
+#[derive(Clone, Copy)]
+enum Fault {
     /// A node crashes, and restarts at once.
     Restart,
     /// A node crashes, and restarts after an outage.
@@ -219,7 +224,6 @@ enum Step {
     Cut,
     /// A disk stalls for some seconds.
     Stall,
-    Leave,
 }
 
 fn pick<T: Copy>(world: &mut World, values: &[T]) -> T {
