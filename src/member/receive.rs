@@ -238,11 +238,13 @@ impl<const N: usize> Swim<N> {
             return Ok(());
         }
         let live = known.filter(|slot| self.row(*slot).is_live());
+        // A sender that leaves needs no row. But if its row says that it has failed, members would expect it back.
+        let has_failed = known.is_some_and(|slot| self.row(slot).state == State::Failed);
         if let Some(slot) = live.filter(|_| sender.seal.is_some()) {
             // This node sends a hello, not a challenge. The member would ignore a challenge without an echo, because it
             // could be a recording.
             self.introduce_to(slot);
-        } else if !is_reply && !datagram.header.leaving {
+        } else if !is_reply && (!datagram.header.leaving || has_failed) {
             // A reply is not answered with a challenge. Otherwise, two nodes that do not know each other would
             // challenge each other for ever.
             //

@@ -6,7 +6,7 @@ use super::swim::{Phase, Swim};
 use super::timers::Timer;
 use crate::event::Event;
 use crate::limits::{GOSSIP_FANOUT, HEALTH_MAX};
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 
 /// A node is isolated if it has received nothing from other members for this many periods. Challenges do not count: see
 /// [`Event::Isolated`].
@@ -37,7 +37,7 @@ impl<const N: usize> Swim<N> {
         self.now = now;
         let Some(due) = self.poll_timeout().filter(|due| *due <= self.now) else { return };
         if self.now.since(due) > self.setup.period {
-            self.handle_pause();
+            self.handle_pause(self.now.since(due));
         }
         if self.timers.take(Timer::Linger, self.now) {
             self.finish_leaving();
@@ -76,7 +76,11 @@ impl<const N: usize> Swim<N> {
 
     /// The driver has called this node more than a period late. The node may have missed answers, so it gives the other
     /// members more time.
-    fn handle_pause(&mut self) {
+    fn handle_pause(&mut self, pause: Duration) {
+        // A node that leaves could tell nobody during the pause. If it stopped now, the members would see it fail.
+        if let Some(end) = self.timers.get(Timer::Linger) {
+            self.timers.set(Timer::Linger, end + pause);
+        }
         self.change_health(HEALTH_MAX, 0);
         self.health.slow_at = Some(self.now);
         if self.setup.lifeguard {

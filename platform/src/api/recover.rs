@@ -73,7 +73,8 @@ impl<const N: usize> Api<'_, N> {
         if let Some(refusal) = refusal {
             return reply.error(StatusCode::Conflict, content, &refusal);
         }
-        let templates = "this node is the only voter, and leads as soon as earlier leases expire\n\
+        let templates = "this node is the only voter, and leads when its disk has stored this and earlier leases have \
+                         expired. If it does not, midge status says why\n\
                          |{\"recovering\":true}\n";
         reply.answer(StatusCode::Accepted, content, templates, &Values::NONE);
     }

@@ -571,3 +571,23 @@ fn founder_that_ends_its_council_at_once_does_not_found_it_again() {
     cluster.run(3_000);
     assert!(!cluster.hosts[0].node.council().has_council());
 }
+
+/// The last node ends no council while a member has failed. So a member that leaves must not seem to have failed.
+#[test]
+fn member_that_is_paused_while_it_leaves_does_not_stay_failed() {
+    for (others, pause_after_ms) in [(1, 0), (2, 0), (2, 150), (3, 150)] {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(10_000);
+        let last = usize::from(others);
+        cluster.hosts[last].node.leave(cluster.now);
+        cluster.run(pause_after_ms);
+        let paused = cluster.remove(last);
+        cluster.run(30_000);
+        cluster.hosts.push(paused);
+        cluster.run_until("the node has left", |cluster| cluster.hosts[last].node.has_left());
+        cluster.remove(last);
+        cluster.run(10_000);
+        let members = cluster.hosts[0].node.status();
+        assert_eq!((members.failed, members.left), (0, 1), "{others} others, {pause_after_ms} ms");
+    }
+}
