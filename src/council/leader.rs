@@ -3,7 +3,11 @@
 use super::local::Stage;
 use super::promise::{NO_TRUE_TIME, Promise};
 use super::{Constants, Council, LeaseEnd, Now, Round, Rule, Term};
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
+
+/// While a quorum answers, a new leader waits at most this long for the disks to store its first version. A disk that
+/// takes longer counts as failed, and voters that this leader does not reach may be able to do without it.
+const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
 impl Council {
     pub(super) fn send_heartbeat(&mut self, now: &Now) {
@@ -100,7 +104,8 @@ impl Council {
     /// time, or a later instant in three cases:
     ///
     /// - Until its first version is committed, the leader has `change_timeout` from its election, because disks may be
-    ///   slow.
+    ///   slow. While a quorum acknowledges its heartbeats, it has up to [`LONGEST_WRITE`]: the next leader would have
+    ///   to wait for the same disks again.
     /// - After this commit, it still has at least the length of a lease from its election.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
     ///   voters acknowledges its heartbeats, because no other leader could abandon the change.
@@ -110,7 +115,8 @@ impl Council {
         let elected_at = self.leadership.elected_at();
         let constants = &self.record.state.constants;
         if !self.has_committed_in_term() {
-            return elected_at + constants.change_timeout();
+            let answered_until = self.lease_end().mono.min(elected_at + LONGEST_WRITE);
+            return answered_until.max(elected_at + constants.change_timeout());
         }
         let earliest_end = elected_at + constants.shortened(constants.lease());
         let end = self.lease_end().mono.max(earliest_end);

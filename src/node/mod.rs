@@ -46,9 +46,7 @@ mod voters;
 use crate::address::Address;
 use crate::config::{Config, ConfigError};
 pub use crate::council::Announcement;
-use crate::council::{
-    Answered, Answers, Body, Eligible, Now, Record, Refused, Role, SentRequest, Version,
-};
+use crate::council::{Answered, Answers, Body, Eligible, Now, Record, Refused, Role, SentRequest};
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::limits::MTU_BYTES;
@@ -193,9 +191,7 @@ impl<const N: usize> Node<N> {
     /// costs log N steps. Some tasks for the council look at all N rows.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.now = now;
-        if self.protocols.council.committed() != Version::ZERO {
-            self.protocols.update_least_term(now);
-        }
+        self.protocols.update_least_term(now);
         let is_due = self.protocols.council.poll_timeout().is_some_and(|due| due <= now);
         if is_due {
             self.protocols.follow_moved_voters(now, None);

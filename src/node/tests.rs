@@ -35,6 +35,7 @@ mod restored_disks;
 mod sealed;
 mod shutdown;
 mod shutdown_faults;
+mod slow_disks;
 mod tokens;
 mod unrelated_councils;
 
@@ -49,9 +50,29 @@ struct Host {
     address: Address,
     disk: Option<Record>,
     disk_hangs: bool,
+    /// How long the disk takes for each write.
+    write_time: Duration,
+    /// The write in progress: its end, the number of the change, and the record.
+    write: Option<(Instant, u64, Record)>,
     /// The host neither sends nor receives.
     cut: bool,
     events: List<Event>,
+}
+
+impl Host {
+    /// Completes the writes that are due, and begins the next one.
+    fn run_disk(&mut self, now: Instant) {
+        while !self.disk_hangs
+            && let Some((change, record)) = self.node.poll_persist()
+        {
+            self.write.get_or_insert_with(|| (now + self.write_time, change, record.clone()));
+            let Some((_, change, record)) = self.write.take_if(|(end, ..)| *end <= now) else {
+                return;
+            };
+            self.disk = Some(record);
+            self.node.handle_persisted(now, change);
+        }
+    }
 }
 
 struct Cluster {
@@ -119,6 +140,8 @@ impl Cluster {
             address,
             disk,
             disk_hangs: false,
+            write_time: Duration::ZERO,
+            write: None,
             cut: false,
             events: List::new(),
         });
@@ -158,12 +181,7 @@ impl Cluster {
             assert!(round < 1_000, "the nodes never stop sending");
             let mut under_way = List::new();
             for host in &mut self.hosts {
-                while !host.disk_hangs
-                    && let Some((change, record)) = host.node.poll_persist()
-                {
-                    host.disk = Some(record.clone());
-                    host.node.handle_persisted(now, change);
-                }
+                host.run_disk(now);
                 let mut buffer = [0; MTU_BYTES];
                 while let Some(Transmit { to, len }) = host.node.poll_transmit(now, &mut buffer) {
                     if !host.cut {
@@ -205,7 +223,8 @@ impl Cluster {
         loop {
             self.deliver_datagrams();
             let due = self.hosts.iter().filter_map(|host| host.node.poll_timeout());
-            let next = due.chain(self.travelling.iter().map(|(at, ..)| *at)).min();
+            let writes = self.hosts.iter().filter_map(|host| Some(host.write.as_ref()?.0));
+            let next = due.chain(writes).chain(self.travelling.iter().map(|(at, ..)| *at)).min();
             let next = next.map_or(end, |at| at.max(self.now + Duration::from_micros(1)));
             if next >= end {
                 self.now = end;

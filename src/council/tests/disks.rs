@@ -118,25 +118,30 @@ fn leader_keeps_its_lease_while_its_voters_write_a_version() {
 /// Until a quorum has stored this version, the leader cannot claim to lead. It steps down, because another node may be
 /// able to commit a version.
 #[test]
-fn leader_that_cannot_commit_its_first_version_steps_down_after_five_leases() {
-    let mut cluster = Cluster::without_leader();
-    // The disks have to be fast during the election. Until they are slow, no voter may receive the first version.
-    cluster.lost = |message| matches!(message.body, Body::Append(_));
-    while cluster.nodes[1..].iter().all(|node| node.role() != Role::Leader) {
-        cluster.run(1);
+fn leader_without_a_committed_version_steps_down_after_five_leases_or_two_minutes_of_answers() {
+    for (has_answers, tenths) in [(false, 100), (true, 1_200)] {
+        let mut cluster = Cluster::without_leader();
+        // The disks have to be fast during the election. Until they are slow, no voter may receive the first version.
+        cluster.lost = |message| matches!(message.body, Body::Append(_));
+        while cluster.nodes[1..].iter().all(|node| node.role() != Role::Leader) {
+            cluster.run(1);
+        }
+        let leader = if cluster.role(2) == Role::Leader { 2 } else { 3 };
+        cluster.slow_disks = List::from([2, 3]);
+        if has_answers {
+            cluster.lost = |_| false;
+        }
+        for _ in 1..tenths {
+            cluster.run(100);
+            assert_eq!(cluster.role(leader), Role::Leader);
+            assert!(!cluster.leaders().contains(&leader));
+        }
+        cluster.run(200);
+        assert_eq!(cluster.role(leader), Role::Follower);
+        cluster.lost = |_| false;
+        cluster.slow_disks.clear();
+        assert!(cluster.run_until_led_by(&[2, 3]) < 4_000);
     }
-    let leader = if cluster.role(2) == Role::Leader { 2 } else { 3 };
-    cluster.slow_disks = List::from([2, 3]);
-    cluster.lost = |_| false;
-    for _ in 0..99 {
-        cluster.run(100);
-        assert_eq!(cluster.role(leader), Role::Leader);
-        assert!(!cluster.leaders().contains(&leader));
-    }
-    cluster.run(200);
-    assert_eq!(cluster.role(leader), Role::Follower);
-    cluster.slow_disks.clear();
-    assert!(cluster.run_until_led_by(&[2, 3]) < 4_000);
 }
 
 /// Node 3 needs a bounded clock, and loses it while its disk is slow. It still stores the next version, but not the

@@ -26,8 +26,8 @@ pub(super) struct UnrelatedCouncil {
     /// The member, with the node id that it had then.
     member: Voter,
     told_at: Instant,
-    /// The announced leader, and then the announced voters that this node has seen live. A node that appears later at
-    /// the address of a lost voter may be another one. An id is [`NOBODY`] until this node knows it.
+    /// The announced leader, and then the announced voters that this node has seen live beside that leader, or that
+    /// have announced the council themselves. An id is [`NOBODY`] until this node knows it.
     voters: Vec<Voter, BEACON_ADDRESSES>,
     /// The longest promise there.
     promise_ms: u32,
@@ -142,7 +142,10 @@ impl Announcements {
         if known.is_replaced_by(protocols, now, member, announcement) {
             let leader = announcement.leader().map(|address| Voter { id: leader_id, address });
             let others = announcement.addresses.iter().skip(1).map(|at| member_at(protocols, *at));
-            let live = others.filter(|voter| may_be_live(protocols, voter));
+            // If the leader is gone, the announcement may be old, and other nodes may have the addresses of the voters.
+            let is_current = super::has_live_leader(protocols, announcement);
+            let is_voter = |it: &Voter| is_current || it.address == member;
+            let live = others.filter(|it| is_voter(it) && may_be_live(protocols, it));
             known.voters = leader.into_iter().chain(live).collect();
             (known.cluster, known.term) = (cluster, id.term);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);

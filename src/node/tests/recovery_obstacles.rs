@@ -207,3 +207,27 @@ fn new_node_at_the_address_of_a_lost_voter_of_another_council_is_no_obstacle() {
     cluster.run(30_000);
     assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Ok(()));
 }
+
+/// A second council was founded by mistake, and its voters are gone. A new member of the first council has the address
+/// of one of them. Then the last member of the second council returns, and repeats its old announcement.
+#[test]
+fn member_at_the_address_of_a_voter_of_a_lost_council_is_no_obstacle() {
+    for run in 0..8 {
+        let mut cluster = Cluster::with_voters_in_2027();
+        let now = cluster.now + Duration::from_secs(60);
+        let mut second = Cluster { now, nodes_started: 50 + 10 * run, ..Cluster::new() };
+        second.found([11, 12, 13], &[14]);
+        second.hosts.drain(..3);
+        second.run(60_000);
+        cluster.start(12, None);
+        cluster.run(second.now.since(cluster.now).as_millis());
+        cluster.hosts.push(second.remove(0));
+        cluster.run(60_000);
+        cluster.hosts.drain(1..3);
+        cluster.run(60_000);
+        for host in &cluster.hosts {
+            assert_eq!(host.node.recovery_obstacle(cluster.now), None, "run {run}");
+        }
+        assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Ok(()), "run {run}");
+    }
+}

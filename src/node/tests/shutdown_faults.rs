@@ -1,8 +1,6 @@
 //! Nodes that leave or stop beside restarts, crashes, lost datagrams and slow disks. The scenario `council_scaling` of
 //! the simulator combines such faults at random.
 
-use std::collections::BTreeMap;
-
 use super::shutdown::with_lease;
 use super::*;
 use crate::council::Council;
@@ -150,24 +148,10 @@ fn voters_are_replaced_although_all_disks_are_very_slow() {
     for (others, leaving) in [(1, 0..1), (2, 1..3)] {
         let mut cluster = Cluster::founded(others);
         cluster.run(10_000);
-        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = true);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = WRITE);
         let now = cluster.now;
         cluster.hosts[leaving].iter_mut().for_each(|host| host.node.leave(now));
-        // For each host, the change that its disk writes, and when the write ends.
-        let mut writes = BTreeMap::new();
-        for _ in 0..3_000 {
-            let now = cluster.now;
-            for host in &mut cluster.hosts {
-                let Some((newest, _)) = host.node.poll_persist() else { continue };
-                let key = host.address.octets()[15];
-                let (change, end) = *writes.entry(key).or_insert((newest, now + WRITE));
-                if now >= end {
-                    writes.remove(&key);
-                    host.node.handle_persisted(now, change);
-                }
-            }
-            cluster.run_and_exit(20);
-        }
+        cluster.run_and_exit(60_000);
         assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{others}");
     }
 }

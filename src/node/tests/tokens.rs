@@ -246,7 +246,7 @@ fn tokens_of_locks_rise_after_a_forced_recovery_on_an_agent_of_the_first_release
     record.state.id = Version { term: record.term, seq: record.state.id.seq + 1 };
     let mut cluster = Cluster { now: cluster.now, nodes_started: 10, ..Cluster::new() };
     cluster.start(1, Some(&record));
-    cluster.hosts[0].node.protocols.council.set_least_term(Term::ZERO);
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 0);
     cluster.run_until("it leads", |cluster| cluster.leader().is_some());
     assert_eq!(cluster.hosts[0].node.council().committed().term.number(), 2);
     for host in [2, 3] {
@@ -388,10 +388,22 @@ fn member_stores_a_term_that_is_ahead_of_its_clock_and_no_other_one() {
         cluster.run(10_000);
         let disk = cluster.remove(0).disk;
         let voter = cluster.start(1, disk.as_ref());
-        let term = Term::at_unix_secs((cluster.now.as_micros() / 1_000 + ahead_ms) / 1_000);
-        cluster.hosts[voter].node.protocols.council.set_least_term(term);
+        let unix_ms = cluster.now.as_micros() / 1_000 + ahead_ms;
+        cluster.hosts[voter].node.handle_unix_time(cluster.now, unix_ms);
         cluster.run(20_000);
         let stored = cluster.hosts[0].disk.as_ref().unwrap().term;
         assert_eq!(stored.token() == cluster.token(voter), stores, "{stored:?}");
     }
+}
+
+/// The machine has no clock with a battery, and gets the time only after the node has started.
+#[test]
+fn restarted_voter_takes_its_term_from_the_time_of_the_election() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    let disk = cluster.remove(0).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.run_until("it leads", |cluster| cluster.leader().is_some());
+    assert!(cluster.hosts[0].node.council().committed().term.number() >= 1_800_000_000);
 }

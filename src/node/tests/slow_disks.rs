@@ -1,0 +1,72 @@
+//! Disks that work, but take longer for a write than the time `S` for a step: see "Slow disks" in `docs/council.md`.
+
+use super::*;
+
+const WRITE_TIMES: [Duration; 3] =
+    [Duration::from_secs(11), Duration::from_secs(25), Duration::from_secs(110)];
+
+/// Five nodes, of which the hosts 1 to 3 vote.
+fn five_nodes() -> Cluster {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(10_000);
+    assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
+    cluster
+}
+
+#[test]
+fn lost_leader_has_a_successor_although_needed_disks_are_very_slow() {
+    for write_time in WRITE_TIMES {
+        for slow in [1..2, 0..5] {
+            let mut cluster = five_nodes();
+            cluster.hosts[slow.clone()].iter_mut().for_each(|host| host.write_time = write_time);
+            cluster.remove(0);
+            cluster.run(write_time.times(8).as_millis());
+            assert!(cluster.leader().is_some(), "{write_time:?}, {slow:?}");
+        }
+    }
+}
+
+#[test]
+fn only_voter_leads_after_a_restart_on_a_very_slow_disk() {
+    for write_time in WRITE_TIMES {
+        let mut cluster = Cluster::founded(1);
+        cluster.run(10_000);
+        let disk = cluster.remove(0).disk;
+        let voter = cluster.start(1, disk.as_ref());
+        cluster.hosts[voter].write_time = write_time;
+        cluster.run(write_time.times(4).as_millis());
+        assert_eq!(cluster.leader(), Some(voter), "{write_time:?}");
+    }
+}
+
+#[test]
+fn lost_voter_is_replaced_although_another_one_has_a_very_slow_disk() {
+    for write_time in WRITE_TIMES {
+        let mut cluster = five_nodes();
+        cluster.hosts[1].write_time = write_time;
+        cluster.remove(2);
+        cluster.run(20_000 + write_time.times(4).as_millis());
+        assert!(!cluster.voters(0).contains(&3), "{write_time:?}");
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// The new leader reaches one voter only, and its own disk fails after the election. The other two voters can do
+/// without it, but not while one of them hears its heartbeats.
+#[test]
+fn new_leader_with_a_failed_disk_steps_down_although_a_quorum_answers() {
+    let mut cluster = five_nodes();
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(10));
+    cluster.hosts[0].cut = true;
+    let is_elected = |host: &Host| !host.cut && host.node.council().role() == Role::Leader;
+    cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
+    let elected = cluster.hosts.iter().position(is_elected).unwrap();
+    (cluster.hosts[elected].disk_hangs, cluster.hosts[elected].write) = (true, None);
+    cluster.walls.push([1, elected as u8 + 1]);
+    cluster.hosts[0].cut = false;
+    cluster.run(130_000);
+    assert!(cluster.leader().is_some_and(|leader| leader != elected));
+}
