@@ -147,8 +147,8 @@ impl fmt::Display for Outcome {
             Self::NotReady => "no such voter is ready to take over",
             Self::Constants => "a constant is out of its range, or the constants do not fit each other",
             Self::TooSoon => {
-                "to raise both, raise the longest promise first, and then the lease; to lower both, lower the lease \
-                 first, wait for as long as the longest promise, and then lower that promise"
+                "to raise both, raise the longest promise first, and then the lease; to lower the longest promise, \
+                 lower the lease first if needed, and wait until the lease and the leader are as old as that promise"
             }
         })
     }

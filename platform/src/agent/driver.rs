@@ -160,6 +160,7 @@ impl<E: Embedder> Driver<'_, E> {
         }
         // A client that told the node to leave gets the rest of its answer.
         self.serve();
+        self.voting.finish(&mut self.poll, self.joining.state_dir());
         Ok(())
     }
 

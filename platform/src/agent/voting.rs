@@ -92,6 +92,10 @@ impl Voting {
         file.start_helper = start_helper;
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
+        if file.had_damaged_slot {
+            let note = "one of the two records in the file `council` is damaged, so this node uses the other one. If there was no power cut, check the disk";
+            say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
+        }
         voting.file = Some(file);
         let (mut record, mut why) =
             read.map_err(|why| StartError::StateDir(path, Unusable::CouncilFile(why)))?;
@@ -357,6 +361,13 @@ impl Voting {
         if file.lacks_reserve && !lacked_reserve {
             let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a restart, this node could not vote";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
+        }
+    }
+
+    /// Call this when the loop has ended: see [`CouncilFile::finish`].
+    pub(super) fn finish(&mut self, poll: &mut Poll, state_dir: Option<state_dir::Parts<'_>>) {
+        if let (Some(file), Some((_, directory, _))) = (&mut self.file, state_dir) {
+            file.finish(poll, DISK, directory);
         }
     }
 

@@ -333,8 +333,8 @@ pub(super) static COMMANDS: [Command; 26] = [
              heartbeat_ms  time between two heartbeats; at most a quarter of lease_ms\n\
              drift_ppm     how much clocks drift at most, in parts per million\n\
              voters        how many nodes vote: 1, 3, 5 or 7; 0: midge chooses the number\n\n\
-             Raise promise_ms before lease_ms. To lower both, lower lease_ms, wait for the time\n\
-             of promise_ms, and then lower promise_ms.\n\n\
+             Raise promise_ms before lease_ms. To lower both, lower lease_ms first. You can\n\
+             lower promise_ms when the present leader and lease_ms are as old as promise_ms.\n\n\
              example: midge config set lease_ms=800 heartbeat_ms=200"
         ),
         run: council::config,

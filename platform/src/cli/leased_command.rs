@@ -13,7 +13,7 @@ use nix::sys::signal::SigSet;
 use super::options::{Options, Value};
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
-use crate::job::{Answer, Certificate, Command, Lease, Outcome, Wrapper, wait};
+use crate::job::{Answer, Certificate, Command, Lease, Outcome, Wrapper, throttled_periods, wait};
 use crate::logger::complain;
 use crate::os::{self, Reason};
 use crate::socket::{PATH_BYTES, SocketPath};
@@ -99,10 +99,17 @@ impl LeasedCommand {
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
+            let periods_before = throttled_periods();
             let ended = self.wrapper.run(&command, lease, held).map_err(|error| {
                 lease.release();
                 cannot_run(&command, error)
             });
+            if matches!(ended, Ok((Outcome::Lost(_), _))) && throttled_periods() > periods_before {
+                complain(format_args!(
+                    "a CPU limit has paused midge together with {command}. So midge may lose the lease, or end the \
+                     command after another node has started it. Remove the limit, or set it for the command alone"
+                ));
+            }
             match ended? {
                 (Outcome::Exited(status), _) => os::exit(status.into()),
                 (Outcome::Killed(signal), _) | (Outcome::Lost(_), Some(signal)) => {

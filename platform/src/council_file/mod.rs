@@ -18,8 +18,8 @@ use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
 use crate::helper::{self, Helper, Work, error_byte};
-use crate::os::Reason;
-use crate::poll::{Poll, Token};
+use crate::os::{self, Reason};
+use crate::poll::{Events, Poll, Token};
 use crate::socket::Socket;
 use disk::{Files, NextWrite, Place};
 pub(crate) use slot::VotingAddresses;
@@ -126,6 +126,8 @@ pub struct CouncilFile {
     errors: u32,
     /// The last write could not reserve space. So the next agent may be unable to store its record.
     pub(crate) lacks_reserve: bool,
+    /// One of the two slots was damaged when the file was read.
+    pub(crate) had_damaged_slot: bool,
     /// The content of the slot that was read or written last. A copy goes to the other slot, so that a bad sector loses
     /// no vote.
     last: Slot,
@@ -152,6 +154,7 @@ impl CouncilFile {
             trouble: None,
             errors: 0,
             lacks_reserve: false,
+            had_damaged_slot: false,
             last: [0; SLOT_BYTES],
             copy_at: Instant::FAR_FUTURE,
             is_copying: false,
@@ -196,6 +199,7 @@ impl CouncilFile {
         let (slot, sequence) = slot::newest(slots.each_ref())?;
         self.next_write = NextWrite::after(sequence);
         self.last = *slot;
+        self.had_damaged_slot = !slots.iter().all(slot::is_valid);
         let why = slot::check_owner(slot, &self.owner)?;
         Ok((Some(slot::record(slot).ok_or(Refusal::Damaged)?), why))
     }
@@ -239,6 +243,26 @@ impl CouncilFile {
         slot::complete(&mut self.last, sequence, self.former);
         self.begin(now, poll, token, directory, place);
         None
+    }
+
+    /// Copies the last record to the other slot now, because the agent exits. Blocks until the copy is on the disk or
+    /// has failed, but for [`SLOW`] at most. Other events of `poll` are lost.
+    pub(crate) fn finish(&mut self, poll: &mut Poll, token: Token, directory: BorrowedFd<'_>) {
+        let (until, errors) = (os::now() + SLOW, self.errors);
+        loop {
+            let now = os::now();
+            if self.copy_at != Instant::FAR_FUTURE {
+                self.copy_at = now;
+            }
+            if self.run(now, poll, token, directory, None).is_some() {
+                continue;
+            }
+            if self.helper.is_none() || self.errors != errors || now >= until {
+                return;
+            }
+            // After an error, the next round waits again.
+            let _ = poll.wait(&mut Events::new(), Some(until.since(now)));
+        }
     }
 
     /// Updates `trouble`. Returns when to check again.

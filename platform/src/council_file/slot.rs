@@ -211,7 +211,7 @@ fn is_of_other_format(slot: &Slot) -> bool {
 }
 
 /// Whether a slot of any format is undamaged.
-fn is_valid(slot: &Slot) -> bool {
+pub(super) fn is_valid(slot: &Slot) -> bool {
     slot.starts_with(MAGIC) && number(&slot[SUM_AT..]) == u64::from(crc_32c(&slot[..SUM_AT]))
 }
 

@@ -20,6 +20,7 @@
 
 mod command;
 mod guard;
+mod throttling;
 mod tree;
 
 use std::fmt;
@@ -40,6 +41,7 @@ use crate::monotonic::{Alarm, now_and_slept};
 use crate::os;
 
 pub(crate) use command::Command;
+pub(crate) use throttling::throttled_periods;
 use tree::Children;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.

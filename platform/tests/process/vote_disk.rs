@@ -11,7 +11,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::electing::{Council, hosts, voter, voters_at};
-use crate::harness::{Directory, Options, eventually, midge, skip, stderr, stdout};
+use crate::harness::{Directory, Options, eventually, midge, run, skip, stderr, stdout};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -188,6 +188,29 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
     council.restart(&[0]);
     let token = council.claims()[0].token;
     council.leader_after(token);
+    council.check_claims();
+}
+
+/// The agent stops right after a change. Without a copy, damage to the newer slot would take this change back.
+#[test]
+fn stopped_agent_has_its_last_record_in_both_slots_and_warns_if_one_is_damaged() {
+    let mut council = Council::found(1, DURABLE);
+    let file = council.state(0).join("council");
+    for (slot, drift) in [(0, 600), (4_096, 700)] {
+        run(&council.agents[0], &["config", "set", &format!("drift_ppm={drift}")]);
+        council.agents[0].signal(Signal::SIGTERM);
+        assert!(council.agents[0].wait_for_end().success());
+        let mut bytes = fs::read(&file).unwrap();
+        bytes[slot + 80] ^= 1;
+        fs::write(&file, bytes).unwrap();
+        let token = council.claims().last().unwrap().token;
+        council.restart(&[0]);
+        council.agents[0]
+            .wait_for_log(&["warn", "one of the two records in the file `council` is damaged"]);
+        council.leader_after(token);
+        let constants = run(&council.agents[0], &["config", "get"]);
+        assert!(constants.contains(&format!(" {drift}\n")), "{constants}");
+    }
     council.check_claims();
 }
 

@@ -249,6 +249,7 @@ impl<'s> Mini<'s> {
             clients.run(now, &self.poll, self.node, &mut self.clock.time);
             self.hook.run(now, &self.poll, self.node);
         }
+        self.voting.finish(&mut self.poll, self.state.as_ref().map(StateDir::parts));
         Ok(())
     }
 
