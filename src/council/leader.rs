@@ -5,9 +5,9 @@ use super::promise::{NO_TRUE_TIME, Promise};
 use super::{Constants, Council, LeaseEnd, Now, Round, Rule, Term};
 use crate::time::{Duration, Instant};
 
-/// While a quorum answers, a new leader waits at most this long for the disks to store its first version. A disk that
-/// takes longer counts as failed, and voters that this leader does not reach may be able to do without it.
-const LONGEST_WRITE: Duration = Duration::from_secs(120);
+/// While a quorum answers, a leader waits at most this long for the disks to store its first version, or a joint
+/// configuration. A disk that takes longer counts as failed, and other voters may be able to do without it.
+pub(super) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
 impl Council {
     pub(super) fn send_heartbeat(&mut self, now: &Now) {
@@ -21,10 +21,13 @@ impl Council {
         self.leadership.note_heartbeat(now.mono, &self.record.state.constants);
     }
 
-    /// If this node leads for certain, it has not been away.
+    /// Notes what follows if this node has a lease. If it leads for certain, it has not been away.
     pub(super) fn note_own_leadership(&mut self, now: &Now) {
         if self.claim(now).is_ok() {
             self.attendance.note_leader(now.mono, &self.record.state.constants);
+        }
+        if self.has_committed_in_term() && self.is_acknowledged_in_time(now) {
+            self.leadership.note_lease();
         }
     }
 
@@ -100,13 +103,27 @@ impl Council {
         self.peers.get(id).is_some_and(|peer| peer.records_true_time)
     }
 
+    /// Whether a quorum has acknowledged a heartbeat that is less than a lease old.
+    pub(super) fn is_acknowledged_in_time(&self, now: &Now) -> bool {
+        self.lease_end().mono > now.mono
+    }
+
+    /// Whether this new leader still needs voters to store its first version. It may need them after the commit, too:
+    /// the quorum that has stored the version may be too distant for a lease.
+    fn awaits_first_writes(&self) -> bool {
+        let mut voters = self.record.state.configuration.voters();
+        let is_behind =
+            |id| self.peers.get(id).is_some_and(|peer| peer.accepted.term < self.record.term);
+        !self.has_committed_in_term()
+            || !self.leadership.has_had_lease() && voters.any(|voter| is_behind(voter.id))
+    }
+
     /// When this leader steps down if no more heartbeats are acknowledged. This is the end of its lease in monotonic
     /// time, or a later instant in three cases:
     ///
-    /// - Until its first version is committed, the leader has `change_timeout` from its election, because disks may be
-    ///   slow. While a quorum acknowledges its heartbeats, it has up to [`LONGEST_WRITE`]: the next leader would have
-    ///   to wait for the same disks again.
-    /// - After this commit, it still has at least the length of a lease from its election.
+    /// - While it [waits for disks](Self::awaits_first_writes), the leader has `change_timeout` from its election. As
+    ///   long as a quorum answers, it has up to [`LONGEST_WRITE`]: the next leader would wait for the same disks again.
+    /// - After that, it still has at least the length of a lease from its election.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
     ///   voters acknowledges its heartbeats, because no other leader could abandon the change.
     ///
@@ -114,8 +131,12 @@ impl Council {
     fn leadership_ends_at(&self) -> Instant {
         let elected_at = self.leadership.elected_at();
         let constants = &self.record.state.constants;
-        if !self.has_committed_in_term() {
-            let answered_until = self.lease_end().mono.min(elected_at + LONGEST_WRITE);
+        if self.awaits_first_writes() {
+            let heard_at =
+                |id| self.peers.get(id).map_or(Instant::FAR_FUTURE, |peer| peer.heard_at);
+            let answered_at = self.quorum_value(heard_at).unwrap_or(Instant::ZERO);
+            let longest = elected_at + LONGEST_WRITE;
+            let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);
             return answered_until.max(elected_at + constants.change_timeout());
         }
         let earliest_end = elected_at + constants.shortened(constants.lease());
@@ -156,7 +177,7 @@ impl Council {
         let usable = self.usable(now);
         let end = LeaseEnd { mono: self.leadership_ends_at(), ..self.lease_end() };
         let is_new = now.mono < self.leadership.elected_at() + self.record.state.constants.lease();
-        let has_more_time = is_new || !self.has_committed_in_term() || self.may_abandon_change();
+        let has_more_time = is_new || self.awaits_first_writes() || self.may_abandon_change();
         now.mono >= end.mono || !end.is_ahead(&usable) && !has_more_time
     }
 

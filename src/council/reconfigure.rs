@@ -1,6 +1,7 @@
 //! Rules 7 and 9 of `docs/council.md`: how voters and constants change.
 
 use super::configuration::is_majority;
+use super::leader::LONGEST_WRITE;
 use super::local::{FailedLearners, Stage};
 use super::{
     ChangeError, Configuration, Constants, Council, Now, Role, Rule, Voter, VoterChange, Voters,
@@ -18,7 +19,8 @@ impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.
     ///
     /// Each of the first two steps of rule 7 may take 5 leases, or 10 s if that is longer. While a voter leaves, each
-    /// may take 10 s. If a step takes more time, the leader gives the change up, unless it only waits for old voters.
+    /// may take 10 s. If a step takes more time, the leader gives the change up. But if no voter leaves, and the leader
+    /// keeps its lease, the second step may take 2 minutes.
     ///
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
@@ -210,25 +212,18 @@ impl Council {
             Stage::Learning if self.has_committed_all() && self.can_learners_join(now) => {
                 self.propose_joint_configuration(now);
             }
-            Stage::Joint(version) if is_overdue && self.may_abandon_change() => {
-                if self.awaits_only_old_voters(now) {
-                    let timeout = self.record.state.constants.change_timeout();
-                    self.change.propose_joint(version, now.mono + timeout);
-                } else {
+            Stage::Joint(_) if is_overdue && self.may_abandon_change() => {
+                // If both sets answer, only disks are late, and the next attempt would wait for them again.
+                if self.is_acknowledged_in_time(now) && !self.is_any_voter_leaving() {
+                    self.change.extend_step(now.mono + self.record.state.constants.lease());
+                }
+                if self.change.is_overdue(now.mono) {
                     self.abandon_change(now);
                 }
             }
             Stage::Final if is_overdue || self.are_departing_told() => self.end_change(),
             _ => {}
         }
-    }
-
-    /// Whether a majority of the new voters has stored the joint configuration, and answers. Then it would not help to
-    /// abandon the change, because a majority of the old voters would have to store that, too.
-    fn awaits_only_old_voters(&self, now: &Now) -> bool {
-        is_majority(self.change.target(), &|id| {
-            self.has_newest(id) && self.is_answering(now.mono, id)
-        })
     }
 
     /// Abandons a proposed change of voters at once if one of the learners is gone, or most of the new voters are.
@@ -371,7 +366,7 @@ impl Council {
         let target = self.change.target().clone();
         let version = self.next_version();
         let until = now.mono + self.record.state.constants.change_timeout();
-        self.change.propose_joint(version, until);
+        self.change.propose_joint(version, until, now.mono + LONGEST_WRITE);
         if !self.follows(Rule::JointFirst) {
             return self.propose_new_configuration(now, target);
         }

@@ -40,6 +40,14 @@ impl Council {
         Ok(())
     }
 
+    /// Like [`transfer`](Self::transfer), for a leader that should not be elected again. With slow disks, the successor
+    /// may take over too late, and other voters need an ordinary election. This node leaves them time for it.
+    pub(crate) fn give_way(&mut self, now: &Now, to: u64) -> Result<(), ChangeError> {
+        self.transfer(now, to)?;
+        self.election.set_earliest(now.mono + self.record.state.constants.change_timeout());
+        Ok(())
+    }
+
     /// Gives up the leadership for good, because the process is about to end. The node still votes.
     pub fn stop_leading(&mut self, now: &Now) {
         self.participation.has_stopped_leading = true;

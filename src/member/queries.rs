@@ -1,7 +1,7 @@
 //! Methods that read the membership, for the application and for the other parts of the core.
 
 use super::incarnation::State;
-use super::row::{Row, Slot};
+use super::row::{Flags, Row, Slot};
 use super::swim::{Phase, Swim};
 use super::view::{Member, Stats, Status};
 use crate::address::Address;
@@ -40,6 +40,13 @@ impl<const N: usize> Swim<N> {
     pub(crate) fn last_received(&self, address: Address) -> Option<Instant> {
         let row = self.row(self.find(&address)?);
         row.last_received.filter(|_| row.life.is_some())
+    }
+
+    /// The node id of a member. `None` until this node has the details of the member's present incarnation: the member
+    /// table may still contain an earlier id. Only the member itself sends its details.
+    pub(crate) fn present_id(&self, address: Address) -> Option<u64> {
+        let row = self.row(self.find(&address)?);
+        row.flags.has(Flags::DETAILS_KNOWN).then_some(row.id)
     }
 
     /// See [`Node::members`](crate::Node::members).

@@ -152,3 +152,10 @@ impl<const N: usize> Protocols<N> {
 pub(super) fn is_live<const N: usize>(swim: &Swim<N>, voter: &Voter) -> bool {
     swim.member(voter.address).is_some_and(|member| member.is_live() && member.id == voter.id)
 }
+
+/// Like [`is_live`], but also `true` if the id of the live member at this address is not known. It stays unknown as
+/// long as this node reaches that member only through others.
+pub(super) fn may_be_live<const N: usize>(swim: &Swim<N>, voter: &Voter) -> bool {
+    swim.member(voter.address).is_some_and(|member| member.is_live())
+        && swim.present_id(voter.address).is_none_or(|id| id == voter.id)
+}

@@ -13,6 +13,7 @@ use crate::node::requests::{LeaderRequest, Outcome};
 use crate::wire;
 
 mod address_families;
+mod broken_links;
 mod distant_voters;
 mod failed_disks;
 mod founders;

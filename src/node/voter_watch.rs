@@ -12,7 +12,7 @@ use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 
 /// A voter whose answers are late for this long is useless. So is a voter that lacks the newest version, and stores
-/// nothing for this long. Even a slow disk stores a version within a few seconds.
+/// nothing for this long: its disk would delay the next election by minutes, or prevent it.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
@@ -25,6 +25,9 @@ const HEARTBEATS: u32 = 3;
 /// When the newest version is this old, the leader proposes the same state again, as a new version. A voter with a
 /// failed disk cannot store it. So the leader notices the failure before an election needs this voter.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
+
+/// A leader that has given way to another voter, and was elected again, tries again after this time.
+const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// What the leader has seen of a voter.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +60,8 @@ pub(super) struct VoterWatch {
     leaving_since: Option<Instant>,
     /// In this term or an earlier one, this leader has let another voter look for a successor.
     has_passed_on: bool,
+    /// When this leader last gave way to another voter, in this term or an earlier one.
+    given_way_at: Option<Instant>,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
 
@@ -70,6 +75,7 @@ impl VoterWatch {
         second_chance_at: None,
         leaving_since: None,
         has_passed_on: false,
+        given_way_at: None,
         seen: Vec::new(),
     };
 
@@ -78,7 +84,8 @@ impl VoterWatch {
         let now = clocks.mono;
         let Record { term, state, .. } = council.record();
         if *term != self.term {
-            *self = Self { term: *term, has_passed_on: self.has_passed_on, ..Self::NONE };
+            let Self { has_passed_on, given_way_at, .. } = *self;
+            *self = Self { term: *term, has_passed_on, given_way_at, ..Self::NONE };
         }
         if state.id != self.newest {
             (self.newest, self.checked_at) = (state.id, now);
@@ -147,6 +154,14 @@ impl VoterWatch {
 
     pub(super) const fn note_passed_on(&mut self) {
         self.has_passed_on = true;
+    }
+
+    pub(super) fn has_just_given_way(&self, now: Instant) -> bool {
+        self.given_way_at.is_some_and(|at| now.since(at) < GIVE_WAY_INTERVAL)
+    }
+
+    pub(super) const fn note_given_way(&mut self, now: Instant) {
+        self.given_way_at = Some(now);
     }
 
     /// Notes that the only voter checks its disk. It stores its record again, without a new version.

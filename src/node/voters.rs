@@ -113,7 +113,8 @@ pub(super) fn update_voters<const N: usize>(
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
-        Step::Transfer(to) => council.transfer(&clocks, to),
+        Step::Transfer(to) if is_urgent => council.transfer(&clocks, to),
+        Step::Transfer(to) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::RetryLearners => {
@@ -199,7 +200,8 @@ impl<const N: usize> Review<'_, N> {
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
     /// usually replaces the other voters that leave first, and then `shutdown.rs` transfers its leadership.
     fn next_leader(&self) -> Option<u64> {
-        if self.is_only_voter() {
+        // If this leader has given way in vain, it does not interrupt the leadership again and again.
+        if self.is_only_voter() || !self.is_urgent && self.watch.has_just_given_way(self.now) {
             return None;
         }
         let has_failed_disk = self.watch.is_useless(self.now, self.me());

@@ -3,7 +3,8 @@
 //!
 //! - `--join-cmd` prints members through which this node can join. It runs about once a minute while the node is alone.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
-//!   leader, and when `founding_claim.rs` needs the claim before this node leads or leaves.
+//!   leader, more often at first if there is no council, and when `founding_claim.rs` needs the claim before this node
+//!   leads or leaves.
 //! - `--on-leader` and `--on-event`, the hooks, run for events.
 //! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
 //!
@@ -53,6 +54,16 @@ type JitterBits = u32;
 
 /// The pause between two runs of `--join-cmd` or `--bootstrap-cmd`, and its jitter of up to 16.8 s.
 const ASK_PAUSE: (Duration, JitterBits) = (Duration::from_secs(60), 24);
+
+/// A node without a council asks again sooner: the store may have failed once, or the last node of a cluster may be
+/// about to give the founding claim back. The first pause is about 2 s, and doubles until it would exceed
+/// [`ASK_PAUSE`].
+fn founding_pause(earlier_runs: u32) -> (Duration, JitterBits) {
+    match earlier_runs {
+        0..5 => (Duration::from_secs(2 << earlier_runs), 19 + earlier_runs),
+        _ => ASK_PAUSE,
+    }
+}
 
 /// The delay before the first run of `--join-cmd` and `--bootstrap-cmd`, up to 2.1 s. It is random, so nodes that boot
 /// together run these programs at different times.
@@ -162,6 +173,8 @@ pub(super) struct Children<'m> {
     leader_hooks: HookQueue,
     published: Published,
     log: CommandLog,
+    /// How often `--bootstrap-cmd` has run since this node last knew a council.
+    runs_without_council: u32,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
 }
@@ -184,6 +197,7 @@ impl<'m> Children<'m> {
             leader_hooks: HookQueue::new(true),
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
+            runs_without_council: 0,
             ends_at: None,
         };
         // Reports missing programs before they are needed.
@@ -299,6 +313,9 @@ impl<'m> Children<'m> {
         events: &Events,
         poll: &Poll,
     ) {
+        if node.knows_council() {
+            self.runs_without_council = 0;
+        }
         for at in [LEADERSHIP, OTHERS] {
             let place = &mut self.places[at];
             place.task.handle_timeout(now);
@@ -397,7 +414,14 @@ impl<'m> Children<'m> {
                             claim = Some(run);
                             // These nodes have no time for the longer pause.
                             let is_urgent = node.is_shutting_down() || voting.claim.is_urgent();
-                            let pause = if is_urgent { (RETRY_PAUSE, 0) } else { ASK_PAUSE };
+                            let pause = if is_urgent {
+                                (RETRY_PAUSE, 0)
+                            } else if node.knows_council() {
+                                ASK_PAUSE
+                            } else {
+                                founding_pause(self.runs_without_council)
+                            };
+                            self.runs_without_council = self.runs_without_council.saturating_add(1);
                             (true, run.kind, pause)
                         }
                     },

@@ -138,6 +138,21 @@ fn new_nodes_found_the_next_cluster_after_all_have_left() {
     council.check_claims();
 }
 
+/// The store fails once. Then the new node finds the claim of a last node that has not given it back yet.
+#[test]
+fn new_node_soon_asks_again_after_a_failure_and_while_the_claim_names_another_node() {
+    let answers = r#"
+echo >>"$0.runs"
+case $(wc -l <"$0.runs") in
+    1) exit 1 ;;
+    2) exec echo 0123456789abcdef replaces ;;
+esac"#;
+    let store = Store::new(&format!("{answers}{REPLACING_COMMAND}"));
+    let council = Council::start(store.options(&hosts(1)));
+    council.leader_after(0);
+    council.agents[0].wait_for_log(&["event=command_failed option=bootstrap-cmd"]);
+}
+
 /// Machines that are off at night: all nodes return with their state directories.
 #[test]
 fn returning_nodes_form_one_cluster_with_either_claim_command() {

@@ -19,6 +19,8 @@ pub(crate) struct Transfer {
 pub(crate) struct Leadership {
     pub(crate) lease: Lease,
     elected_at: Instant,
+    /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease.
+    has_had_lease: bool,
     /// When this leader last committed a shorter lease. If it has committed none, this is the time of its election.
     /// While a shorter lease is proposed but not committed, this is [`Instant::FAR_FUTURE`].
     lease_lowered_at: Instant,
@@ -45,6 +47,7 @@ impl Leadership {
     pub(crate) const NONE: Self = Self {
         lease: Lease::after(Promise::NONE, Promise::NONE),
         elected_at: Instant::ZERO,
+        has_had_lease: false,
         lease_lowered_at: Instant::ZERO,
         heartbeat_at: Instant::ZERO,
         last_heartbeat: 0,
@@ -60,6 +63,7 @@ impl Leadership {
     pub(crate) const fn start(&mut self, now: Instant, own: Promise, earlier_leases: Promise) {
         self.lease = Lease::after(own, earlier_leases);
         self.elected_at = now;
+        self.has_had_lease = false;
         self.lease_lowered_at = now;
         self.end_check_until = None;
     }
@@ -74,6 +78,14 @@ impl Leadership {
 
     pub(crate) const fn elected_at(&self) -> Instant {
         self.elected_at
+    }
+
+    pub(crate) const fn has_had_lease(&self) -> bool {
+        self.has_had_lease
+    }
+
+    pub(crate) const fn note_lease(&mut self) {
+        self.has_had_lease = true;
     }
 
     /// Stores that this leader sends a heartbeat to all peers, and when the next one is due. If no quorum acknowledges

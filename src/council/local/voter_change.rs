@@ -14,6 +14,8 @@ pub(crate) struct VoterChange {
     stage: Stage,
     /// The deadline of the stage.
     until: Instant,
+    /// The deadline of [`Stage::Joint`] is not extended beyond this instant.
+    latest: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -33,16 +35,23 @@ impl VoterChange {
         departing: Voters::new(),
         stage: Stage::None,
         until: Instant::ZERO,
+        latest: Instant::ZERO,
     };
 
     pub(crate) const fn learning(target: Voters, until: Instant) -> Self {
-        Self { target, departing: Voters::new(), stage: Stage::Learning, until }
+        Self { target, departing: Voters::new(), stage: Stage::Learning, until, latest: until }
     }
 
     /// The change in [`Stage::Final`]. The leader cannot abandon it any more, so there is no deadline before the
     /// commit.
     pub(crate) const fn last_step(target: Voters, departing: Voters) -> Self {
-        Self { target, departing, stage: Stage::Final, until: Instant::FAR_FUTURE }
+        Self {
+            target,
+            departing,
+            stage: Stage::Final,
+            until: Instant::FAR_FUTURE,
+            latest: Instant::ZERO,
+        }
     }
 
     /// Call this when a version is committed. If it has the new configuration, the leader sends it to the departing
@@ -60,9 +69,19 @@ impl VoterChange {
         }
     }
 
-    pub(crate) const fn propose_joint(&mut self, version: Version, until: Instant) {
+    pub(crate) const fn propose_joint(
+        &mut self,
+        version: Version,
+        until: Instant,
+        latest: Instant,
+    ) {
         self.stage = Stage::Joint(version);
-        self.until = until;
+        (self.until, self.latest) = (until, latest);
+    }
+
+    /// Moves the deadline to `until`, or as near to it as allowed.
+    pub(crate) fn extend_step(&mut self, until: Instant) {
+        self.until = until.min(self.latest);
     }
 
     pub(crate) const fn stage(&self) -> Stage {

@@ -6,15 +6,18 @@ mod broadcast;
 mod intention;
 mod memory;
 mod replaced_voters;
+mod rival;
 mod successor;
 mod unrelated;
 
 use heapless::Vec;
 
-use super::protocols::Protocols;
+use super::protocols::{Protocols, may_be_live};
 use super::reports::Reports;
 use crate::address::Address;
-use crate::council::{Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, relation};
+use crate::council::{
+    Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, Voter, relation,
+};
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
@@ -22,6 +25,7 @@ use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
 use intention::Intention;
 use memory::{RememberedCouncil, StateHolder, Told};
+use rival::RivalNews;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 
@@ -57,6 +61,7 @@ pub(super) struct Announcements {
     /// The latest term and the longest promise that members have announced for this node's council.
     told: Told,
     successor: Successor,
+    rival: RivalNews,
     /// The leader of a predecessor of this node's council. That leader may not know yet that its council has a
     /// successor. [`Address::NONE`] = none is known.
     former_leader: Address,
@@ -95,6 +100,7 @@ impl Announcements {
         state_holder: StateHolder::NONE,
         told: Told::NONE,
         successor: Successor::NONE,
+        rival: RivalNews::NONE,
         former_leader: Address::NONE,
         ended: EndedCouncil::NONE,
         is_end_claimed: false,
@@ -145,6 +151,7 @@ impl Announcements {
             return;
         }
         self.told.note(protocols.council.record().cluster, &announcement);
+        self.note_rival(protocols, now, from, &announcement);
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
             // An announcement without a leader tells of a council that a member remembers or is about to found.
@@ -235,7 +242,13 @@ impl Announcements {
                 if announcement.leader() == Some(from) {
                     self.former_leader = from;
                 }
-                if self.latest.is_some() && !self.is_leadership_over {
+                // Until this council has a leader, `latest` is of the predecessor, too. Two nodes could then answer
+                // each other with it for ever. A former leader answers with its record instead.
+                let latest = (self.latest.cluster, self.latest.id.term);
+                let is_news = crate::council::relation((cluster, id.term), latest)
+                    == Relation::Successor
+                    || self.is_former_leader(&protocols.council);
+                if self.latest.is_some() && !self.is_leadership_over && is_news {
                     self.send_announcement_to(from);
                 }
             }
@@ -365,8 +378,7 @@ impl Announcements {
         let unknown =
             self.latest.addresses.iter().zip(&mut self.ids).filter(|(_, id)| id.is_none());
         for (address, id) in unknown.filter(|(address, _)| **address != own) {
-            let member = protocols.swim.member(*address);
-            *id = member.map(|member| member.id).filter(|id| *id != NOBODY);
+            *id = protocols.swim.present_id(*address).filter(|id| *id != NOBODY);
         }
     }
 
@@ -473,10 +485,9 @@ impl Announcements {
             || council.is_cut_off_from_leader(now);
         let leads = believes && !self.is_leadership_over;
         let (leader, id) = self.voters().next().filter(|_| leads)?;
-        let member = protocols.swim.member(leader)?;
         // This node does not lead. A leader that was announced at this node's own address was an earlier node there.
-        let is_there =
-            member.is_live() && !member.own && (member.id == NOBODY || id == Some(member.id));
+        let is_there = leader != protocols.own_address()
+            && may_be_live(&protocols.swim, &Voter { id: id?, address: leader });
         is_there.then_some((leader, self.latest.id.term))
     }
 

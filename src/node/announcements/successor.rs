@@ -4,8 +4,8 @@
 use super::Announcements;
 use super::memory::{ELECTION_TIME, Told, time_to_elect};
 use crate::address::Address;
-use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version};
-use crate::node::protocols::Protocols;
+use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version, Voter};
+use crate::node::protocols::{Protocols, may_be_live};
 use crate::time::Instant;
 
 /// What this node knows about the successor.
@@ -187,20 +187,18 @@ impl Announcements {
     /// if another node has its address.
     fn ask_successor<const N: usize>(&mut self, protocols: &mut Protocols<N>) -> bool {
         let Successor { leader, leader_id, .. } = self.successor;
-        let member = protocols.swim.member(leader).filter(|member| member.is_live());
-        let Some(id) = member.map(|member| member.id) else { return false };
-        if id == NOBODY {
+        if !may_be_live(&protocols.swim, &Voter { id: leader_id, address: leader }) {
+            return false;
+        }
+        if protocols.swim.present_id(leader).is_none() {
             // This node believes that the member leads the successor only if it knows the node id of the member. So it
             // asks for the id at once. Without the id, this node would stay in its own council, and after the longest
             // promise, both councils could have a leader.
             protocols.swim.request_details(leader);
         }
-        let may_answer = id == NOBODY || id == leader_id;
-        if may_answer {
-            // The leader answers an announcement of this node with its own.
-            self.send_announcement_to(leader);
-        }
-        may_answer
+        // The leader answers an announcement of this node with its own.
+        self.send_announcement_to(leader);
+        true
     }
 
     /// Whether this node has received nothing from the leader of the successor since `told_at`.

@@ -9,7 +9,7 @@ use crate::address::Address;
 use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
 use crate::limits::BEACON_ADDRESSES;
 use crate::node::RecoveryObstacle;
-use crate::node::protocols::{Protocols, is_live};
+use crate::node::protocols::{Protocols, is_live, may_be_live};
 use crate::time::{Duration, Instant};
 
 /// If a member does not repeat its announcement of an unrelated council within this time, it may have left that
@@ -63,7 +63,7 @@ impl UnrelatedCouncil {
             return is_later;
         }
         let names_live_leader = announcement.leader().is_some_and(|address| {
-            may_be_live(protocols, &Voter { id: announcement.leader_id, address })
+            may_be_other(protocols, &Voter { id: announcement.leader_id, address })
         });
         if names_live_leader {
             return self.live_leader(protocols).is_none();
@@ -81,7 +81,7 @@ impl UnrelatedCouncil {
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
     /// between two announcements, so this does not expire.
     fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
-        let leader = self.voters.first().filter(|leader| may_be_live(protocols, leader))?;
+        let leader = self.voters.first().filter(|leader| may_be_other(protocols, leader))?;
         self.retracted_at.is_none().then_some(leader.address)
     }
 
@@ -95,7 +95,7 @@ impl UnrelatedCouncil {
 
     /// A voter that still runs. If its leader has failed, it announces nothing new.
     fn live_voter<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
-        self.voters.iter().find(|voter| may_be_live(protocols, voter)).map(|voter| voter.address)
+        self.voters.iter().find(|voter| may_be_other(protocols, voter)).map(|voter| voter.address)
     }
 }
 
@@ -145,7 +145,7 @@ impl Announcements {
             // If the leader is gone, the announcement may be old, and other nodes may have the addresses of the voters.
             let is_current = super::has_live_leader(protocols, announcement);
             let is_voter = |it: &Voter| is_current || it.address == member;
-            let live = others.filter(|it| is_voter(it) && may_be_live(protocols, it));
+            let live = others.filter(|it| is_voter(it) && may_be_other(protocols, it));
             known.voters = leader.into_iter().chain(live).collect();
             (known.cluster, known.term) = (cluster, id.term);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
@@ -253,9 +253,7 @@ fn member_at<const N: usize>(protocols: &Protocols<N>, address: Address) -> Vote
     Voter { id: protocols.swim.member(address).map_or(NOBODY, |member| member.id), address }
 }
 
-/// Whether `voter` may be another live member. This node does not know the id of a member that it reaches only through
-/// others.
-fn may_be_live<const N: usize>(protocols: &Protocols<N>, voter: &Voter) -> bool {
-    let member = protocols.swim.member(voter.address).filter(|it| it.is_live() && !it.own);
-    member.is_some_and(|it| it.id == voter.id || it.id == NOBODY)
+/// Whether `voter` may be a live member other than this node.
+fn may_be_other<const N: usize>(protocols: &Protocols<N>, voter: &Voter) -> bool {
+    voter.address != protocols.own_address() && may_be_live(&protocols.swim, voter)
 }

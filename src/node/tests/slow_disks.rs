@@ -1,13 +1,14 @@
-//! Disks that work, but take longer for a write than the time `S` for a step: see "Slow disks" in `docs/council.md`.
+//! Disks that work, but take seconds or minutes for a write: see "Slow disks" in `docs/council.md`.
 
 use super::*;
 
+/// All are longer than the time `S` for a step.
 const WRITE_TIMES: [Duration; 3] =
     [Duration::from_secs(11), Duration::from_secs(25), Duration::from_secs(110)];
 
 /// Five nodes, of which the hosts 1 to 3 vote.
 fn five_nodes() -> Cluster {
-    let mut cluster = Cluster::founded(2);
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
     cluster.run(10_000);
     cluster.start(4, None);
     cluster.start(5, None);
@@ -69,4 +70,57 @@ fn new_leader_with_a_failed_disk_steps_down_although_a_quorum_answers() {
     cluster.hosts[0].cut = false;
     cluster.run(130_000);
     assert!(cluster.leader().is_some_and(|leader| leader != elected));
+}
+
+#[test]
+fn lost_voter_is_replaced_although_all_disks_are_very_slow() {
+    for write_time in &WRITE_TIMES[..2] {
+        let mut cluster = five_nodes();
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = *write_time);
+        cluster.remove(2);
+        cluster.run(400_000);
+        assert!(!cluster.voters(0).contains(&3), "{write_time:?}");
+    }
+}
+
+/// The distant voter commits the first version, but only the slow one can give the leader a lease.
+#[test]
+fn new_leader_waits_for_a_slow_disk_if_the_other_voter_is_too_distant() {
+    for write_time in [Duration::from_secs(5), WRITE_TIMES[0]] {
+        let mut cluster = five_nodes();
+        cluster.distant = [(1, Duration::from_millis(700))].to_vec();
+        cluster.hosts[2].write_time = write_time;
+        cluster.run(2_000);
+        assert_eq!(cluster.leader(), None);
+        cluster.run(write_time.times(6).as_millis());
+        assert!(cluster.leader().is_some(), "{write_time:?}");
+    }
+}
+
+/// The leader has the fastest disk, so it would win each election after its transfer.
+#[test]
+fn leader_that_is_not_to_vote_is_replaced_although_the_other_disks_are_slower() {
+    for write_ms in [[700, 2_000], [2_000, 700], [1_000, 3_000], [3_000, 1_000]] {
+        let mut cluster = five_nodes();
+        for (host, ms) in cluster.hosts[1..].iter_mut().zip(write_ms) {
+            host.write_time = Duration::from_millis(ms);
+        }
+        cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run(40_000);
+        let leader = cluster.leader().expect("a leader");
+        assert!(!cluster.voters(leader).contains(&1), "{write_ms:?}");
+    }
+}
+
+/// The other disks are so slow that the leader is elected again after its transfer.
+#[test]
+fn leader_that_has_given_way_in_vain_does_not_try_again_at_once() {
+    let mut cluster = five_nodes();
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.write_time = WRITE_TIMES[0]);
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(100_000);
+    for _ in 0..100 {
+        cluster.run(1_000);
+        assert!(cluster.leader().is_some());
+    }
 }

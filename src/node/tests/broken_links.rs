@@ -1,0 +1,141 @@
+//! Foundings and forced recoveries while some nodes reach each other only through others, or not at all.
+
+use super::*;
+
+impl Cluster {
+    /// Unlike [`leader`](Self::leader), this allows several, and includes nodes that are cut off.
+    fn count_leaders(&self) -> usize {
+        let leads =
+            |host: &&Host| matches!(host.node.leader(self.now, None).valid, Validity::Yes(_));
+        self.hosts.iter().filter(leads).count()
+    }
+}
+
+/// The link between voters 1 and 3 is broken, and voter 2 is away. An operator recovers the council on both. Then voter 2
+/// returns, and joins one of the two councils.
+#[test]
+fn rivals_that_meet_only_through_a_member_end_with_one_leader() {
+    for run in 0..8 {
+        let now = Instant::from_micros(1_800_000_000_000_000);
+        let mut cluster = Cluster { now, nodes_started: 10 * run, ..Cluster::new() };
+        cluster.distant = (1..=3).map(|host| (host, Duration::from_millis(1))).collect();
+        for host in 1..=3 {
+            let at = cluster.start(host, None);
+            cluster.hosts[at].write_time = Duration::from_millis(5);
+        }
+        cluster.found_at_once(0);
+        cluster.run(10_000);
+        cluster.walls = [[1, 3]].to_vec();
+        cluster.run(10_000);
+        cluster.hosts[1].cut = true;
+        cluster.run(45_000);
+        for at in [2, 0] {
+            cluster.hosts[at].node.recover(cluster.now).unwrap();
+            cluster.run(15_000);
+        }
+        cluster.hosts[1].cut = false;
+        cluster.run(120_000);
+        let id = |host: &Host| host.node.council().record().cluster;
+        assert!(cluster.hosts.iter().all(|host| id(host) == id(&cluster.hosts[0])), "run {run}");
+        assert_eq!(cluster.count_leaders(), 1, "run {run}");
+    }
+}
+
+/// During a partition, host 4 is replaced, and an operator recovers the council there. Then the parts meet, except for
+/// the two leaders. So the old leader still has the former id of host 4.
+#[test]
+fn old_leader_stops_for_a_successor_whose_leader_has_a_new_id() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    for host in 4..=6 {
+        cluster.start(host, None);
+    }
+    cluster.run(10_000);
+    cluster.walls = (1..=3).flat_map(|voter| (4..=6).map(move |other| [voter, other])).collect();
+    cluster.run(40_000);
+    cluster.remove(3);
+    let new = cluster.start(4, None);
+    cluster.hosts[new].node.join(cluster.now, address(5)).unwrap();
+    cluster.run(30_000);
+    cluster.hosts[new].node.recover(cluster.now).unwrap();
+    cluster.run(20_000);
+    cluster.walls = [[1, 4]].to_vec();
+    cluster.run_until("the old leader hears of the successor, and of its leader", |cluster| {
+        let node = &cluster.hosts[0].node;
+        node.announcements.told_of_successor(node.council()).is_some()
+            && node.member(address(4)).is_some_and(|member| member.is_live())
+    });
+    for _ in 0..60 {
+        cluster.run(500);
+        assert!(cluster.count_leaders() <= 1);
+    }
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn recovery_is_refused_beside_an_only_voter_that_is_reached_only_through_others() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.walls = [[1, 3]].to_vec();
+    let new = cluster.start(3, None);
+    cluster.hosts[new].node.join(cluster.now, address(2)).unwrap();
+    cluster.run(60_000);
+    assert_eq!(cluster.hosts[new].node.check_recovery(cluster.now), Err(RecoverError::Majority));
+}
+
+/// Until their first commits, both nodes know only announcements of the lost council. `Cluster::run` fails if nodes
+/// answer each other without end.
+#[test]
+fn two_recoveries_at_once_on_slow_disks_end_with_one_leader() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(10_000);
+    cluster.hosts.drain(..3);
+    cluster.run(45_000);
+    for host in &mut cluster.hosts {
+        host.write_time = Duration::from_secs(2);
+        host.node.recover(cluster.now).unwrap();
+    }
+    cluster.run(40_000);
+    assert_eq!(cluster.count_leaders(), 1);
+}
+
+/// Three founders have met, and none has founded a council yet.
+fn founders_that_have_met() -> Cluster {
+    let mut cluster = Cluster::new();
+    for host in 1..=3 {
+        let at = cluster.start(host, None);
+        cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    }
+    cluster.run(200);
+    cluster
+}
+
+#[test]
+fn founder_that_is_cut_off_after_it_has_met_others_founds_no_second_council() {
+    for at in 0..3 {
+        for after_ms in [0, 900, 1_500] {
+            let mut cluster = founders_that_have_met();
+            cluster.run(after_ms);
+            cluster.hosts[at].cut = true;
+            cluster.run(60_000);
+            cluster.hosts[at].cut = false;
+            cluster.run(60_000);
+            assert_eq!(cluster.count_leaders(), 1, "host {}, after {after_ms} ms", at + 1);
+            assert_eq!(cluster.voters(at), [1, 2, 3]);
+        }
+    }
+}
+
+#[test]
+fn founder_whose_members_have_failed_founds_a_council_when_they_are_forgotten() {
+    let mut cluster = founders_that_have_met();
+    cluster.hosts.truncate(1);
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), None);
+    for host in [2, 3] {
+        cluster.hosts[0].node.forget(cluster.now, address(host)).unwrap();
+    }
+    cluster.run(1_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
