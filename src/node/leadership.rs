@@ -4,7 +4,7 @@ use heapless::Vec;
 
 use super::announcements::Announcements;
 use super::moved_voters::find_moved;
-use super::protocols::{Protocols, may_be_live};
+use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{LeaseEnd, NOBODY, Now, Role, Term, Version, Voter};
 use crate::limits::BEACON_ADDRESSES;
@@ -132,7 +132,7 @@ fn voter_status<const N: usize>(
     let voter = member.filter(|member| !member.own || council.has_vote());
     let id = id.or(voter.map(|member| member.id)).unwrap_or(NOBODY);
     let peer = council.peers().find(|peer| peer.voter.id == id);
-    let is_live = may_be_live(&protocols.swim, &Voter { id, address });
+    let is_live = member.is_some_and(|m| m.is_live() && m.id == id);
     let since = since.unwrap_or(Instant::ZERO);
     let answered = peer.map_or(Instant::ZERO, |peer| peer.heard_at);
     // A suspect voter counts as answering for one lease after its last answer. An alive voter gets more time, because a

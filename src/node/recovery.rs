@@ -7,9 +7,9 @@ use heapless::Vec;
 use super::announcements::Announcements;
 use super::founding::DISCOVERY_TIME;
 use super::leadership::{VoterStatus, find_voters};
-use super::protocols::Protocols;
+use super::protocols::{Protocols, may_be_live};
 use crate::address::Address;
-use crate::council::{Constants, LostCouncil, Rule, Voters};
+use crate::council::{Constants, LostCouncil, Rule, Voter, Voters};
 use crate::member::State;
 use crate::time::Instant;
 
@@ -134,7 +134,11 @@ pub(super) fn check<const N: usize>(
     now: Instant,
 ) -> Result<(), RecoverError> {
     let council = &protocols.council;
-    let voters = find_voters(protocols, announcements, now);
+    let mut voters = find_voters(protocols, announcements, now);
+    for seen in &mut voters {
+        // A voter that this node reaches only through others is not lost.
+        seen.is_live |= may_be_live(&protocols.swim, &Voter { id: seen.id, address: seen.address });
+    }
     if let Some(obstacle) = announcements.recovery_obstacle(protocols, now) {
         return Err(obstacle.into());
     }

@@ -79,7 +79,7 @@ fn recovery_is_refused_beside_an_only_voter_that_is_reached_only_through_others(
     let new = cluster.start(3, None);
     cluster.hosts[new].node.join(cluster.now, address(2)).unwrap();
     cluster.run(60_000);
-    assert_eq!(cluster.hosts[new].node.check_recovery(cluster.now), Err(RecoverError::Majority));
+    assert_eq!(cluster.hosts[new].node.check_recovery(cluster.now), Err(RecoverError::Suspected));
 }
 
 /// Until their first commits, both nodes know only announcements of the lost council. `Cluster::run` fails if nodes

@@ -116,9 +116,12 @@ fn leader_that_is_not_to_vote_is_replaced_although_the_other_disks_are_slower() 
 #[test]
 fn leader_that_has_given_way_in_vain_does_not_try_again_at_once() {
     let mut cluster = five_nodes();
-    cluster.hosts[1..3].iter_mut().for_each(|host| host.write_time = WRITE_TIMES[0]);
+    for (host, seconds) in cluster.hosts[1..].iter_mut().zip([15, 20]) {
+        host.write_time = Duration::from_secs(seconds);
+    }
     cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
     cluster.run(100_000);
+    assert_eq!(cluster.leader(), Some(0));
     for _ in 0..100 {
         cluster.run(1_000);
         assert!(cluster.leader().is_some());
