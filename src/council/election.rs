@@ -54,7 +54,7 @@ impl Council {
         self.role == Role::Leader || self.election.last_leader().is_some_and(is_another)
     }
 
-    /// Rule 2: answers a pre-vote request, and changes nothing. While this node writes its record, it refuses, because
+    /// Rule 2: answers a pre-vote request, and stores nothing. While this node writes its record, it refuses, because
     /// its vote would have to wait for the disk.
     pub(super) fn receive_pre_vote_request(
         &mut self,
@@ -62,6 +62,9 @@ impl Council {
         message: &Message,
         version: Version,
     ) {
+        if version < self.record.state.id {
+            self.stop_giving_way(now);
+        }
         let granted = self.would_vote(now, message, version, false) && self.is_durable();
         let term = if granted { message.term } else { self.record.term };
         self.reply(message, term, Answer::PreVote(granted));

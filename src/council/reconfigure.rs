@@ -19,8 +19,8 @@ impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.
     ///
     /// Each of the first two steps of rule 7 may take 5 leases, or 10 s if that is longer. While a voter leaves, each
-    /// may take 10 s. If a step takes more time, the leader gives the change up. But if no voter leaves, and the leader
-    /// keeps its lease, the second step may take 2 minutes.
+    /// may take 10 s. If a step takes more time, the leader gives the change up. But if the disks of the old voters are
+    /// that slow, the second step may take 2 minutes.
     ///
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
@@ -213,8 +213,7 @@ impl Council {
                 self.propose_joint_configuration(now);
             }
             Stage::Joint(_) if is_overdue && self.may_abandon_change() => {
-                // If both sets answer, only disks are late, and the next attempt would wait for them again.
-                if self.is_acknowledged_in_time(now) && !self.is_any_voter_leaving() {
+                if self.has_slow_old_voters() && self.is_acknowledged_in_time(now) {
                     self.change.extend_step(now.mono + self.record.state.constants.lease());
                 }
                 if self.change.is_overdue(now.mono) {
@@ -224,6 +223,13 @@ impl Council {
             Stage::Final if is_overdue || self.are_departing_told() => self.end_change(),
             _ => {}
         }
+    }
+
+    /// Whether a majority of the old voters has not stored the joint configuration in time. Then it would not help to
+    /// abandon the change: the way back and the next attempt would have to wait for the same disks.
+    fn has_slow_old_voters(&self) -> bool {
+        let old = self.record.state.configuration.old_set();
+        self.change.is_extended() || !is_majority(old, &|id| self.has_newest(id))
     }
 
     /// Abandons a proposed change of voters at once if one of the learners is gone, or most of the new voters are.
@@ -241,6 +247,13 @@ impl Council {
     /// this term, and the joint configuration is not committed.
     pub(super) fn may_abandon_change(&self) -> bool {
         matches!(self.change.stage(), Stage::Joint(id) if self.committed < id)
+    }
+
+    /// Whether this node leads, and has proposed a version after its first one that is not committed yet.
+    pub(crate) fn has_uncommitted_change(&self) -> bool {
+        self.role == Role::Leader
+            && self.has_committed_in_term()
+            && self.committed != self.record.state.id
     }
 
     /// The nodes that are about to become voters.

@@ -48,6 +48,17 @@ impl Council {
         Ok(())
     }
 
+    /// Ends the wait after [`give_way`](Self::give_way), because a voter with an older version finds no leader. This
+    /// node may be the only one that can be elected.
+    pub(super) fn stop_giving_way(&mut self, now: &Now) {
+        let has_released =
+            self.record.state.release.is_some_and(|it| it.holder == self.settings.me.id);
+        if has_released && self.role == Role::Follower && self.election.earliest_at() > now.mono {
+            self.election.set_earliest(now.mono);
+            self.restart_election_timeout(now);
+        }
+    }
+
     /// Gives up the leadership for good, because the process is about to end. The node still votes.
     pub fn stop_leading(&mut self, now: &Now) {
         self.participation.has_stopped_leading = true;

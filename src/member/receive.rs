@@ -304,7 +304,10 @@ impl<const N: usize> Swim<N> {
                     self.receive_rumour(slot, &rumour, false);
                 }
             }
-            Section::Details(details) => self.store_details(slot, header, details),
+            Section::Details(details) => {
+                self.row_mut(slot).flags.set(Flags::ANSWERED);
+                self.store_details(slot, header, details);
+            }
             // `receive_hello` has handled the hello. The council handles its own sections.
             Section::Hello(_) | Section::Council(_) => {}
             Section::Challenge(challenge) => {

@@ -126,6 +126,20 @@ impl<const N: usize> Swim<N> {
         }
     }
 
+    /// Whether a member has answered [`request_details`](Self::request_details) since the last call of
+    /// [`forget_answers`](Self::forget_answers). If so, datagrams have passed in both directions.
+    pub(crate) fn has_answered(&self, address: Address) -> bool {
+        self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::ANSWERED))
+    }
+
+    pub(crate) fn forget_answers(&mut self) {
+        for at in 0..self.table.order.len() {
+            if let Some(slot) = self.table.row_in_probe_order(at) {
+                self.row_mut(slot).flags.clear(Flags::ANSWERED);
+            }
+        }
+    }
+
     /// See [`Node::advertise_always`](crate::Node::advertise_always).
     pub(crate) const fn advertise_always(&mut self) {
         self.introductions.sends_advertised = true;

@@ -64,6 +64,8 @@ impl Flags {
     pub(crate) const CHALLENGES: Self = Self(1024);
     /// This node has asked the member for missing details in the period `budget_period`.
     pub(crate) const ASKED: Self = Self(2048);
+    /// The member has answered a request for its details since `Swim::forget_answers`.
+    pub(crate) const ANSWERED: Self = Self(4096);
     /// The member has sent an outdated rumour. This node has to send the newer one to the member.
     pub(crate) const CORRECTION: Self = Self(Self::SEND_ITS_STATE.0 | Self::SEND_NEWS.0);
 

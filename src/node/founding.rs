@@ -30,9 +30,6 @@ const ALL_TURNS: Duration = Duration::from_secs(30);
 /// founder by this time at most.
 const MAX_DELAY: Duration = Duration::from_secs(5);
 
-/// A founder that knows live members founds its council only if a datagram of one has arrived within this time.
-const CONTACT_TIME: Duration = Duration::from_millis(200);
-
 /// Why a council cannot be founded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundError {
@@ -118,9 +115,13 @@ impl Founders {
             announcements.expects_leader(protocols, now)
         };
         let has_low_term = has_begun && protocols.council.is_behind_announced();
-        if was_paused || expects_leader || has_low_term || protocols.swim.has_other_council(now) {
-            // Another council may exist or has had greater tokens, or another founder goes first. So this node gives up
-            // what it has begun. A later call begins anew.
+        let may_miss_council = was_paused
+            || announcements.is_founder_cut_off()
+            || protocols.swim.has_other_council(now);
+        // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
+        let gives_way = expects_leader || protocols.swim.status().leaving;
+        if may_miss_council || gives_way || has_low_term {
+            // This node gives up what it has begun. A later call begins anew.
             announcements.end_intention();
             if has_begun {
                 protocols.council.leave_council(&clocks);
@@ -141,7 +142,6 @@ impl Founders {
                     || is_fit(protocols, now, &constants)
                         && is_next_founder(protocols, now)
                         && announcements.announce_founding(protocols, now, cluster)
-                        && confirm_contact(protocols, now)
                 {
                     protocols.council.found(&clocks, cluster, constants);
                 }
@@ -207,29 +207,10 @@ fn is_next_founder<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bo
     now.since(first_met) >= MAX_DELAY + turn || now.since(first_met.max(last_lesser_met)) >= turn
 }
 
-/// Whether this founder is certain that it is not cut off from the live members. If not, it asks one for an answer.
-/// Members that give way do not answer its intention. So their silence may also mean that they have heard nothing, and
-/// will found a council of their own.
-fn confirm_contact<const N: usize>(protocols: &mut Protocols<N>, now: Instant) -> bool {
-    let swim = &mut protocols.swim;
-    let others =
-        || swim.members(0).filter(|(_, it)| !it.own && it.is_live()).map(|(_, it)| it.address);
-    let Some(first) = others().next() else { return true };
-    let received_at = others().filter_map(|member| swim.last_received(member)).max();
-    let has_contact = received_at.is_some_and(|at| now.since(at) < CONTACT_TIME);
-    if !has_contact {
-        swim.request_details(first);
-    }
-    has_contact
-}
-
 /// Whether a node that knows no other member has waited long enough for one. If the node has seeds, or looks for
-/// seeds, the answer is always `false`: it has to meet a member first. The same holds if a member has failed, because
-/// this node may be cut off.
+/// seeds, the answer is always `false`: it has to meet a member first.
 fn has_waited_for_members<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    protocols.swim.has_joined()
-        && protocols.swim.status().failed == 0
-        && now.since(protocols.clock.awake_since) >= DISCOVERY_TIME
+    protocols.swim.has_joined() && now.since(protocols.clock.awake_since) >= DISCOVERY_TIME
 }
 
 /// Draws a cluster id: the upper half is random, the lower half is 0. The bit [`OF_CLAIMANT`] is only for founders with

@@ -90,6 +90,11 @@ impl Shutdown {
             return true;
         }
         *self = Self::None;
+        if protocols.council.can_give_up_founding() {
+            // Members would remember the council, but nobody could take over the vote of this node any more.
+            let clocks = protocols.clocks(now);
+            protocols.council.leave_council(&clocks);
+        }
         protocols.swim.leave(now);
         false
     }
@@ -150,6 +155,11 @@ impl<const N: usize> Departure<'_, N> {
     /// Whether another node may still take over.
     fn may_get_successor(&self, id_conflicts: &IdConflicts) -> bool {
         let council = &self.protocols.council;
+        if !self.is_leaving && council.has_uncommitted_change() {
+            // Only this leader can abandon its change of voters. After a restart, it might need the new voters for
+            // good.
+            return true;
+        }
         // If the only voter stops for a while, it keeps its vote. No other node can lead, so it has no successor.
         let voters = council.record().state.configuration.old_set();
         let keeps_vote = !self.is_leaving && voters.iter().all(|voter| voter.id == council.me().id);

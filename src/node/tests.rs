@@ -88,6 +88,8 @@ struct Cluster {
     need_clocks: List<u8>,
     /// Pairs of hosts that cannot reach each other.
     walls: List<[u8; 2]>,
+    /// Hosts that receive datagrams, but whose own datagrams are lost.
+    mute: List<u8>,
     /// The distant hosts, and how long datagrams from and to each of them travel. Between two of them, the times add
     /// up.
     distant: List<(u8, Duration)>,
@@ -108,6 +110,7 @@ impl Cluster {
             nodes_started: 0,
             need_clocks: List::new(),
             walls: List::new(),
+            mute: List::new(),
             distant: List::new(),
             travelling: List::new(),
             first_release: List::new(),
@@ -208,7 +211,8 @@ impl Cluster {
             }
             for (from, to, bytes) in under_way {
                 let ends = [from, to].map(|address: Address| address.octets()[15]);
-                if self.walls.iter().any(|wall| ends.iter().all(|end| wall.contains(end))) {
+                let is_between = |wall: &[u8; 2]| ends.iter().all(|end| wall.contains(end));
+                if self.walls.iter().any(is_between) || self.mute.contains(&ends[0]) {
                     continue;
                 }
                 let is_receiver = |host: &&mut Host| host.address == to && !host.cut;

@@ -200,7 +200,7 @@ impl<const N: usize> Review<'_, N> {
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
     /// usually replaces the other voters that leave first, and then `shutdown.rs` transfers its leadership.
     fn next_leader(&self) -> Option<u64> {
-        // If this leader has given way in vain, it does not interrupt the leadership again and again.
+        // If this leader was elected again after it gave way, it does not interrupt the leadership again and again.
         if self.is_only_voter() || !self.is_urgent && self.watch.has_just_given_way(self.now) {
             return None;
         }

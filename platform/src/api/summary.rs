@@ -374,12 +374,10 @@ impl<const N: usize> Summary<'_, N> {
             Ok(())
         } else if !self.voting.founding_awaits.is_empty() {
             f.write_str(self.voting.founding_awaits)
-        } else if self.node.status().failed > 0
-            && self.node.members(0).all(|(_, it)| it.own || !it.is_live())
-        {
+        } else if self.node.status().failed > 0 {
             f.write_str(
-                "none is founded while the other members are failed: this node may be cut off. If they are gone for \
-                 good, see: midge help forget",
+                "none is founded yet. A node with --bootstrap waits until it reaches most of the others with this \
+                 option that it has met. If failed members are gone for good, run there: midge forget NODE",
             )
         } else {
             f.write_str("none is founded yet; see: midge help council")

@@ -16,6 +16,7 @@ pub(crate) struct VoterChange {
     until: Instant,
     /// The deadline of [`Stage::Joint`] is not extended beyond this instant.
     latest: Instant,
+    is_extended: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -36,10 +37,18 @@ impl VoterChange {
         stage: Stage::None,
         until: Instant::ZERO,
         latest: Instant::ZERO,
+        is_extended: false,
     };
 
     pub(crate) const fn learning(target: Voters, until: Instant) -> Self {
-        Self { target, departing: Voters::new(), stage: Stage::Learning, until, latest: until }
+        Self {
+            target,
+            departing: Voters::new(),
+            stage: Stage::Learning,
+            until,
+            latest: until,
+            is_extended: false,
+        }
     }
 
     /// The change in [`Stage::Final`]. The leader cannot abandon it any more, so there is no deadline before the
@@ -51,6 +60,7 @@ impl VoterChange {
             stage: Stage::Final,
             until: Instant::FAR_FUTURE,
             latest: Instant::ZERO,
+            is_extended: false,
         }
     }
 
@@ -81,7 +91,11 @@ impl VoterChange {
 
     /// Moves the deadline to `until`, or as near to it as allowed.
     pub(crate) fn extend_step(&mut self, until: Instant) {
-        self.until = until.min(self.latest);
+        (self.until, self.is_extended) = (until.min(self.latest), true);
+    }
+
+    pub(crate) const fn is_extended(&self) -> bool {
+        self.is_extended
     }
 
     pub(crate) const fn stage(&self) -> Stage {

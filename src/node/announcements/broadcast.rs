@@ -80,10 +80,14 @@ impl Announcements {
             |(_, member): &(usize, Member<'_>)| is_needed && !member.own && member.is_live();
         let first = usize::from(self.broadcast.next_slot);
         let next = protocols.swim.members(first).find(is_receiver);
-        let Some((slot, to)) = next.map(|(slot, member)| (slot, member.address)) else {
-            self.end_broadcast(now);
+        let Some((slot, member)) = next else {
+            self.end_broadcast(protocols, now);
             return false;
         };
+        let to = member.address;
+        if founding.is_some() && self.needs_answer(protocols, now, &member) {
+            protocols.swim.request_details(to);
+        }
         let batch = if founding.is_some() { protocols.swim.live() / FOUNDING_BATCHES } else { 0 };
         self.broadcast.advance(now, slot, BATCH.max(batch as u16));
         let announcement = founding.as_ref().unwrap_or(&self.latest);

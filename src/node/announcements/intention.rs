@@ -1,17 +1,27 @@
 //! The founding announcement: before a node founds a council alone, it announces this intention to all members.
 //!
 //! Two nodes may have this intention at the same time. The one with the greater address gives way: see "Founders at the
-//! same time" in `docs/council.md`.
+//! same time" in `docs/council.md`. A founder that is cut off would not learn that it has to give way. So it also needs
+//! answers from a majority of the founders that it has met.
 
 use super::Announcements;
 use super::broadcast::Broadcast;
 use crate::address::Address;
 use crate::council::{Announcement, NOBODY, Version};
+use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
+use crate::node_id;
 use crate::time::{Duration, Instant};
 
 /// A founder announces its intention for at least this long before it founds the council.
 const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(1);
+
+/// A founder asks other founders for answers from this time after its first announcement. So the answers are recent
+/// when it founds the council.
+const ASK_AFTER: Duration = Duration::from_millis(700);
+
+/// While its disk stores the new council, a founder needs new answers this often.
+const ANSWERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A founder announces its intention to each member at least this many times, because datagrams may be lost.
 const ANNOUNCEMENTS: u8 = 2;
@@ -24,6 +34,8 @@ const PAUSE: Duration = Duration::from_millis(150);
 const INTENTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// After `INTENTION_TIMEOUT`, a founder announces nothing for this long, so that others can found the council.
 const RETRY_TIME: Duration = Duration::from_secs(60);
+/// This replaces `RETRY_TIME` if too few founders have answered: the network may be back at any time.
+const RETRY_TIME_IF_CUT_OFF: Duration = Duration::from_secs(6);
 
 /// A node founds no council for this long after it has given way to another founder.
 const YIELD_TIME: Duration = Duration::from_secs(3);
@@ -36,8 +48,13 @@ pub(super) struct Intention {
     since: Instant,
     /// This node announces no intention before this instant.
     retry_at: Instant,
-    /// How many times this node has announced its intention to all members.
+    /// How many times this node has announced its intention to all members, while a majority of the founders had
+    /// answered.
     announced: u8,
+    /// Since when this node has collected the present answers.
+    asked_at: Instant,
+    /// This node has begun to found the council, and most founders have stopped answering.
+    is_cut_off: bool,
     /// The member that this node has to tell of its council or its intention; [`Address::NONE`] = none.
     member_to_tell: Address,
     /// This node founds no council before this instant, because it has given way to another founder.
@@ -50,6 +67,8 @@ impl Intention {
         since: Instant::ZERO,
         retry_at: Instant::ZERO,
         announced: 0,
+        asked_at: Instant::ZERO,
+        is_cut_off: false,
         member_to_tell: Address::NONE,
         yields_until: Instant::ZERO,
     };
@@ -59,18 +78,38 @@ impl Intention {
     }
 }
 
+/// Whether a member may be about to found a council. Founders draw their ids from the lower half, where the id of a
+/// member with unknown details is, too.
+fn may_found(member: &Member<'_>) -> bool {
+    !member.own && member.state != State::Left && member.id <= node_id(u64::MAX, true)
+}
+
 impl Announcements {
+    /// Whether this node and the founders that have answered it are a majority of all founders.
+    ///
+    /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
+    /// a council: then an operator may have stopped the members of that council, in order to start over.
+    fn has_majority<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        let counts =
+            |it: &Member<'_>| may_found(it) && (it.is_live() || self.remembered_cluster() == 0);
+        let (mut founders, mut answered) = (1, 1);
+        for (_, member) in protocols.swim.members(0).filter(|(_, member)| counts(member)) {
+            founders += 1;
+            answered += u32::from(member.is_live() && protocols.swim.has_answered(member.address));
+        }
+        answered > founders / 2
+    }
+
     /// Announces that this node is about to found a council. Returns `true` when the node may found it: all members
-    /// have had time to answer the announcement, or there is no other live member.
+    /// have had time to answer the announcement, and this node is not cut off from most founders.
     pub(in crate::node) fn announce_founding<const N: usize>(
         &mut self,
-        protocols: &Protocols<N>,
+        protocols: &mut Protocols<N>,
         now: Instant,
         cluster: u64,
     ) -> bool {
-        let mut members = protocols.swim.members(0).map(|(_, member)| member);
-        if members.all(|member| member.own || !member.is_live()) {
-            return true;
+        if !protocols.swim.has_live_peers() {
+            return self.has_majority(protocols);
         }
         if self.intention.cluster == 0 {
             if now < self.intention.retry_at {
@@ -78,13 +117,38 @@ impl Announcements {
             }
             self.intention = Intention { cluster, since: now, announced: 0, ..self.intention };
             self.broadcast = Broadcast::start(now);
+            self.ask_anew(protocols, now);
         }
         self.intention.announced >= ANNOUNCEMENTS
             && now.since(self.intention.since) >= ANNOUNCEMENT_TIME
     }
 
+    fn ask_anew<const N: usize>(&mut self, protocols: &mut Protocols<N>, now: Instant) {
+        self.intention.asked_at = now;
+        protocols.swim.forget_answers();
+    }
+
+    /// Whether this founder has to give up the council that it has begun to found. Other founders no longer hear its
+    /// intention, so they will soon found a council, too.
+    pub(in crate::node) const fn is_founder_cut_off(&self) -> bool {
+        self.intention.is_cut_off
+    }
+
+    /// Whether this founder has to ask a member for an answer when it announces its intention to this member.
+    pub(super) fn needs_answer<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        member: &Member<'_>,
+    ) -> bool {
+        now.since(self.intention.since) >= ASK_AFTER
+            && may_found(member)
+            && !protocols.swim.has_answered(member.address)
+    }
+
     pub(in crate::node) const fn end_intention(&mut self) {
         self.intention.cluster = 0;
+        self.intention.is_cut_off = false;
     }
 
     /// The announcement of this node's intention; `None` if the node has no intention, or knows a leader. Other nodes
@@ -159,17 +223,29 @@ impl Announcements {
     }
 
     /// Ends a broadcast. A founder repeats it until there is a council, or until `INTENTION_TIMEOUT` has passed.
-    pub(super) fn end_broadcast(&mut self, now: Instant) {
+    pub(super) fn end_broadcast<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+    ) {
         self.broadcast.stop();
         if self.intention.cluster == 0 || self.latest.is_some() {
             return;
         }
+        let is_heard = self.has_majority(protocols);
+        let has_begun = protocols.council.can_give_up_founding();
+        if has_begun && now.since(self.intention.asked_at) >= ANSWERS_INTERVAL {
+            self.intention.is_cut_off |= !is_heard;
+            self.ask_anew(protocols, now);
+        }
         if now.since(self.intention.since) < INTENTION_TIMEOUT {
-            self.intention.announced = self.intention.announced.saturating_add(1);
+            let announced = self.intention.announced.saturating_add(1);
+            self.intention.announced = if is_heard { announced } else { 0 };
             self.broadcast = Broadcast::start(now + PAUSE);
         } else {
             self.end_intention();
-            self.intention.retry_at = now + RETRY_TIME;
+            self.intention.retry_at =
+                now + if has_begun || is_heard { RETRY_TIME } else { RETRY_TIME_IF_CUT_OFF };
         }
     }
 }

@@ -100,36 +100,94 @@ fn two_recoveries_at_once_on_slow_disks_end_with_one_leader() {
     assert_eq!(cluster.count_leaders(), 1);
 }
 
-/// Three founders have met, and none has founded a council yet.
-fn founders_that_have_met() -> Cluster {
+/// The founders have met, and none has founded a council yet.
+fn founders_that_have_met(count: u8) -> Cluster {
     let mut cluster = Cluster::new();
-    for host in 1..=3 {
+    cluster.distant = (1..=count).map(|host| (host, Duration::from_millis(1))).collect();
+    for host in 1..=count {
         let at = cluster.start(host, None);
         cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
     }
-    cluster.run(200);
+    cluster.run_until("all have met", |cluster| {
+        cluster.hosts.iter().all(|host| host.node.status().alive == count.into())
+    });
     cluster
 }
 
 #[test]
-fn founder_that_is_cut_off_after_it_has_met_others_founds_no_second_council() {
-    for at in 0..3 {
-        for after_ms in [0, 900, 1_500] {
-            let mut cluster = founders_that_have_met();
+fn founders_that_have_met_found_one_council_although_the_network_fails() {
+    let faults: [fn(&mut Cluster); 4] = [
+        |cluster| cluster.hosts[0].cut = true,
+        |cluster| cluster.hosts[4].cut = true,
+        |cluster| cluster.mute.push(1),
+        |cluster| {
+            cluster.walls = (1..=2).flat_map(|few| (3..=5).map(move |it| [few, it])).collect()
+        },
+    ];
+    for (number, fault) in faults.iter().enumerate() {
+        for after_ms in [0, 1_300] {
+            let mut cluster = founders_that_have_met(5);
             cluster.run(after_ms);
-            cluster.hosts[at].cut = true;
-            cluster.run(60_000);
-            cluster.hosts[at].cut = false;
-            cluster.run(60_000);
-            assert_eq!(cluster.count_leaders(), 1, "host {}, after {after_ms} ms", at + 1);
-            assert_eq!(cluster.voters(at), [1, 2, 3]);
+            fault(&mut cluster);
+            cluster.run(40_000);
+            assert_eq!(cluster.count_leaders(), 1, "fault {number} after {after_ms} ms");
+            cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+            (cluster.mute, cluster.walls) = Default::default();
+            cluster.run(40_000);
+            assert_eq!(
+                cluster.count_leaders(),
+                1,
+                "fault {number} after {after_ms} ms, at the end"
+            );
         }
     }
 }
 
 #[test]
-fn founder_whose_members_have_failed_founds_a_council_when_they_are_forgotten() {
-    let mut cluster = founders_that_have_met();
+fn founder_that_is_cut_off_while_its_disk_stores_the_council_gives_it_up() {
+    let mut cluster = founders_that_have_met(3);
+    cluster.hosts[0].write_time = Duration::from_secs(2);
+    cluster.run_until("host 1 founds a council", |cluster| cluster.hosts[0].node.is_founding());
+    cluster.run(1_000);
+    cluster.hosts[0].cut = true;
+    cluster.run(15_000);
+    assert_eq!(cluster.count_leaders(), 1);
+    cluster.hosts[0].cut = false;
+    cluster.run(60_000);
+    assert_eq!((cluster.count_leaders(), cluster.voters(0)), (1, [1, 2, 3].to_vec()));
+}
+
+/// All founders are ready when the network is back.
+#[test]
+fn founders_found_one_council_after_an_outage_of_the_whole_network() {
+    for outage_ms in (6_000..10_000).step_by(130) {
+        let mut cluster = founders_that_have_met(7);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+        cluster.run(outage_ms);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+        cluster.run(2_000);
+        assert_eq!(cluster.count_leaders(), 1, "{outage_ms} ms");
+    }
+}
+
+#[test]
+fn founder_does_not_wait_for_a_failed_member_that_is_no_founder() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    cluster.id = Some(crate::node_id(2, false));
+    cluster.start(2, None);
+    cluster.run(500);
+    cluster.remove(1);
+    cluster.run(30_000);
+    cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(100);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
+#[test]
+fn founder_whose_fellow_founders_have_failed_founds_a_council_when_they_are_forgotten() {
+    let mut cluster = founders_that_have_met(3);
     cluster.hosts.truncate(1);
     cluster.run(60_000);
     assert_eq!(cluster.leader(), None);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::wire::{Builder, Header, Rumour, header};
+use crate::wire::{Builder, Details, Header, Rumour, header};
 use crate::{Incarnation, State as MemberState};
 
 impl Cluster {
@@ -207,14 +207,40 @@ fn node_among_1000(mut now: Instant) -> Box<Node<1024>> {
     node
 }
 
+/// Answers each datagram of the node that asks for details.
+fn answer_requests_for_details(node: &mut Node<1024>, now: Instant) {
+    let mut buffer = [0; MTU_BYTES];
+    while let Some(Transmit { to, len }) = node.protocols.swim.poll_transmit(now, &mut buffer) {
+        if wire::read(&buffer[..len]).unwrap().header.wants_details {
+            let details = Details {
+                life: [1; 4],
+                id: u64::from(u16::from_be_bytes([to.octets()[14], to.octets()[15]])),
+                protocol_low: 1,
+                protocol_high: 1,
+                period_ms: 1_000,
+                name: "n",
+                tags: "",
+                later: &[],
+            };
+            let mut builder = Builder::new(&mut buffer);
+            assert!(Header { partial: true, ..Header::default() }.encode(&mut builder));
+            assert!(details.encode(&mut builder));
+            header::write_checksum("default", &mut builder);
+            node.protocols.swim.handle_datagram(now, to, builder.bytes()).unwrap();
+        }
+    }
+}
+
 #[test]
 fn founder_announces_its_intention_twice_to_each_of_1000_members_within_5_seconds() {
     let mut now = START;
     let mut node = node_among_1000(now);
-    let Node { protocols, announcements, .. } = &mut *node;
     let mut announced = BTreeMap::new();
     // `7 << 32` is an example of a cluster id.
-    while !announcements.announce_founding(protocols, now, 7 << 32) {
+    while !node.announcements.announce_founding(&mut node.protocols, now, 7 << 32) {
+        assert!(now.since(START) < Duration::from_secs(5));
+        answer_requests_for_details(&mut node, now);
+        let Node { protocols, announcements, .. } = &mut *node;
         let mut buffer = [0; MTU_BYTES];
         let mut out = protocols.swim.start_transmit(&mut buffer);
         while announcements.encode_announcement(protocols, now, &mut out) {
@@ -225,7 +251,6 @@ fn founder_announces_its_intention_twice_to_each_of_1000_members_within_5_second
     }
     assert_eq!(announced.len(), 1_000);
     assert!(announced.values().all(|times| *times == 2), "{announced:?}");
-    assert!(now.since(START) < Duration::from_secs(5), "{:?}", now.since(START));
 }
 
 impl Cluster {
@@ -302,7 +327,7 @@ fn founder_that_is_paused_before_its_first_commit_founds_no_second_council() {
 #[test]
 fn cluster_gets_a_leader_after_its_founder_has_left() {
     for disk_hangs in [false, true] {
-        for ms in (0..3_000).step_by(150) {
+        for ms in (0..3_000).step_by(50) {
             let mut cluster = Cluster::new();
             for host in 1..=3 {
                 cluster.start_one_of_three(host);

@@ -15,7 +15,7 @@ impl Cluster {
     }
 
     /// Runs the cluster, and removes each node as soon as it has left.
-    fn run_and_exit(&mut self, ms: u64) {
+    pub(super) fn run_and_exit(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
             self.run(10);
             self.hosts.retain(|host| !host.node.has_left());

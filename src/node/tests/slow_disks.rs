@@ -127,3 +127,56 @@ fn leader_that_has_given_way_in_vain_does_not_try_again_at_once() {
         assert!(cluster.leader().is_some());
     }
 }
+
+#[test]
+fn voters_with_very_slow_disks_are_replaced_before_they_leave() {
+    for (others, leaving) in [(1, 0..1), (2, 1..3)] {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(10_000);
+        for host in &mut cluster.hosts[leaving] {
+            host.write_time = WRITE_TIMES[0];
+            host.node.leave(cluster.now);
+        }
+        cluster.run_and_exit(60_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{others}");
+    }
+}
+
+/// The disks of two new voters fail just when they have to store the joint configuration.
+#[test]
+fn only_voter_takes_its_change_back_before_it_stops_and_soon_enough_for_a_crash() {
+    for is_stopped in [true, false] {
+        let mut cluster = Cluster::founded(2);
+        cluster.distant = [(1, Duration::from_millis(2))].to_vec();
+        cluster.run_until("a joint configuration", |cluster| {
+            cluster.hosts[0].node.council().record().state.configuration.is_joint()
+        });
+        cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
+        if is_stopped {
+            cluster.hosts[0].node.stop(cluster.now);
+            cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
+        } else {
+            cluster.run(11_000);
+        }
+        let disk = cluster.remove(0).disk;
+        let voter = cluster.start(1, disk.as_ref());
+        cluster.run(20_000);
+        assert_eq!(cluster.leader(), Some(voter), "{is_stopped}");
+    }
+}
+
+/// The third voter was away, and lacks the release. So only the former leader can be elected.
+#[test]
+fn leader_that_has_given_way_leads_again_soon_if_its_successor_is_lost() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(10_000);
+    cluster.distant = [(1, Duration::from_millis(2))].to_vec();
+    cluster.hosts[2].cut = true;
+    cluster.run(1_000);
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run_until("a transfer", |cluster| cluster.leader().is_none());
+    cluster.remove(1);
+    cluster.hosts[1].cut = false;
+    let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(ms < 4_000, "{ms} ms");
+}

@@ -274,8 +274,8 @@ fn recovery_is_not_possible_until_silent_voters_have_failed() {
             break;
         }
         let why = "too few voters answer, but others may still be there: wait until they have failed. If no leader is \
-                   elected, see midge status on each voter. As a last resort, stop midge on all voters but one that \
-                   works and has the greatest version, and recover the council there";
+                   elected, see midge status on each voter. As a last resort, stop midge at the addresses of all \
+                   voters but one that works and has the greatest version, and recover the council there";
         assert_eq!(plan["trouble"], why);
         waits += 1;
         world.run_ms(500);
