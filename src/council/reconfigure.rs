@@ -187,8 +187,8 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
-        if self.is_any_voter_leaving() {
-            // A voter that leaves gives up after a while, however long the lease is.
+        if self.is_change_urgent() {
+            // A node that leaves or stops gives up after a while, however long the lease is.
             self.change.limit_step(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
         }
         let is_overdue = self.change.is_overdue(now.mono);
@@ -214,7 +214,7 @@ impl Council {
             }
             Stage::Joint(_) if is_overdue && self.may_abandon_change() => {
                 if self.has_slow_old_voters() && self.is_acknowledged_in_time(now) {
-                    self.change.extend_step(now.mono + self.record.state.constants.lease());
+                    self.change.extend_step(now.mono + Constants::LONGEST_RESEND_INTERVAL);
                 }
                 if self.change.is_overdue(now.mono) {
                     self.abandon_change(now);
@@ -225,11 +225,23 @@ impl Council {
         }
     }
 
-    /// Whether a majority of the old voters has not stored the joint configuration in time. Then it would not help to
-    /// abandon the change: the way back and the next attempt would have to wait for the same disks.
+    /// Whether a voter is about to leave, or this leader to stop.
+    fn is_change_urgent(&self) -> bool {
+        self.is_any_voter_leaving() || self.participation.is_stopping
+    }
+
+    /// This node is about to stop. A change of voters has to end before that.
+    pub(crate) const fn note_stop(&mut self) {
+        self.participation.is_stopping = true;
+    }
+
+    /// Whether a majority of the old voters has not stored the joint configuration in time. As long as they lack it,
+    /// they could not store the way back either. Afterwards, the new voters may be just as slow, and the next attempt
+    /// would fail like this one. So the leader goes on waiting, unless the change is urgent.
     fn has_slow_old_voters(&self) -> bool {
         let old = self.record.state.configuration.old_set();
-        self.change.is_extended() || !is_majority(old, &|id| self.has_newest(id))
+        !is_majority(old, &|id| self.has_newest(id))
+            || self.change.is_extended() && !self.is_change_urgent()
     }
 
     /// Abandons a proposed change of voters at once if one of the learners is gone, or most of the new voters are.

@@ -40,6 +40,11 @@ impl Council {
         Ok(())
     }
 
+    /// Whether a voter is ready for a [`transfer`](Self::transfer) now.
+    pub(crate) fn can_transfer(&self, now: &Now) -> bool {
+        self.check_may_propose().is_ok() && self.choose_successor(now, NOBODY).is_some()
+    }
+
     /// Like [`transfer`](Self::transfer), for a leader that should not be elected again. With slow disks, the successor
     /// may take over too late, and other voters need an ordinary election. This node leaves them time for it.
     pub(crate) fn give_way(&mut self, now: &Now, to: u64) -> Result<(), ChangeError> {

@@ -299,6 +299,7 @@ impl<const N: usize> Node<N> {
     /// says when the process may exit.
     pub fn stop(&mut self, now: Instant) {
         if self.tasks.shutdown == Shutdown::None {
+            self.protocols.council.note_stop();
             self.start_shutdown(now, Shutdown::stopping(now));
         }
     }

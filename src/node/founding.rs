@@ -116,7 +116,9 @@ impl Founders {
         };
         let has_low_term = has_begun && protocols.council.is_behind_announced();
         let may_miss_council = was_paused
-            || announcements.is_founder_cut_off()
+            || has_begun
+                && matches!(self, Self::Alone(_))
+                && announcements.is_founder_cut_off(protocols)
             || protocols.swim.has_other_council(now);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
         let gives_way = expects_leader || protocols.swim.status().leaving;

@@ -180,7 +180,9 @@ impl<const N: usize> Departure<'_, N> {
                 || council.is_only_voter()
                 || self.can_be_replaced()
         } else {
+            // A change may have used up the first seconds. The leader still transfers its leadership after it.
             leads && council.committed() != council.record().state.id
+                || council.can_transfer(&self.protocols.clocks(self.now))
         }
     }
 

@@ -11,6 +11,8 @@ pub(crate) struct Participation {
     pub(crate) shares_id: bool,
     /// The disk has stored nothing for several seconds, although a record is waiting.
     pub(crate) has_stalled_disk: bool,
+    /// The node is about to stop, and stays a voter.
+    pub(crate) is_stopping: bool,
     /// `Council::stop_leading` was called, because the process is about to end. The node still votes, but does not
     /// become a candidate.
     pub(crate) has_stopped_leading: bool,
@@ -27,6 +29,7 @@ impl Participation {
         is_replaced: false,
         shares_id: false,
         has_stalled_disk: false,
+        is_stopping: false,
         has_stopped_leading: false,
         checks_end: false,
         has_removed_itself: false,

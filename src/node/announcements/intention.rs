@@ -78,26 +78,36 @@ impl Intention {
     }
 }
 
-/// Whether a member may be about to found a council. Founders draw their ids from the lower half, where the id of a
-/// member with unknown details is, too.
+/// Whether a member may be about to found a council. Founders draw their ids from the lower half. This includes
+/// [`NOBODY`], which a member has until its details arrive.
 fn may_found(member: &Member<'_>) -> bool {
     !member.own && member.state != State::Left && member.id <= node_id(u64::MAX, true)
 }
 
 impl Announcements {
-    /// Whether this node and the founders that have answered it are a majority of all founders.
+    /// Whether this node and the founders that have answered it are a majority of the founders that it has met.
+    fn has_majority<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.is_majority(protocols, &|it| it.is_live() && protocols.swim.has_answered(it.address))
+    }
+
+    /// Whether this node and the founders that `agree` are a majority of the founders whose ids it knows.
     ///
     /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
     /// a council: then an operator may have stopped the members of that council, in order to start over.
-    fn has_majority<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        let counts =
-            |it: &Member<'_>| may_found(it) && (it.is_live() || self.remembered_cluster() == 0);
-        let (mut founders, mut answered) = (1, 1);
+    fn is_majority<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        agrees: &dyn Fn(&Member<'_>) -> bool,
+    ) -> bool {
+        let counts = |it: &Member<'_>| {
+            it.id != NOBODY && may_found(it) && (it.is_live() || self.remembered_cluster() == 0)
+        };
+        let (mut founders, mut agreeing) = (1, 1);
         for (_, member) in protocols.swim.members(0).filter(|(_, member)| counts(member)) {
             founders += 1;
-            answered += u32::from(member.is_live() && protocols.swim.has_answered(member.address));
+            agreeing += u32::from(agrees(&member));
         }
-        answered > founders / 2
+        agreeing > founders / 2
     }
 
     /// Announces that this node is about to found a council. Returns `true` when the node may found it: all members
@@ -128,10 +138,15 @@ impl Announcements {
         protocols.swim.forget_answers();
     }
 
-    /// Whether this founder has to give up the council that it has begun to found. Other founders no longer hear its
-    /// intention, so they will soon found a council, too.
-    pub(in crate::node) const fn is_founder_cut_off(&self) -> bool {
+    /// Whether this founder has to give up the council that it has begun to found: other founders no longer hear it,
+    /// so they will soon found a council, too. After [`INTENTION_TIMEOUT`], it asks no more, and relies on gossip.
+    pub(in crate::node) fn is_founder_cut_off<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+    ) -> bool {
         self.intention.is_cut_off
+            || self.intention.cluster == 0
+                && !self.is_majority(protocols, &|it| it.state == State::Alive)
     }
 
     /// Whether this founder has to ask a member for an answer when it announces its intention to this member.

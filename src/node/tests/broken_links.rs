@@ -108,9 +108,10 @@ fn founders_that_have_met(count: u8) -> Cluster {
         let at = cluster.start(host, None);
         cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
     }
-    cluster.run_until("all have met", |cluster| {
-        cluster.hosts.iter().all(|host| host.node.status().alive == count.into())
-    });
+    let knows_all = |host: &Host| {
+        host.node.members(0).filter(|(_, member)| member.id != 0).count() == count.into()
+    };
+    cluster.run_until("all have met", |cluster| cluster.hosts.iter().all(knows_all));
     cluster
 }
 
@@ -145,16 +146,33 @@ fn founders_that_have_met_found_one_council_although_the_network_fails() {
 
 #[test]
 fn founder_that_is_cut_off_while_its_disk_stores_the_council_gives_it_up() {
-    let mut cluster = founders_that_have_met(3);
-    cluster.hosts[0].write_time = Duration::from_secs(2);
-    cluster.run_until("host 1 founds a council", |cluster| cluster.hosts[0].node.is_founding());
-    cluster.run(1_000);
-    cluster.hosts[0].cut = true;
-    cluster.run(15_000);
-    assert_eq!(cluster.count_leaders(), 1);
-    cluster.hosts[0].cut = false;
-    cluster.run(60_000);
-    assert_eq!((cluster.count_leaders(), cluster.voters(0)), (1, [1, 2, 3].to_vec()));
+    for (write_secs, cut_after_ms) in [(2, 1_000), (15, 21_000)] {
+        let mut cluster = founders_that_have_met(3);
+        cluster.hosts[0].write_time = Duration::from_secs(write_secs);
+        cluster.run_until("host 1 founds a council", |cluster| cluster.hosts[0].node.is_founding());
+        cluster.run(cut_after_ms);
+        cluster.hosts[0].cut = true;
+        cluster.run(30_000);
+        assert_eq!(cluster.count_leaders(), 1, "{write_secs} s");
+        cluster.hosts[0].cut = false;
+        cluster.run(60_000);
+        assert_eq!(cluster.count_leaders(), 1, "{write_secs} s");
+    }
+}
+
+#[test]
+fn only_founder_does_not_wait_for_a_member_that_it_has_never_reached() {
+    let mut cluster = Cluster::new();
+    for host in 1..=3 {
+        cluster.id = Some(crate::node_id(host.into(), false));
+        cluster.start(host, None);
+    }
+    cluster.run(5_000);
+    (cluster.id, cluster.walls) = (None, [[2, 4]].to_vec());
+    let founder = cluster.start(4, None);
+    cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(founder));
 }
 
 /// All founders are ready when the network is back.

@@ -142,15 +142,57 @@ fn voters_with_very_slow_disks_are_replaced_before_they_leave() {
     }
 }
 
+/// Host 1 has just proposed to add the hosts 2 and 3 as voters.
+fn growing_council(lease_ms: u32) -> Cluster {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(lease_ms), 2);
+    cluster.distant = [(1, Duration::from_millis(2))].to_vec();
+    cluster.run_until_joint();
+    cluster
+}
+
+impl Cluster {
+    fn run_until_joint(&mut self) {
+        self.run_until("a joint configuration", |cluster| {
+            cluster.hosts[0].node.council().record().state.configuration.is_joint()
+        });
+    }
+}
+
+#[test]
+fn leader_that_stops_during_a_slow_change_still_transfers_its_leadership() {
+    let mut cluster = growing_council(60_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(6));
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
+    cluster.remove(0);
+    cluster.run(20_000);
+    assert!(cluster.leader().is_some());
+}
+
+/// The disk of the first successor fails, and that of the leaving voter stalls for a little longer than a step.
+#[test]
+fn only_voter_that_leaves_tries_another_successor_after_its_own_disk_has_stalled() {
+    let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 2);
+    cluster.run(10_000);
+    cluster.distant = [(1, Duration::from_millis(2))].to_vec();
+    cluster.hosts[0].write_time = Duration::from_millis(5);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until_joint();
+    let chosen = cluster.hosts[0].node.council().record().state.configuration.new_set()[0];
+    let chosen = cluster.position(chosen.address.octets()[15]);
+    cluster.hosts[chosen].disk_hangs = true;
+    (cluster.hosts[0].disk_hangs, cluster.hosts[0].write) = (true, None);
+    cluster.run(10_500);
+    cluster.hosts[0].disk_hangs = false;
+    cluster.run_and_exit(60_000);
+    assert!(cluster.hosts.len() == 2 && cluster.leader().is_some());
+}
+
 /// The disks of two new voters fail just when they have to store the joint configuration.
 #[test]
 fn only_voter_takes_its_change_back_before_it_stops_and_soon_enough_for_a_crash() {
-    for is_stopped in [true, false] {
-        let mut cluster = Cluster::founded(2);
-        cluster.distant = [(1, Duration::from_millis(2))].to_vec();
-        cluster.run_until("a joint configuration", |cluster| {
-            cluster.hosts[0].node.council().record().state.configuration.is_joint()
-        });
+    for (is_stopped, lease_ms) in [(true, 2_000), (true, 10_000), (false, 2_000)] {
+        let mut cluster = growing_council(lease_ms);
         cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
         if is_stopped {
             cluster.hosts[0].node.stop(cluster.now);
@@ -161,7 +203,7 @@ fn only_voter_takes_its_change_back_before_it_stops_and_soon_enough_for_a_crash(
         let disk = cluster.remove(0).disk;
         let voter = cluster.start(1, disk.as_ref());
         cluster.run(20_000);
-        assert_eq!(cluster.leader(), Some(voter), "{is_stopped}");
+        assert_eq!(cluster.leader(), Some(voter), "{is_stopped}, {lease_ms} ms");
     }
 }
 
