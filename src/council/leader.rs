@@ -109,13 +109,13 @@ impl Council {
     }
 
     /// Whether this new leader still needs voters to store its first version. It may need them after the commit, too:
-    /// the quorum that has stored the version may be too distant for a lease.
+    /// the quorum that has stored the version may be too distant for a lease. But if the other voters that have stored
+    /// it are a quorum, this leader may be the distant one, and they can elect another.
     fn awaits_first_writes(&self) -> bool {
-        let mut voters = self.record.state.configuration.voters();
-        let is_behind =
-            |id| self.peers.get(id).is_some_and(|peer| peer.accepted.term < self.record.term);
+        let has_stored =
+            |id| self.peers.get(id).is_some_and(|peer| peer.accepted.term == self.record.term);
         !self.has_committed_in_term()
-            || !self.leadership.has_had_lease() && voters.any(|voter| is_behind(voter.id))
+            || !self.leadership.has_had_lease() && !self.has_quorum(&has_stored)
     }
 
     /// When this leader steps down if no more heartbeats are acknowledged. This is the end of its lease in monotonic

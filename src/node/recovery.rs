@@ -15,7 +15,8 @@ use crate::time::Instant;
 
 /// The end of two messages: what to do if voters run, but have a broken disk or do not reach each other.
 const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter. As a last resort, stop midge at the \
-                       addresses of all voters but one that works and has the greatest version, and recover the council there";
+                       addresses of all voters but one that works and has the greatest version, and recover the \
+                       council there";
 
 /// Why a council is not recovered. If the cause is another council among the members,
 /// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it.

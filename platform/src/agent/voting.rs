@@ -93,7 +93,8 @@ impl Voting {
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
         if file.had_damaged_slot {
-            let note = "one of the two records in the file `council` is damaged, so this node uses the other one. If there was no power cut, check the disk";
+            let note = "one of the two records in the file `council` is damaged, so this node uses the other \
+                        one. If there was no power cut, check the disk";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
         }
         voting.file = Some(file);

@@ -66,7 +66,7 @@ impl Announcements {
         if direct.is_none() && self.successor.leader_to_tell.is_some() {
             direct = self.poll_successor_news(protocols);
         }
-        if let Some((member, announcement)) = direct.or_else(|| self.rival.unsent.take()) {
+        if let Some((member, announcement)) = direct.or_else(|| self.passed_on.take()) {
             return protocols.swim.start_datagram(&member, out)
                 && leader::encode_beacon(&announcement, &mut out.builder);
         }

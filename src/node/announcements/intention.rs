@@ -59,6 +59,8 @@ pub(super) struct Intention {
     member_to_tell: Address,
     /// This node founds no council before this instant, because it has given way to another founder.
     yields_until: Instant,
+    /// The founder with the least address that has lately sent its intention to this node, and when it last did so.
+    first_founder: (Address, Instant),
 }
 
 impl Intention {
@@ -71,6 +73,7 @@ impl Intention {
         is_cut_off: false,
         member_to_tell: Address::NONE,
         yields_until: Instant::ZERO,
+        first_founder: (Address::NONE, Instant::ZERO),
     };
 
     pub(super) fn is_yielding(&self, now: Instant) -> bool {
@@ -90,7 +93,8 @@ impl Announcements {
         self.is_majority(protocols, &|it| it.is_live() && protocols.swim.has_answered(it.address))
     }
 
-    /// Whether this node and the founders that `agree` are a majority of the founders whose ids it knows.
+    /// Whether this node and the founders that `agree` are a majority of the founders whose ids it knows. Of two
+    /// equal halves, the one with the least id counts as the majority.
     ///
     /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
     /// a council: then an operator may have stopped the members of that council, in order to start over.
@@ -102,12 +106,13 @@ impl Announcements {
         let counts = |it: &Member<'_>| {
             it.id != NOBODY && may_found(it) && (it.is_live() || self.remembered_cluster() == 0)
         };
-        let (mut founders, mut agreeing) = (1, 1);
+        let (mut founders, mut agreeing, mut least) = (1, 1, (protocols.council.me().id, true));
         for (_, member) in protocols.swim.members(0).filter(|(_, member)| counts(member)) {
             founders += 1;
             agreeing += u32::from(agrees(&member));
+            least = least.min((member.id, agrees(&member)));
         }
-        agreeing > founders / 2
+        2 * agreeing + u32::from(least.1) > founders
     }
 
     /// Announces that this node is about to found a council. Returns `true` when the node may found it: all members
@@ -205,6 +210,23 @@ impl Announcements {
         if can_give_up {
             let clocks = protocols.clocks(now);
             protocols.council.leave_council(&clocks);
+        }
+    }
+
+    /// Notes an intention that its `founder` has sent. Two founders may reach this node, but not each other. So if
+    /// another one goes first, this node tells `founder` of it.
+    pub(super) fn compare_founders(
+        &mut self,
+        now: Instant,
+        founder: Address,
+        intention: &Announcement,
+    ) {
+        let (first, heard_at) = self.intention.first_founder;
+        if first != Address::NONE && first < founder && now.since(heard_at) < YIELD_TIME {
+            let addresses = [first].into_iter().collect();
+            self.passed_on = Some((founder, Announcement { addresses, ..*intention }));
+        } else {
+            self.intention.first_founder = (founder, now);
         }
     }
 

@@ -226,6 +226,9 @@ impl Announcements {
         if is_intention {
             if let Some(founder) = member {
                 self.handle_intention(protocols, now, from, founder);
+                if founder == from && self.is_yielding(now) {
+                    self.compare_founders(now, founder, &announcement);
+                }
             }
             return;
         }

@@ -25,7 +25,6 @@ use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
 use intention::Intention;
 use memory::{RememberedCouncil, StateHolder, Told};
-use rival::RivalNews;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 
@@ -61,7 +60,10 @@ pub(super) struct Announcements {
     /// The latest term and the longest promise that members have announced for this node's council.
     told: Told,
     successor: Successor,
-    rival: RivalNews,
+    /// The announcement of another node that this node still has to pass on, and its receiver.
+    passed_on: Option<(Address, Announcement)>,
+    /// When this node last passed on the announcement of a rival.
+    rival_passed_on_at: Instant,
     /// The leader of a predecessor of this node's council. That leader may not know yet that its council has a
     /// successor. [`Address::NONE`] = none is known.
     former_leader: Address,
@@ -100,7 +102,8 @@ impl Announcements {
         state_holder: StateHolder::NONE,
         told: Told::NONE,
         successor: Successor::NONE,
-        rival: RivalNews::NONE,
+        passed_on: None,
+        rival_passed_on_at: Instant::ZERO,
         former_leader: Address::NONE,
         ended: EndedCouncil::NONE,
         is_end_claimed: false,

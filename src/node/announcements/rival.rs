@@ -7,18 +7,6 @@ use crate::council::{Announcement, Relation};
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
 
-#[derive(Debug)]
-pub(super) struct RivalNews {
-    /// The leader of this node's council, and the announcement of a rival that it still has to get.
-    pub(super) unsent: Option<(Address, Announcement)>,
-    /// When this node last passed such an announcement on.
-    passed_on_at: Instant,
-}
-
-impl RivalNews {
-    pub(super) const NONE: Self = Self { unsent: None, passed_on_at: Instant::ZERO };
-}
-
 impl Announcements {
     /// Passes the announcement on if it is that of a rival with a leader. The member `from` has sent it.
     pub(super) fn note_rival<const N: usize>(
@@ -31,13 +19,13 @@ impl Announcements {
         let relation = protocols.council.relation_to(announcement.cluster, announcement.id.term);
         if relation == Relation::Rival
             && announcement.leader().is_some()
-            && now.since(self.rival.passed_on_at) >= ANNOUNCE_INTERVAL
+            && now.since(self.rival_passed_on_at) >= ANNOUNCE_INTERVAL
             && let Some((leader, _)) = self.known_leader(protocols, now)
             && leader != from
             && leader != protocols.own_address()
         {
-            self.rival =
-                RivalNews { unsent: Some((leader, announcement.clone())), passed_on_at: now };
+            self.passed_on = Some((leader, announcement.clone()));
+            self.rival_passed_on_at = now;
         }
     }
 }

@@ -11,8 +11,8 @@ impl Cluster {
     }
 }
 
-/// The link between voters 1 and 3 is broken, and voter 2 is away. An operator recovers the council on both. Then voter 2
-/// returns, and joins one of the two councils.
+/// The link between voters 1 and 3 is broken, and voter 2 is away. An operator recovers the council on both. Then
+/// voter 2 returns, and joins one of the two councils.
 #[test]
 fn rivals_that_meet_only_through_a_member_end_with_one_leader() {
     for run in 0..8 {
@@ -173,6 +173,28 @@ fn only_founder_does_not_wait_for_a_member_that_it_has_never_reached() {
     cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT).unwrap();
     cluster.run(5_000);
     assert_eq!(cluster.leader(), Some(founder));
+}
+
+/// Host 1 has the greatest id, so the other two are ready at the same moment.
+#[test]
+fn founders_that_reach_each_other_only_through_their_seed_found_one_council() {
+    let mut cluster = Cluster { walls: [[2, 3]].to_vec(), ..Cluster::new() };
+    cluster.distant = (1..=3).map(|host| (host, Duration::from_millis(1))).collect();
+    for (host, id) in [(1, 30), (2, 20), (3, 10)] {
+        cluster.id = Some(id);
+        let at = cluster.start(host, None);
+        cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    }
+    cluster.run(40_000);
+    assert_eq!(cluster.count_leaders(), 1);
+}
+
+#[test]
+fn of_two_founders_that_are_split_the_one_with_the_lesser_id_founds_a_council() {
+    let mut cluster = founders_that_have_met(2);
+    cluster.walls = [[1, 2]].to_vec();
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), Some(0));
 }
 
 /// All founders are ready when the network is back.

@@ -75,3 +75,31 @@ fn members_that_are_too_far_from_each_other_do_not_become_voters() {
     cluster.run(60_000);
     assert_eq!(cluster.voters(0), [1]);
 }
+
+/// One of five voters is lost, and an operator transfers the leadership to one that has just become distant.
+#[test]
+fn distant_new_leader_without_a_lease_soon_lets_the_near_voters_elect_another() {
+    let mut longest_ms = 0;
+    for run in 0..8 {
+        let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
+        cluster.start(1, None);
+        let constants = Constants { voters: 5, ..Constants::of_lease(1_000) };
+        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+        for host in 2..=5 {
+            cluster.start(host, None);
+        }
+        cluster.run(4_000 + 37 * run);
+        assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), 5));
+        cluster.distant = [(2, Duration::from_millis(510))].to_vec();
+        cluster.run(3_000);
+        cluster.remove(2);
+        let to = cluster.hosts[1].node.council().me().id;
+        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        for _ in 0..100 {
+            cluster.run(100);
+            let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+            longest_ms = longest_ms.max(ms);
+        }
+    }
+    assert!((1_000..6_000).contains(&longest_ms), "{longest_ms} ms without a leader");
+}
