@@ -489,8 +489,7 @@ impl Announcements {
         let leads = believes && !self.is_leadership_over;
         let (leader, id) = self.voters().next().filter(|_| leads)?;
         // This node does not lead. A leader that was announced at this node's own address was an earlier node there.
-        let is_there = leader != protocols.own_address()
-            && may_be_live(&protocols.swim, &Voter { id: id?, address: leader });
+        let is_there = may_be_other(protocols, &Voter { id: id?, address: leader });
         is_there.then_some((leader, self.latest.id.term))
     }
 
@@ -514,4 +513,9 @@ impl Announcements {
 fn has_live_leader<const N: usize>(protocols: &Protocols<N>, announcement: &Announcement) -> bool {
     let member = announcement.leader().and_then(|leader| protocols.swim.member(leader));
     member.is_some_and(|it| it.is_live() && !it.own && it.id == announcement.leader_id)
+}
+
+/// Whether `voter` may be a live member other than this node.
+fn may_be_other<const N: usize>(protocols: &Protocols<N>, voter: &Voter) -> bool {
+    voter.address != protocols.own_address() && may_be_live(&protocols.swim, voter)
 }

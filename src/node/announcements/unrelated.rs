@@ -3,13 +3,13 @@
 
 use heapless::Vec;
 
-use super::Announcements;
 use super::memory::time_to_elect;
+use super::{Announcements, may_be_other};
 use crate::address::Address;
 use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
 use crate::limits::BEACON_ADDRESSES;
 use crate::node::RecoveryObstacle;
-use crate::node::protocols::{Protocols, is_live, may_be_live};
+use crate::node::protocols::{Protocols, is_live};
 use crate::time::{Duration, Instant};
 
 /// If a member does not repeat its announcement of an unrelated council within this time, it may have left that
@@ -251,9 +251,4 @@ impl Announcements {
 /// The member at this address. Its id is [`NOBODY`] if this node does not know it.
 fn member_at<const N: usize>(protocols: &Protocols<N>, address: Address) -> Voter {
     Voter { id: protocols.swim.member(address).map_or(NOBODY, |member| member.id), address }
-}
-
-/// Whether `voter` may be a live member other than this node.
-fn may_be_other<const N: usize>(protocols: &Protocols<N>, voter: &Voter) -> bool {
-    voter.address != protocols.own_address() && may_be_live(&protocols.swim, voter)
 }

@@ -5,9 +5,7 @@ use super::*;
 impl Cluster {
     /// Unlike [`leader`](Self::leader), this allows several, and includes nodes that are cut off.
     fn count_leaders(&self) -> usize {
-        let leads =
-            |host: &&Host| matches!(host.node.leader(self.now, None).valid, Validity::Yes(_));
-        self.hosts.iter().filter(leads).count()
+        (0..self.hosts.len()).filter(|at| self.claims(*at)).count()
     }
 }
 

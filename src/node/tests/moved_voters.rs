@@ -20,7 +20,12 @@ impl Cluster {
 
     /// Five members. Hosts 1 to 3 vote, and host 1 leads.
     fn of_five() -> Self {
-        let mut cluster = Self::founded(2);
+        Self::of_five_with(Constants::DEFAULT)
+    }
+
+    /// Like [`of_five`](Self::of_five), with these constants.
+    pub(super) fn of_five_with(constants: Constants) -> Self {
+        let mut cluster = Self::founded_with(constants, 2);
         cluster.run(10_000);
         cluster.start(4, None);
         cluster.start(5, None);

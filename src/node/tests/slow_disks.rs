@@ -8,13 +8,7 @@ const WRITE_TIMES: [Duration; 3] =
 
 /// Five nodes, of which the hosts 1 to 3 vote.
 fn five_nodes() -> Cluster {
-    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
-    cluster.run(10_000);
-    cluster.start(4, None);
-    cluster.start(5, None);
-    cluster.run(10_000);
-    assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
-    cluster
+    Cluster::of_five_with(Constants::of_lease(1_000))
 }
 
 #[test]
