@@ -13,7 +13,9 @@ use nix::sys::signal::SigSet;
 use super::options::{Options, Value};
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
-use crate::job::{Answer, Certificate, Command, Lease, Outcome, Wrapper, throttled_periods, wait};
+use crate::job::{
+    Answer, Certificate, Command, Lease, Outcome, Wrapper, start_delay, throttled_periods, wait,
+};
 use crate::logger::complain;
 use crate::os::{self, Reason};
 use crate::socket::{PATH_BYTES, SocketPath};
@@ -94,8 +96,14 @@ impl LeasedCommand {
         let (mut answered, mut has_run, mut has_been_late) = (false, false, false);
         // Since when the command has not run.
         let mut start = os::now();
+        // The fencing token for which the start delay is over.
+        let mut delayed_token = 0;
         loop {
-            let held = self.wait_for_lease(lease, purpose, &mut answered, has_run)?;
+            let mut held = self.wait_for_lease(lease, purpose, &mut answered, has_run)?;
+            if held.0 != delayed_token {
+                let Some(renewed) = self.wait_for_previous_holder(lease, held) else { continue };
+                (held, delayed_token) = (renewed, held.0);
+            }
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
@@ -107,7 +115,7 @@ impl LeasedCommand {
             if matches!(ended, Ok((Outcome::Lost(_), _))) && throttled_periods() > periods_before {
                 complain(format_args!(
                     "a CPU limit has paused midge together with {command}. So midge may lose the lease, or end the \
-                     command after another node has started it. Remove the limit, or set it for the command alone"
+                     command late. Remove the limit, or set it for the command alone"
                 ));
             }
             match ended? {
@@ -164,13 +172,7 @@ impl LeasedCommand {
         let mut reported = false;
         let mut trouble_since = None;
         loop {
-            while let Some(received) = wrapper.signals.next() {
-                if received.ends_programs() {
-                    lease.release();
-                    die_of_signal(received.signal);
-                }
-            }
-            reap_inherited();
+            self.handle_signals(lease);
             let now = os::now();
             match lease.poll(now) {
                 Some(Answer::Held(token, certificate)) => {
@@ -232,6 +234,46 @@ impl LeasedCommand {
             let sources = [Some(wrapper.signals.as_fd()), lease.source(), None];
             wait(&wrapper.alarm, until, lease.poll_timeout(), sources);
         }
+    }
+
+    /// Renews the lease until the [`start_delay`] is over. Returns the newest certificate, or `None` if this node has
+    /// lost the lease meanwhile.
+    fn wait_for_previous_holder(
+        &self,
+        lease: &mut dyn Lease,
+        (token, mut certificate): (u64, Certificate),
+    ) -> Option<(u64, Certificate)> {
+        let Self { command, wrapper, .. } = self;
+        let delay = start_delay();
+        let start_at = os::now() + delay;
+        if delay > ELECTION_TIME {
+            complain(format_args!(
+                "{command} starts in {} s: with such a low CPU limit, another node may need this long to end it",
+                delay.as_millis() / 1_000
+            ));
+        }
+        while os::now() < start_at {
+            let sources = [Some(wrapper.signals.as_fd()), lease.source(), None];
+            wait(&wrapper.alarm, start_at, lease.poll_timeout(), sources);
+            self.handle_signals(lease);
+            match lease.poll(os::now()) {
+                Some(Answer::Held(of, renewed)) if of == token => certificate = renewed,
+                Some(_) => return None,
+                None => {}
+            }
+        }
+        Some((token, certificate))
+    }
+
+    /// Handles signals while the command does not run.
+    fn handle_signals(&self, lease: &mut dyn Lease) {
+        while let Some(received) = self.wrapper.signals.next() {
+            if received.ends_programs() {
+                lease.release();
+                die_of_signal(received.signal);
+            }
+        }
+        reap_inherited();
     }
 }
 

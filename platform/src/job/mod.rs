@@ -41,7 +41,7 @@ use crate::monotonic::{Alarm, now_and_slept};
 use crate::os;
 
 pub(crate) use command::Command;
-pub(crate) use throttling::throttled_periods;
+pub(crate) use throttling::{start_delay, throttled_periods};
 use tree::Children;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.

@@ -6,15 +6,18 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
+use std::thread;
 use std::time::Duration;
 
+use nix::errno::Errno;
+use nix::libc;
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, geteuid};
 
 use crate::claims::{Claim, conflict};
 use crate::electing::{Council, LONG_LEASE, now_us, voter, wait_for_probes};
-use crate::harness::{Directory, Options, Running, command_with_default_signals, eventually};
+use crate::harness::{Directory, Options, Running, command_with_default_signals, eventually, skip};
 use crate::late_network::{SWITCH, in_network, ip, program_on_machine};
 use crate::runs::{log_runs, runs};
 
@@ -277,6 +280,59 @@ fn command_ends_in_time_when_the_network_of_the_leader_is_cut() {
             if goes_on { Ok(()) } else { Err(format!("{runs:?}")) }
         });
         cluster.check_claims();
+    });
+}
+
+/// A CPU limit pauses the command together with midge. The test hides the real cgroups behind files that show such a
+/// limit, and makes the pause with SIGSTOP. The command resumes first.
+#[test]
+fn next_node_waits_for_a_command_that_a_cpu_limit_has_paused() {
+    with_cgroups("echo 4000 100000 | tee cpu.max >cpu/cpu.max", || {
+        let cluster = Cluster::start(&["lead"], PLAIN, &[STUBBORN]);
+        let first = cluster.run_after(0);
+        let wrapper = cluster.wrapper_pid(first.agent);
+        let guard = child_of(wrapper);
+        let command = child_of(guard);
+        [wrapper, guard, command].iter().for_each(|pid| kill(*pid, Signal::SIGSTOP).unwrap());
+        let agent = &cluster.council.agents[first.agent];
+        let output = agent.client(&["transfer"]);
+        assert!(output.status.success(), "{output:?}");
+        eventually("another node has led for half a second", || {
+            let claims = cluster.council.claims();
+            let is_next = |it: &Claim| it.agent != first.agent && it.from_us + 500_000 < now_us();
+            if claims.last().is_some_and(is_next) { Ok(()) } else { Err(format!("{claims:?}")) }
+        });
+        let resumed_us = now_us();
+        kill(command, Signal::SIGCONT).unwrap();
+        eventually("the command runs again", || {
+            let runs = cluster.runs();
+            let is_resumed = |run: &Claim| run.agent == first.agent && run.until_us > resumed_us;
+            if runs.iter().any(is_resumed) { Ok(()) } else { Err(format!("{runs:?}")) }
+        });
+        [guard, wrapper].iter().for_each(|pid| kill(*pid, Signal::SIGCONT).unwrap());
+        cluster.run_after(first.token);
+        cluster.check_runs();
+    });
+}
+
+/// Runs a test in a mount namespace of its own, in which `script` has filled an empty `/sys/fs/cgroup`.
+pub(crate) fn with_cgroups(script: &str, test: impl FnOnce() + Send) {
+    if !geteuid().is_root() {
+        return skip("own-cgroups");
+    }
+    let script = format!(
+        "mount --make-rprivate / && mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup && mkdir cpu && {script}"
+    );
+    thread::scope(|scope| {
+        let thread = scope.spawn(|| {
+            // SAFETY: the system call gets only a number.
+            let result = Errno::result(unsafe { libc::unshare(libc::CLONE_NEWNS) });
+            result.expect("root can create a mount namespace");
+            let output = Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            test();
+        });
+        thread.join().expect("the test passes");
     });
 }
 

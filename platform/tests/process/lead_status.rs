@@ -15,14 +15,14 @@ use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::libc;
 use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, geteuid, setsid};
+use nix::unistd::{Pid, setsid};
 
 use crate::electing::{Council, LONG_LEASE};
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command, command_with_default_signals, eventually,
     reset_signals, skip, stderr, stdout, without_variables, write_program,
 };
-use crate::lead::child_of;
+use crate::lead::{child_of, with_cgroups};
 
 /// Starts a council of one node, which leads.
 pub(crate) fn council_of_one() -> Council {
@@ -558,21 +558,24 @@ fn ctrl_c_and_ctrl_z_in_a_terminal_work_as_with_any_program() {
 /// The test hides the real cgroups behind a directory of its own, in which the command counts a throttled period.
 #[test]
 fn lead_warns_only_if_a_cpu_limit_has_paused_it_before_it_ends_the_command() {
-    if !geteuid().is_root() {
-        return skip("own-cgroups");
-    }
     for periods in [0, 1] {
-        let mut council = council_of_one();
-        let job = format!(
-            "echo nr_throttled {periods} | tee cpu.stat >cpu/cpu.stat; kill -KILL {}; exec sleep 60",
-            council.agents[0].pid()
-        );
-        let script = r#"exec unshare --mount sh -c 'mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup &&
-            mkdir cpu && exec "$MIDGE" lead --api "$API" --wait 0 -- sh -c "$JOB"'"#;
-        let output = shell(&council.agents[0], script).env("JOB", job).output().unwrap();
-        council.agents[0].wait_for_end();
-        let messages = stderr(&output);
-        assert!(messages.contains("this node no longer leads"), "{messages}");
-        assert_eq!(messages.contains("a CPU limit has paused midge"), periods == 1, "{messages}");
+        with_cgroups("true", || {
+            let mut council = council_of_one();
+            let job = format!(
+                "cd /sys/fs/cgroup; echo nr_throttled {periods} | tee cpu.stat >cpu/cpu.stat; kill -KILL {}; \
+                 exec sleep 60",
+                council.agents[0].pid()
+            );
+            let script = r#"exec "$MIDGE" lead --api "$API" --wait 0 -- sh -c "$JOB""#;
+            let output = shell(&council.agents[0], script).env("JOB", job).output().unwrap();
+            council.agents[0].wait_for_end();
+            let messages = stderr(&output);
+            assert!(messages.contains("this node no longer leads"), "{messages}");
+            assert_eq!(
+                messages.contains("a CPU limit has paused midge"),
+                periods == 1,
+                "{messages}"
+            );
+        });
     }
 }
