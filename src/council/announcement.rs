@@ -51,6 +51,11 @@ impl Announcement {
         self.promise_ms == 0
     }
 
+    /// Whether a node may found the council without another message to the receiver of this announcement.
+    pub(crate) const fn is_final_intention(&self) -> bool {
+        self.is_intention() && self.id.seq == 1
+    }
+
     /// The leader's address.
     #[must_use]
     #[inline(never)]

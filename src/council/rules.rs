@@ -52,6 +52,8 @@ pub enum Rule {
     DurableFirst,
     /// No node founds a council while a member remembers one.
     AwaitRememberedCouncil,
+    /// A founder needs the answer of each founder whose final intention it has received.
+    AwaitFinalFounder,
     /// The first term of a council, and the first one after a restart, is at least the Unix time.
     TermsFromTime,
     /// The check before a forced recovery counts old and new voters separately, as an election does.

@@ -132,6 +132,17 @@ impl<const N: usize> Swim<N> {
         self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::ANSWERED))
     }
 
+    /// Notes that other members cannot answer in place of this one. The note stays as long as the member's row.
+    pub(crate) fn require_answer(&mut self, address: Address) {
+        if let Some(slot) = self.find(&address) {
+            self.row_mut(slot).flags.set(Flags::MUST_ANSWER);
+        }
+    }
+
+    pub(crate) fn must_answer(&self, address: Address) -> bool {
+        self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::MUST_ANSWER))
+    }
+
     pub(crate) fn forget_answers(&mut self) {
         for at in 0..self.table.order.len() {
             if let Some(slot) = self.table.row_in_probe_order(at) {

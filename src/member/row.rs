@@ -66,6 +66,8 @@ impl Flags {
     pub(crate) const ASKED: Self = Self(2048);
     /// The member has answered a request for its details since `Swim::forget_answers`.
     pub(crate) const ANSWERED: Self = Self(4096);
+    /// See `Swim::require_answer`.
+    pub(crate) const MUST_ANSWER: Self = Self(8192);
     /// The member has sent an outdated rumour. This node has to send the newer one to the member.
     pub(crate) const CORRECTION: Self = Self(Self::SEND_ITS_STATE.0 | Self::SEND_NEWS.0);
 

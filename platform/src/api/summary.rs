@@ -377,8 +377,8 @@ impl<const N: usize> Summary<'_, N> {
         } else if self.node.status().failed > 0 {
             f.write_str(
                 "none is founded yet. A node with --bootstrap waits until it reaches most of the others with this \
-                 option that it has met. If failed members are gone for good, run there: midge forget NODE. If \
-                 they are only cut off, that makes two clusters",
+                 option that it has met, and each that was about to found one. If failed members are gone for good, \
+                 run there: midge forget NODE. If they are only cut off, that makes two clusters",
             )
         } else {
             f.write_str("none is founded yet; see: midge help council")

@@ -3,11 +3,14 @@
 //! Two nodes may have this intention at the same time. The one with the greater address gives way: see "Founders at the
 //! same time" in `docs/council.md`. A founder that is cut off would not learn that it has to give way. So it also needs
 //! answers from a majority of the founders that it has met.
+//!
+//! A founder may be cut off right after these answers, and found its council unnoticed. So its intention is *final*
+//! when it asks for them. A node that has given way to a final intention needs the answer of that founder, too.
 
 use super::Announcements;
 use super::broadcast::Broadcast;
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, Version};
+use crate::council::{Announcement, NOBODY, Rule, Version};
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
 use crate::node_id;
@@ -16,14 +19,15 @@ use crate::time::{Duration, Instant};
 /// A founder announces its intention for at least this long before it founds the council.
 const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(1);
 
-/// A founder asks other founders for answers from this time after its first announcement. So the answers are recent
-/// when it founds the council.
-const ASK_AFTER: Duration = Duration::from_millis(700);
+/// From this time after its first announcement, the intention of a founder is final, and it asks other founders for
+/// answers. If it fails before, the others do not wait for it.
+const FINAL_AFTER: Duration = Duration::from_millis(550);
 
 /// While its disk stores the new council, a founder needs new answers this often.
 const ANSWERS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A founder announces its intention to each member at least this many times, because datagrams may be lost.
+/// A founder announces its final intention to each member at least this many times, and needs new answers each time.
+/// So the last answers show that the network still worked when all members had got the intention.
 const ANNOUNCEMENTS: u8 = 2;
 
 /// The pause before a founder announces its intention to all members again.
@@ -48,8 +52,7 @@ pub(super) struct Intention {
     since: Instant,
     /// This node announces no intention before this instant.
     retry_at: Instant,
-    /// How many times this node has announced its intention to all members, while a majority of the founders had
-    /// answered.
+    /// How many times this node has announced its final intention to all members, and has got enough answers.
     announced: u8,
     /// Since when this node has collected the present answers.
     asked_at: Instant,
@@ -79,6 +82,10 @@ impl Intention {
     pub(super) fn is_yielding(&self, now: Instant) -> bool {
         now < self.yields_until
     }
+
+    fn is_final(&self, now: Instant) -> bool {
+        now.since(self.since) >= FINAL_AFTER
+    }
 }
 
 /// Whether a member may be about to found a council. Founders draw their ids from the lower half. This includes
@@ -87,25 +94,39 @@ fn may_found(member: &Member<'_>) -> bool {
     !member.own && member.state != State::Left && member.id <= node_id(u64::MAX, true)
 }
 
+fn has_answered<const N: usize>(protocols: &Protocols<N>, member: &Member<'_>) -> bool {
+    member.is_live() && protocols.swim.has_answered(member.address)
+}
+
 impl Announcements {
-    /// Whether this node and the founders that have answered it are a majority of the founders that it has met.
-    fn has_majority<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        self.is_majority(protocols, &|it| it.is_live() && protocols.swim.has_answered(it.address))
+    /// Whether enough founders have answered this node: a majority, and each that may have founded a council unnoticed.
+    fn is_heard<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        let is_missing = |it: &Member<'_>| {
+            self.counts_as_founder(it)
+                && protocols.swim.must_answer(it.address)
+                && !has_answered(protocols, it)
+        };
+        // Once this node has begun to found its council, those founders have answered that they have none.
+        let awaits_founder = !protocols.council.can_give_up_founding()
+            && protocols.council.follows(Rule::AwaitFinalFounder)
+            && protocols.swim.members(0).any(|(_, member)| is_missing(&member));
+        !awaits_founder && self.is_majority(protocols, &|it| has_answered(protocols, it))
+    }
+
+    /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
+    /// a council: then an operator may have stopped the members of that council, in order to start over.
+    fn counts_as_founder(&self, member: &Member<'_>) -> bool {
+        may_found(member) && (member.is_live() || self.remembered_cluster() == 0)
     }
 
     /// Whether this node and the founders that `agree` are a majority of the founders whose ids it knows. Of two
     /// equal halves, the one with the least id counts as the majority.
-    ///
-    /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
-    /// a council: then an operator may have stopped the members of that council, in order to start over.
     fn is_majority<const N: usize>(
         &self,
         protocols: &Protocols<N>,
         agrees: &dyn Fn(&Member<'_>) -> bool,
     ) -> bool {
-        let counts = |it: &Member<'_>| {
-            it.id != NOBODY && may_found(it) && (it.is_live() || self.remembered_cluster() == 0)
-        };
+        let counts = |it: &Member<'_>| it.id != NOBODY && self.counts_as_founder(it);
         let (mut founders, mut agreeing, mut least) = (1, 1, (protocols.council.me().id, true));
         for (_, member) in protocols.swim.members(0).filter(|(_, member)| counts(member)) {
             founders += 1;
@@ -124,7 +145,7 @@ impl Announcements {
         cluster: u64,
     ) -> bool {
         if !protocols.swim.has_live_peers() {
-            return self.has_majority(protocols);
+            return self.is_heard(protocols);
         }
         if self.intention.cluster == 0 {
             if now < self.intention.retry_at {
@@ -135,6 +156,7 @@ impl Announcements {
             self.ask_anew(protocols, now);
         }
         self.intention.announced >= ANNOUNCEMENTS
+            && self.is_heard(protocols)
             && now.since(self.intention.since) >= ANNOUNCEMENT_TIME
     }
 
@@ -161,7 +183,7 @@ impl Announcements {
         now: Instant,
         member: &Member<'_>,
     ) -> bool {
-        now.since(self.intention.since) >= ASK_AFTER
+        self.intention.is_final(now)
             && may_found(member)
             && !protocols.swim.has_answered(member.address)
     }
@@ -172,16 +194,20 @@ impl Announcements {
     }
 
     /// The announcement of this node's intention; `None` if the node has no intention, or knows a leader. Other nodes
-    /// recognize a founding announcement by its `promise_ms` of 0.
+    /// recognize a founding announcement by its `promise_ms` of 0, and a final one by its `seq` of 1.
     pub(super) fn founding_announcement<const N: usize>(
         &self,
         protocols: &Protocols<N>,
+        now: Instant,
     ) -> Option<Announcement> {
         let is_needed = self.intention.cluster != 0 && !self.latest.is_some();
         is_needed.then(|| Announcement {
             cluster: self.intention.cluster,
             leader_id: NOBODY,
-            id: Version { term: protocols.council.record().term.next(), seq: 0 },
+            id: Version {
+                term: protocols.council.record().term.next(),
+                seq: self.intention.is_final(now).into(),
+            },
             promise_ms: 0,
             addresses: [protocols.own_address()].into_iter().collect(),
         })
@@ -195,6 +221,7 @@ impl Announcements {
         now: Instant,
         from: Address,
         founder: Address,
+        is_final: bool,
     ) {
         let council = &mut protocols.council;
         let can_give_up = council.can_give_up_founding();
@@ -210,6 +237,9 @@ impl Announcements {
         if can_give_up {
             let clocks = protocols.clocks(now);
             protocols.council.leave_council(&clocks);
+        }
+        if is_final && founder == from {
+            protocols.swim.require_answer(founder);
         }
     }
 
@@ -240,6 +270,7 @@ impl Announcements {
     pub(super) fn poll_answer<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
+        now: Instant,
     ) -> Option<(Address, Announcement)> {
         let member = core::mem::replace(&mut self.intention.member_to_tell, Address::NONE);
         if member == Address::NONE || member == protocols.own_address() {
@@ -249,7 +280,7 @@ impl Announcements {
         // `latest` may still name this node as the leader, although it leads no more. Other members would believe that,
         // so they get an announcement without a leader.
         let is_over = self.is_leadership_over || self.is_former_leader(council);
-        let answer = self.founding_announcement(protocols).unwrap_or_else(|| {
+        let answer = self.founding_announcement(protocols, now).unwrap_or_else(|| {
             if self.latest.is_some() && !is_over {
                 self.latest.clone()
             } else {
@@ -269,15 +300,20 @@ impl Announcements {
         if self.intention.cluster == 0 || self.latest.is_some() {
             return;
         }
-        let is_heard = self.has_majority(protocols);
+        let is_heard = self.is_heard(protocols);
         let has_begun = protocols.council.can_give_up_founding();
         if has_begun && now.since(self.intention.asked_at) >= ANSWERS_INTERVAL {
             self.intention.is_cut_off |= !is_heard;
             self.ask_anew(protocols, now);
         }
         if now.since(self.intention.since) < INTENTION_TIMEOUT {
-            let announced = self.intention.announced.saturating_add(1);
-            self.intention.announced = if is_heard { announced } else { 0 };
+            if is_heard && self.intention.is_final(now) && self.intention.announced < ANNOUNCEMENTS
+            {
+                self.intention.announced += 1;
+                if self.intention.announced < ANNOUNCEMENTS {
+                    self.ask_anew(protocols, now);
+                }
+            }
             self.broadcast = Broadcast::start(now + PAUSE);
         } else {
             self.end_intention();

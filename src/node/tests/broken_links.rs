@@ -142,6 +142,46 @@ fn founders_that_have_met_found_one_council_although_the_network_fails() {
     }
 }
 
+/// The first founder may have got all answers, and lead. The others cannot tell whether it has failed instead.
+#[test]
+fn founders_found_no_second_council_whenever_the_first_one_is_cut_off() {
+    for (count, write_ms) in [(2, 0), (3, 5), (3, 300), (9, 5)] {
+        for after_ms in (1_400..2_800).step_by(50) {
+            let mut cluster = founders_that_have_met(count);
+            cluster.hosts[0].write_time = Duration::from_millis(write_ms);
+            cluster.run(after_ms);
+            cluster.hosts[0].cut = true;
+            cluster.run(12_000);
+            let case = std::format!("{count} founders, {write_ms} ms a write, after {after_ms} ms");
+            assert!(cluster.count_leaders() <= 1, "{case}");
+            cluster.hosts[0].cut = false;
+            cluster.run_until(&case, |cluster| cluster.leader().is_some());
+        }
+    }
+}
+
+#[test]
+fn founders_have_to_wait_for_a_founder_whose_intention_was_final() {
+    assert_needed(
+        Rule::AwaitFinalFounder,
+        founders_found_no_second_council_whenever_the_first_one_is_cut_off,
+    );
+}
+
+#[test]
+fn founder_that_is_lost_after_its_final_intention_blocks_others_until_it_is_forgotten() {
+    let mut cluster = founders_that_have_met(3);
+    let is_final = |cluster: &Cluster| cluster.hosts[1].node.protocols.swim.must_answer(address(1));
+    cluster.run_until("the intention is final", is_final);
+    cluster.run(10);
+    cluster.remove(0);
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), None);
+    cluster.hosts[0].node.forget(cluster.now, address(1)).unwrap();
+    cluster.run(10_000);
+    assert!(cluster.leader().is_some());
+}
+
 #[test]
 fn founder_that_is_cut_off_while_its_disk_stores_the_council_gives_it_up() {
     for (write_secs, cut_after_ms) in [(2, 1_000), (15, 21_000)] {
@@ -150,6 +190,9 @@ fn founder_that_is_cut_off_while_its_disk_stores_the_council_gives_it_up() {
         cluster.run_until("host 1 founds a council", |cluster| cluster.hosts[0].node.is_founding());
         cluster.run(cut_after_ms);
         cluster.hosts[0].cut = true;
+        cluster.run(10_000);
+        // Otherwise, the others would wait for host 1.
+        cluster.hosts[1].node.forget(cluster.now, address(1)).unwrap();
         cluster.run(30_000);
         assert_eq!(cluster.count_leaders(), 1, "{write_secs} s");
         cluster.hosts[0].cut = false;

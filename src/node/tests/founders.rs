@@ -292,9 +292,9 @@ fn only_one_of_several_founders_founds_a_council() {
     }
 }
 
-/// The founder is paused while its disk stores the first version of its council. During the pause, another member
-/// founds a council. After the pause, the founder first learns that its own version is on the disk. Only then does it
-/// hear of the other council.
+/// The founder is paused while its disk stores the first version of its council. During the pause, an operator
+/// forgets it, and another member founds a council. After the pause, the founder first learns that its own version is
+/// on the disk. Only then does it hear of the other council.
 #[test]
 fn founder_that_is_paused_before_its_first_commit_founds_no_second_council() {
     let mut cluster = Cluster::new();
@@ -315,6 +315,8 @@ fn founder_that_is_paused_before_its_first_commit_founds_no_second_council() {
         }
     }
     let mut paused = cluster.remove(0);
+    cluster.run(10_000);
+    cluster.hosts[0].node.forget(cluster.now, address(1)).unwrap();
     cluster.run_until("another leader", |cluster| cluster.leader().is_some());
     paused.disk_hangs = false;
     cluster.hosts.push(paused);
