@@ -78,6 +78,15 @@ const ASK: Group = group(&[
 const TIMEOUT: Opt =
     Opt::new("timeout TIME", text!("how long to wait for an answer, such as 500ms; default: 10s"));
 
+/// For commands that run a program while this node holds a lease.
+const START_DELAY: Opt = Opt::new(
+    "start-delay TIME",
+    text!(
+        "wait this long before CMD starts with a new token, in case a busy node ends its CMD late; default: 0, but \
+         more under a CPU limit"
+    ),
+);
+
 const fn group(options: &'static [Opt]) -> Group {
     Group { options, topic: None }
 }
@@ -172,13 +181,16 @@ pub(super) static COMMANDS: [Command; 26] = [
         usage: "lead [OPTION ...] -- CMD [ARG ...]",
         summary: "run CMD while leading",
         options: &[
-            group(&[Opt::new(
-                "wait TIME",
-                text!(
-                    "give up if this node does not lead within TIME, such as 30s or 500ms; with 0, run CMD \
-                     at once or not at all; default: wait for ever"
+            group(&[
+                Opt::new(
+                    "wait TIME",
+                    text!(
+                        "give up if this node does not lead within TIME, such as 30s or 500ms; with 0, run CMD \
+                     only if it leads now; default: wait for ever"
+                    ),
                 ),
-            )]),
+                START_DELAY,
+            ]),
             ASK,
         ],
         operands: Operands::Program(0),
@@ -209,6 +221,7 @@ pub(super) static COMMANDS: [Command; 26] = [
                          them; default: wait for ever"
                     ),
                 ),
+                START_DELAY,
             ]),
             ASK,
         ],

@@ -14,7 +14,8 @@ use super::options::{Options, Value};
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
-    Answer, Certificate, Command, Lease, Outcome, Wrapper, start_delay, throttled_periods, wait,
+    Answer, Certificate, Command, Lease, Outcome, Wrapper, delay_for_cpu_limit, throttled_periods,
+    wait,
 };
 use crate::logger::complain;
 use crate::os::{self, Reason};
@@ -29,6 +30,9 @@ const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Voters usually elect a new leader within this time.
 const ELECTION_TIME: Duration = Duration::from_secs(5);
+
+/// After a start delay, a certificate has to leave this much time to start the command.
+const START_TIME: Duration = Duration::from_millis(10);
 
 /// The lease that the command needs.
 #[derive(Clone, Copy, Debug)]
@@ -68,12 +72,15 @@ pub(super) struct LeasedCommand {
     pub(super) path: SocketPath,
     /// The value of `--wait`.
     pub(super) timeout: Option<Duration>,
+    /// The value of `--start-delay`.
+    delay: Option<Duration>,
 }
 
 impl LeasedCommand {
     /// Checks the options and the command, and that there is an agent.
     pub(super) fn new(options: &Options) -> Result<Self, Failure> {
-        let timeout = options.last("wait").map(|value| parse_duration(&value)).transpose()?;
+        let duration = |name| options.last(name).map(|value| parse_duration(&value)).transpose();
+        let (timeout, delay) = (duration("wait")?, duration("start-delay")?);
         let words = options.program().filter(|words| words.pointers().len() > 1);
         let Some(words) = words else {
             return Err(Failure::usage(format_args!("no command given; put it after --")));
@@ -86,7 +93,7 @@ impl LeasedCommand {
         }
         let (_, path) = connection::connect_to_agent(options)?;
         let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
-        Ok(Self { command, wrapper, path, timeout })
+        Ok(Self { command, wrapper, path, timeout, delay })
     }
 
     /// Runs the command while this node holds the lease. If the command ends by itself, this process ends with the same
@@ -96,14 +103,14 @@ impl LeasedCommand {
         let (mut answered, mut has_run, mut has_been_late) = (false, false, false);
         // Since when the command has not run.
         let mut start = os::now();
-        // The fencing token for which the start delay is over.
-        let mut delayed_token = 0;
+        // The newest fencing token, and when the command may start with it.
+        let (mut delayed_token, mut start_at) = (0, Instant::ZERO);
         loop {
-            let mut held = self.wait_for_lease(lease, purpose, &mut answered, has_run)?;
+            let held = self.wait_for_lease(lease, purpose, &mut answered, has_run)?;
             if held.0 != delayed_token {
-                let Some(renewed) = self.wait_for_previous_holder(lease, held) else { continue };
-                (held, delayed_token) = (renewed, held.0);
+                (delayed_token, start_at) = (held.0, os::now() + self.start_delay());
             }
+            let Some(held) = self.renew_until(start_at, lease, held) else { continue };
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
@@ -112,11 +119,8 @@ impl LeasedCommand {
                 lease.release();
                 cannot_run(&command, error)
             });
-            if matches!(ended, Ok((Outcome::Lost(_), _))) && throttled_periods() > periods_before {
-                complain(format_args!(
-                    "a CPU limit has paused midge together with {command}. So midge may lose the lease, or end the \
-                     command late. Remove the limit, or set it for the command alone"
-                ));
+            if matches!(ended, Ok((Outcome::Lost(_), _))) {
+                self.report_delays(periods_before);
             }
             match ended? {
                 (Outcome::Exited(status), _) => os::exit(status.into()),
@@ -126,7 +130,10 @@ impl LeasedCommand {
                 // Too little was left of the lease when the command was about to start: midge or the agent was slow.
                 (Outcome::Lost(_), None) if !self.wrapper.has_started() => {
                     if !has_been_late {
-                        complain(format_args!("too little time was left to start {command}"));
+                        complain(format_args!(
+                            "too little time was left to start {command}: midge or its agent gets too little \
+                             processor time, or the lease is too short"
+                        ));
                     }
                     has_been_late = true;
                     let limit = |timeout: Duration| start + timeout.max(FIRST_ANSWER_TIMEOUT);
@@ -236,33 +243,57 @@ impl LeasedCommand {
         }
     }
 
-    /// Renews the lease until the [`start_delay`] is over. Returns the newest certificate, or `None` if this node has
-    /// lost the lease meanwhile.
-    fn wait_for_previous_holder(
-        &self,
-        lease: &mut dyn Lease,
-        (token, mut certificate): (u64, Certificate),
-    ) -> Option<(u64, Certificate)> {
-        let Self { command, wrapper, .. } = self;
-        let delay = start_delay();
-        let start_at = os::now() + delay;
-        if delay > ELECTION_TIME {
+    /// How long the command waits for the previous holder of the lease to end its own.
+    fn start_delay(&self) -> Duration {
+        let delay = self.delay.unwrap_or_else(delay_for_cpu_limit);
+        if self.delay.is_none() && delay > ELECTION_TIME {
             complain(format_args!(
-                "{command} starts in {} s: with such a low CPU limit, another node may need this long to end it",
+                "{} starts in {} s: with such a low CPU limit, another node may need this long to end it",
+                self.command,
                 delay.as_millis() / 1_000
             ));
         }
+        delay
+    }
+
+    /// Renews the lease until `start_at`. Returns the newest certificate, or `None` if this node has lost the lease
+    /// meanwhile, or has not been able to renew it.
+    fn renew_until(
+        &self,
+        start_at: Instant,
+        lease: &mut dyn Lease,
+        (token, mut certificate): (u64, Certificate),
+    ) -> Option<(u64, Certificate)> {
         while os::now() < start_at {
-            let sources = [Some(wrapper.signals.as_fd()), lease.source(), None];
-            wait(&wrapper.alarm, start_at, lease.poll_timeout(), sources);
+            let sources = [Some(self.wrapper.signals.as_fd()), lease.source(), None];
+            wait(&self.wrapper.alarm, start_at, lease.poll_timeout(), sources);
             self.handle_signals(lease);
-            match lease.poll(os::now()) {
+            let now = os::now();
+            match lease.poll(now) {
                 Some(Answer::Held(of, renewed)) if of == token => certificate = renewed,
-                Some(_) => return None,
-                None => {}
+                None if !certificate.is_ending(now + START_TIME) => {}
+                _ => return None,
             }
         }
         Some((token, certificate))
+    }
+
+    /// Warns after a lost lease if midge has been late, or a CPU limit has paused it since `periods_before`.
+    fn report_delays(&self, periods_before: u64) {
+        let Self { command, wrapper, .. } = self;
+        if throttled_periods() > periods_before {
+            complain(format_args!(
+                "a CPU limit has paused midge together with {command}. So midge may lose the lease, or end the \
+                 command late. Remove the limit, or set it for the command alone"
+            ));
+        }
+        if wrapper.overrun() > Duration::ZERO {
+            complain(format_args!(
+                "midge was paused or got no processor time, so {command} may have run for {} ms after the lease. To \
+                 allow for that, give all nodes a longer --start-delay",
+                wrapper.overrun().as_micros().div_ceil(1_000)
+            ));
+        }
     }
 
     /// Handles signals while the command does not run.

@@ -11,6 +11,7 @@ use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::{Pid, read, setsid, write};
 
+use super::priority::raise_priority;
 use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, Shared, wait};
 use crate::child::{next_ended, pipe, reap};
@@ -82,6 +83,7 @@ fn start_and_guard(
     unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"lease-guard".as_ptr(), 0, 0, 0) };
     tree::become_subreaper();
     os::lock_memory();
+    raise_priority();
     let mut sigchld = SigSet::empty();
     sigchld.add(nix::sys::signal::SIGCHLD);
     let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
@@ -99,7 +101,7 @@ fn start_and_guard(
     let (token, certificate) = held;
     // The child waits for the byte that `write` sends below, and then executes the command. If this process was paused
     // after the agent's answer, the lease may be over. Then the child must not get the byte.
-    if certificate.sigterm_at() <= os::now() + ALARM_MARGIN {
+    if certificate.is_ending(os::now()) {
         shared.set_outcome(Outcome::Lost(Loss::NotRenewed));
         return Ok(());
     }
@@ -118,6 +120,7 @@ fn start_and_guard(
         loss: Loss::NotRenewed,
     };
     guard.run(&sigchld, &alarm);
+    shared.note_end();
     Ok(())
 }
 
@@ -160,6 +163,7 @@ impl Guard<'_> {
                 true if sigkill_at > now + ALARM_MARGIN => (sigkill_at, next_check),
                 true => {
                     self.children.kill();
+                    self.shared.note_end();
                     let next = now + tree::kill_interval(round);
                     round += 1;
                     (next, next)
@@ -203,8 +207,7 @@ impl Guard<'_> {
         // If the new certificate ends earlier than the current one, the guard keeps the current one: both are valid.
         if certificate.sigterm_at() > self.certificate.sigterm_at() {
             self.certificate = certificate;
-            let takeover_at = certificate.takeover_at().as_micros();
-            self.shared.takeover_at.store(takeover_at, Ordering::Relaxed);
+            self.shared.set_certificate(&certificate);
         }
     }
 

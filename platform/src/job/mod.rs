@@ -17,9 +17,11 @@
 //! - If both are killed, the kernel kills the command (`PR_SET_PDEATHSIG`).
 //! - Both keep their memory in RAM. So they can end the command even if the disk with the midge program does not
 //!   answer.
+//! - Both raise their priority if they are allowed to. So a busy command does not keep them from the processor.
 
 mod command;
 mod guard;
+mod priority;
 mod throttling;
 mod tree;
 
@@ -41,7 +43,8 @@ use crate::monotonic::{Alarm, now_and_slept};
 use crate::os;
 
 pub(crate) use command::Command;
-pub(crate) use throttling::{start_delay, throttled_periods};
+use priority::raise_priority;
+pub(crate) use throttling::{delay_for_cpu_limit, throttled_periods};
 use tree::Children;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.
@@ -82,6 +85,11 @@ impl Certificate {
     /// Ends the certificate, because it was wrong. So SIGKILL is due at once.
     fn end(&mut self, now: Instant) {
         self.until = self.until.min(now);
+    }
+
+    /// Whether a command has to get SIGTERM by `now`.
+    pub(crate) fn is_ending(&self, now: Instant) -> bool {
+        self.sigterm_at() <= now + ALARM_MARGIN
     }
 
     /// When the command gets SIGTERM if the lease is not renewed.
@@ -268,6 +276,10 @@ impl AsFd for Signals {
 struct Shared {
     /// [`Certificate::takeover_at`], in microseconds.
     takeover_at: AtomicU64,
+    /// When the certificate ends, in microseconds.
+    until: AtomicU64,
+    /// When the processes of the command had ended, or first got SIGKILL, in microseconds; `u64::MAX` until then.
+    ended_at: AtomicU64,
     /// The process id of the command; -1 until the guard has started it.
     command: AtomicI32,
     /// The command has started. It does not start if too little of the lease is left by then.
@@ -300,12 +312,22 @@ impl Shared {
     }
 
     fn clear(&self) {
-        self.takeover_at.store(0, Ordering::Relaxed);
+        self.ended_at.store(u64::MAX, Ordering::Relaxed);
         self.command.store(-1, Ordering::Relaxed);
         self.has_started.store(false, Ordering::Relaxed);
         self.is_ending.store(false, Ordering::Relaxed);
         self.has_leftovers.store(false, Ordering::Relaxed);
         self.outcome.store(0, Ordering::Relaxed);
+    }
+
+    fn set_certificate(&self, certificate: &Certificate) {
+        self.takeover_at.store(certificate.takeover_at().as_micros(), Ordering::Relaxed);
+        self.until.store(certificate.until.as_micros(), Ordering::Relaxed);
+    }
+
+    /// All processes of the command have ended, or have got SIGKILL.
+    fn note_end(&self) {
+        self.ended_at.fetch_min(os::now().as_micros(), Ordering::Relaxed);
     }
 
     fn set_outcome(&self, outcome: Outcome) {
@@ -347,12 +369,23 @@ impl Wrapper {
         tree::become_subreaper();
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
         os::lock_memory();
+        raise_priority();
         Ok(Self { signals, alarm, shared })
     }
 
     /// Whether the last [`run`](Self::run) has started its command.
     pub(crate) fn has_started(&self) -> bool {
         self.shared.has_started.load(Ordering::Relaxed)
+    }
+
+    /// For how long the command of the last [`run`](Self::run) may have gone on after its last certificate.
+    pub(crate) fn overrun(&self) -> Duration {
+        let read = |at: &AtomicU64| Instant::from_micros(at.load(Ordering::Relaxed));
+        if self.has_started() {
+            read(&self.shared.ended_at).since(read(&self.shared.until))
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Runs the command while the lease is held, and returns when all processes of the command have ended. If the
@@ -371,8 +404,7 @@ impl Wrapper {
         // This process may already have children, and must not kill them. A shell may have started them before it
         // executed midge. Or midge is the first process of a container, which gets all orphans.
         let children = Children::open()?;
-        let takeover_at = held.1.takeover_at().as_micros();
-        self.shared.takeover_at.store(takeover_at, Ordering::Relaxed);
+        self.shared.set_certificate(&held.1);
         let (signal_pipe, to_guard) = pipe()?;
         // An empty pipe must not block the guard, and a full one must not block the wrapper.
         for end in [&signal_pipe, &to_guard] {
@@ -449,6 +481,8 @@ impl Wrapper {
                 return Ok((outcome, stop));
             }
             if guard_ended.is_some() || is_late {
+                children.kill();
+                self.shared.note_end();
                 children.kill_and_wait(&self.alarm);
                 lease.release();
                 let of_guard = guard_ended.map_or(Outcome::Lost(Loss::NotRenewed), Outcome::from);

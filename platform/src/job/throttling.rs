@@ -21,7 +21,7 @@ const LONGEST_DELAY: Duration = Duration::from_secs(30);
 
 /// How long a command has to wait after this node has got the lease; zero without a CPU limit. The previous holder
 /// probably has the same limit, and its guard may be this late.
-pub(crate) fn start_delay() -> Duration {
+pub(crate) fn delay_for_cpu_limit() -> Duration {
     let mut space = [0; 4_096];
     longest_delay(read_text("/proc/self/cgroup", &mut space), ROOT)
 }

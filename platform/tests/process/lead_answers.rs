@@ -69,6 +69,10 @@ fn command_that_could_not_start_in_time_has_not_run() {
         });
         let output = midge(&["lead", "--api", &agent.api(), "--wait", "0", "--", "echo", "run"]);
         assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(124), ""), "{leads}");
-        assert_eq!(stderr(&output), "midge: too little time was left to start `echo`\n");
+        assert_eq!(
+            stderr(&output),
+            "midge: too little time was left to start `echo`: midge or its agent gets too little processor time, or \
+             the lease is too short\n"
+        );
     }
 }

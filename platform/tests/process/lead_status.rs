@@ -579,3 +579,52 @@ fn lead_warns_only_if_a_cpu_limit_has_paused_it_before_it_ends_the_command() {
         });
     }
 }
+
+#[test]
+fn midge_raises_its_priority_but_not_that_of_the_command() {
+    // The tests themselves may run with another priority.
+    let reset = "ulimit -Sr 0; exec nice -n $((0 - $(nice)))";
+    let probe = Command::new("sh").args(["-c", &format!("{reset} nice -n -20 nice")]).output();
+    if stdout(&probe.unwrap()) != "-20\n" {
+        return skip("own-priority");
+    }
+    let council = council_of_one();
+    // The fields 19 and 41 are the nice value and the policy (proc_pid_stat(5)): first of the guard, then of the job.
+    let job = "cut -d' ' -f19,41 /proc/$PPID/stat /proc/$$/stat";
+    for (prefix, expected) in [("", "-20 0\n0 0\n"), ("nice -n 5", "5 0\n5 0\n")] {
+        let script = format!(r#"{reset} {prefix} "$MIDGE" lead --api "$API" -- sh -c "$JOB""#);
+        let output = shell(&council.agents[0], &script).env("JOB", job).output().unwrap();
+        assert_eq!(stdout(&output), expected, "{prefix}: {}", stderr(&output));
+    }
+}
+
+/// The command pauses both processes of midge, and resumes them after the lease.
+#[test]
+fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
+    let council = council_of_one();
+    let job = r#"midge="$PPID $(cut -d' ' -f4 /proc/$PPID/stat)"; kill -STOP $midge; sleep 6; kill -CONT $midge
+        exec sleep 60"#;
+    let script = r#""$MIDGE" lead --api "$API" --wait 0 -- sh -c "$JOB""#;
+    let output = shell(&council.agents[0], script).env("JOB", job).output().unwrap();
+    assert!(stderr(&output).contains("ms after the lease"), "{output:?}");
+}
+
+/// The agent is paused until the start delay and the lease of the lock are over.
+#[test]
+fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
+    let council = council_of_one();
+    let agent = &council.agents[0];
+    let script = r#"exec "$MIDGE" lock job --api "$API" --start-delay 5 -- echo started"#;
+    let mut lock = Running::start(shell(agent, script).stdout(Stdio::piped()));
+    eventually("the lock is held", || {
+        let locks = agent.client(&["locks"]);
+        if stdout(&locks).contains("job") { Ok(()) } else { Err(format!("{locks:?}")) }
+    });
+    sleep(Duration::from_millis(300));
+    agent.signal(Signal::SIGSTOP);
+    sleep(Duration::from_secs(6));
+    agent.signal(Signal::SIGCONT);
+    let mut output = String::new();
+    lock.stdout.take().unwrap().read_to_string(&mut output).unwrap();
+    assert_eq!(output, "started\n");
+}
