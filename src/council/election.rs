@@ -180,9 +180,19 @@ impl Council {
         let has_pre_voted = |id| self.election.has_pre_vote(id);
         if self.election.candidate_since().is_some() && self.is_elected_by(&has_voted) {
             self.become_leader(now);
-        } else if self.role == Role::PreCandidate && self.is_elected_by(&has_pre_voted) {
+        } else if self.role == Role::PreCandidate
+            && self.is_elected_by(&has_pre_voted)
+            && !self.has_lesser_founder()
+        {
             self.start_election(now);
         }
+    }
+
+    /// Whether this node founds a council together with a node that has a lesser id. Only the founder with the least id
+    /// becomes a candidate: a founding needs all votes, so a second candidate would spoil the election.
+    fn has_lesser_founder(&self) -> bool {
+        let mut founders = self.record.state.configuration.voters();
+        self.is_founding() && founders.any(|founder| founder.id < self.settings.me.id)
     }
 
     /// Whether this node and the voters that agree are a quorum. During the founding of a council, all founders have to

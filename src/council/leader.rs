@@ -26,7 +26,9 @@ impl Council {
         if self.claim(now).is_ok() {
             self.attendance.note_leader(now.mono, &self.record.state.constants);
         }
-        if self.has_committed_in_term() && self.is_acknowledged_in_time(now) {
+        let width = self.window_width(now);
+        if self.has_committed_in_term() && self.has_quorum(&|id| self.can_sustain_lease(id, width))
+        {
             self.leadership.note_lease();
         }
     }
@@ -108,14 +110,31 @@ impl Council {
         self.lease_end().mono > now.mono
     }
 
+    /// Whether the newest acknowledgement of this voter came early enough for a lease without gaps. `width` is that of
+    /// the time window.
+    fn can_sustain_lease(&self, id: u64, width: Duration) -> bool {
+        let constants = &self.record.state.constants;
+        id == self.settings.me.id
+            || self
+                .peers
+                .get(id)
+                .is_some_and(|peer| peer.number != 0 && !peer.answers_late(constants, width))
+    }
+
     /// Whether this new leader still needs voters to store its first version. It may need them after the commit, too:
-    /// the quorum that has stored the version may be too distant for a lease. But if the other voters that have stored
-    /// it are a quorum, this leader may be the distant one, and they can elect another.
+    /// the quorum that has stored the version may be too distant for a lasting lease. Then it waits only if the voters
+    /// that may still be writing could give it one. Otherwise this leader may be the distant one.
     fn awaits_first_writes(&self) -> bool {
-        let has_stored =
-            |id| self.peers.get(id).is_some_and(|peer| peer.accepted.term == self.record.term);
+        let may_be_writing = |id| {
+            let peer = self.peers.get(id);
+            peer.is_some_and(|it| it.accepted.term < self.record.term && !it.gossip.seems_dead)
+        };
+        let may_help = |id| may_be_writing(id) || self.can_sustain_lease(id, Duration::ZERO);
+        let mut voters = self.record.state.configuration.voters();
         !self.has_committed_in_term()
-            || !self.leadership.has_had_lease() && !self.has_quorum(&has_stored)
+            || !self.leadership.has_had_lease()
+                && voters.any(|voter| may_be_writing(voter.id))
+                && self.has_quorum(&may_help)
     }
 
     /// When this leader steps down if no more heartbeats are acknowledged. This is the end of its lease in monotonic
@@ -155,6 +174,10 @@ impl Council {
         // A leader that may not vote steps down, so that another node can lead. For example, a node that needs a
         // bounded clock may not vote without one.
         if is_transfer_over || !self.may_vote(now) || self.is_lease_lost(now) {
+            if self.is_too_distant(now) {
+                // The near voters may have slower disks, so this node could win one election after another.
+                self.election.set_earliest(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
+            }
             return self.step_down(now);
         }
         if self.leadership.end_check_until().is_some_and(|until| now.mono >= until) {
@@ -169,6 +192,14 @@ impl Council {
             self.leadership.note_repetition();
             self.repeat_heartbeat(now);
         }
+    }
+
+    /// Whether this new leader has had no lease without gaps, because a quorum answers it too late.
+    fn is_too_distant(&self, now: &Now) -> bool {
+        let is_late = |id| id == self.settings.me.id || self.answers_late(now, id);
+        self.has_committed_in_term()
+            && !self.leadership.has_had_lease()
+            && self.has_quorum(&is_late)
     }
 
     /// Rule 10: whether this leader has to step down because its lease is over. While `leadership_ends_at` gives the

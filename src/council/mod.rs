@@ -389,13 +389,11 @@ impl Council {
         now.since(last.max(self.leadership.elected_at())) < span
     }
 
-    /// Whether the newest acknowledgement of a voter arrived so late that the lease may end before the next one
-    /// arrives. If this goes on, the leader replaces that voter (rule 7, "Distant voters").
+    /// Whether a voter [answers late](local::Peer::answers_late). If this goes on, the leader replaces that voter (rule
+    /// 7, "Distant voters").
     pub(crate) fn answers_late(&self, now: &Now, id: u64) -> bool {
-        let pause = self.record.state.constants.repetition_interval() + self.window_width(now);
-        let is_late =
-            |peer: &local::Peer| peer.number != 0 && peer.heard_at + pause >= peer.lease_end.mono;
-        self.peers.get(id).is_some_and(is_late)
+        let (constants, width) = (&self.record.state.constants, self.window_width(now));
+        self.peers.get(id).is_some_and(|peer| peer.answers_late(constants, width))
     }
 
     /// Always true outside of tests.

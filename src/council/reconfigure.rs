@@ -212,7 +212,7 @@ impl Council {
             Stage::Learning if self.has_committed_all() && self.can_learners_join(now) => {
                 self.propose_joint_configuration(now);
             }
-            Stage::Joint(_) if is_overdue && self.may_abandon_change() => {
+            Stage::Joint { .. } if is_overdue && self.may_abandon_change() => {
                 if self.has_slow_old_voters() && self.is_acknowledged_in_time(now) {
                     self.change.extend_step(now.mono + Constants::LONGEST_RESEND_INTERVAL);
                 }
@@ -227,7 +227,11 @@ impl Council {
 
     /// Whether a voter is about to leave, or this leader to stop.
     fn is_change_urgent(&self) -> bool {
-        self.is_any_voter_leaving() || self.participation.is_stopping
+        self.is_any_voter_leaving() || self.is_stopping()
+    }
+
+    pub(crate) const fn is_stopping(&self) -> bool {
+        self.participation.is_stopping
     }
 
     /// This node is about to stop. A change of voters has to end before that.
@@ -258,7 +262,7 @@ impl Council {
     /// Whether this leader can still abandon a change of voters: it has proposed the joint configuration itself, in
     /// this term, and the joint configuration is not committed.
     pub(super) fn may_abandon_change(&self) -> bool {
-        matches!(self.change.stage(), Stage::Joint(id) if self.committed < id)
+        matches!(self.change.stage(), Stage::Joint { version, .. } if self.committed < version)
     }
 
     /// Whether this node leads, and has proposed a version after its first one that is not committed yet.

@@ -310,8 +310,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether the process may exit after [`stop`](Self::stop). It may exit when this node does not lead, when no other
-    /// node can take over, or after 5 s. A leader that has not committed its newest replicated state waits for up to
-    /// 30 s, or for a lease and 25 s if that is longer.
+    /// node can take over, or after 5 s. A leader that has not committed its newest replicated state, or can still
+    /// transfer its leadership, waits for up to 30 s, or for a lease and 25 s if that is longer.
     #[must_use]
     pub fn may_stop(&self) -> bool {
         self.tasks.shutdown == Shutdown::Done

@@ -90,6 +90,8 @@ struct Cluster {
     walls: List<[u8; 2]>,
     /// Hosts that receive datagrams, but whose own datagrams are lost.
     mute: List<u8>,
+    /// Hosts that send datagrams, but receive none.
+    deaf: List<u8>,
     /// The distant hosts, and how long datagrams from and to each of them travel. Between two of them, the times add
     /// up.
     distant: List<(u8, Duration)>,
@@ -111,6 +113,7 @@ impl Cluster {
             need_clocks: List::new(),
             walls: List::new(),
             mute: List::new(),
+            deaf: List::new(),
             distant: List::new(),
             travelling: List::new(),
             first_release: List::new(),
@@ -212,7 +215,8 @@ impl Cluster {
             for (from, to, bytes) in under_way {
                 let ends = [from, to].map(|address: Address| address.octets()[15]);
                 let is_between = |wall: &[u8; 2]| ends.iter().all(|end| wall.contains(end));
-                if self.walls.iter().any(is_between) || self.mute.contains(&ends[0]) {
+                let is_lost = self.mute.contains(&ends[0]) || self.deaf.contains(&ends[1]);
+                if is_lost || self.walls.iter().any(is_between) {
                     continue;
                 }
                 let is_receiver = |host: &&mut Host| host.address == to && !host.cut;

@@ -231,10 +231,11 @@ impl<const N: usize> Review<'_, N> {
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { self.target() });
         }
+        let is_going = self.is_leaving || self.protocols.council.is_stopping();
         match choose_voters(me, voters, self.target(), self.eligible, &members) {
-            // The machine of a leader that leaves may be switched off at any time. So the council must not depend on
-            // this node alone if another member stays.
-            Some(alone) if self.is_leaving && alone.len() == 1 => successors(1).or(Some(alone)),
+            // The machine of a leader that leaves or stops may be switched off at any time. So the council must not
+            // depend on this node alone if another member stays.
+            Some(alone) if is_going && alone.len() == 1 => successors(1).or(Some(alone)),
             chosen => chosen,
         }
     }

@@ -19,7 +19,7 @@ pub(crate) struct Transfer {
 pub(crate) struct Leadership {
     pub(crate) lease: Lease,
     elected_at: Instant,
-    /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease.
+    /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease without gaps.
     has_had_lease: bool,
     /// When this leader last committed a shorter lease. If it has committed none, this is the time of its election.
     /// While a shorter lease is proposed but not committed, this is [`Instant::FAR_FUTURE`].

@@ -2,13 +2,14 @@
 
 use heapless::Vec;
 
+use crate::council::Constants;
 use crate::council::configuration::{Configuration, Voter};
 use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
 use crate::council::promise::NO_TRUE_TIME;
 use crate::council::term::Version;
 use crate::limits::COUNCIL_PEERS;
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 
 /// Another voter, a learner, or a voter that has just been removed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -72,6 +73,13 @@ impl Peer {
             is_elsewhere: false,
             heard_at: Instant::ZERO,
         }
+    }
+
+    /// Whether its newest acknowledgement arrived so late that the lease may end before the next one arrives. `width`
+    /// is that of the leader's time window.
+    pub(crate) fn answers_late(&self, constants: &Constants, width: Duration) -> bool {
+        let next_at = self.heard_at + constants.repetition_interval();
+        self.number != 0 && next_at + width >= self.lease_end.mono
     }
 
     pub(crate) const fn status(&self) -> PeerStatus {

@@ -14,9 +14,6 @@ pub(crate) struct VoterChange {
     stage: Stage,
     /// The deadline of the stage.
     until: Instant,
-    /// The deadline of [`Stage::Joint`] is not extended beyond this instant.
-    latest: Instant,
-    is_extended: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -24,8 +21,14 @@ pub(crate) enum Stage {
     None,
     /// The learners receive the replicated state. Nothing is proposed yet.
     Learning,
-    /// This leader has proposed the joint configuration, in this version of the replicated state.
-    Joint(Version),
+    /// This leader has proposed the joint configuration.
+    Joint {
+        /// The version of the replicated state that has it.
+        version: Version,
+        /// The deadline is not extended beyond this instant.
+        latest: Instant,
+        is_extended: bool,
+    },
     /// The new configuration is proposed. The departing voters receive it when it is committed.
     Final,
 }
@@ -36,32 +39,16 @@ impl VoterChange {
         departing: Voters::new(),
         stage: Stage::None,
         until: Instant::ZERO,
-        latest: Instant::ZERO,
-        is_extended: false,
     };
 
     pub(crate) const fn learning(target: Voters, until: Instant) -> Self {
-        Self {
-            target,
-            departing: Voters::new(),
-            stage: Stage::Learning,
-            until,
-            latest: until,
-            is_extended: false,
-        }
+        Self { target, departing: Voters::new(), stage: Stage::Learning, until }
     }
 
     /// The change in [`Stage::Final`]. The leader cannot abandon it any more, so there is no deadline before the
     /// commit.
     pub(crate) const fn last_step(target: Voters, departing: Voters) -> Self {
-        Self {
-            target,
-            departing,
-            stage: Stage::Final,
-            until: Instant::FAR_FUTURE,
-            latest: Instant::ZERO,
-            is_extended: false,
-        }
+        Self { target, departing, stage: Stage::Final, until: Instant::FAR_FUTURE }
     }
 
     /// Call this when a version is committed. If it has the new configuration, the leader sends it to the departing
@@ -74,7 +61,7 @@ impl VoterChange {
 
     /// Brings the deadline of the first or second step forward to `until`.
     pub(crate) fn limit_step(&mut self, until: Instant) {
-        if matches!(self.stage, Stage::Learning | Stage::Joint(_)) {
+        if matches!(self.stage, Stage::Learning | Stage::Joint { .. }) {
             self.until = self.until.min(until);
         }
     }
@@ -85,17 +72,19 @@ impl VoterChange {
         until: Instant,
         latest: Instant,
     ) {
-        self.stage = Stage::Joint(version);
-        (self.until, self.latest) = (until, latest);
+        self.stage = Stage::Joint { version, latest, is_extended: false };
+        self.until = until;
     }
 
     /// Moves the deadline to `until`, or as near to it as allowed.
     pub(crate) fn extend_step(&mut self, until: Instant) {
-        (self.until, self.is_extended) = (until.min(self.latest), true);
+        if let Stage::Joint { latest, is_extended, .. } = &mut self.stage {
+            (self.until, *is_extended) = (until.min(*latest), true);
+        }
     }
 
     pub(crate) const fn is_extended(&self) -> bool {
-        self.is_extended
+        matches!(self.stage, Stage::Joint { is_extended: true, .. })
     }
 
     pub(crate) const fn stage(&self) -> Stage {

@@ -62,8 +62,7 @@ impl Announcements {
         now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        let mut direct =
-            self.poll_answer(protocols, now).or_else(|| self.poll_voter_to_tell(protocols));
+        let mut direct = self.poll_answer(protocols).or_else(|| self.poll_voter_to_tell(protocols));
         if direct.is_none() && self.successor.leader_to_tell.is_some() {
             direct = self.poll_successor_news(protocols);
         }
@@ -74,7 +73,7 @@ impl Announcements {
         if now < self.broadcast.poll_timeout() {
             return false;
         }
-        let founding = self.founding_announcement(protocols, now);
+        let founding = self.founding_announcement(protocols);
         // Nothing is left to announce if the founder has given up, or the leader has stepped down.
         let is_needed = founding.is_some() || protocols.council.role() == Role::Leader;
         let is_receiver =

@@ -4,8 +4,9 @@
 //! same time" in `docs/council.md`. A founder that is cut off would not learn that it has to give way. So it also needs
 //! answers from a majority of the founders that it has met.
 //!
-//! A founder may be cut off right after these answers, and found its council unnoticed. So its intention is *final*
-//! when it asks for them. A node that has given way to a final intention needs the answer of that founder, too.
+//! A founder may be cut off right after these answers, and found its council unnoticed. So when it has had a majority
+//! once, its intention becomes *final*, and it asks again. A node that has received a final intention needs the answer
+//! of that founder, too.
 
 use super::Announcements;
 use super::broadcast::Broadcast;
@@ -19,9 +20,9 @@ use crate::time::{Duration, Instant};
 /// A founder announces its intention for at least this long before it founds the council.
 const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(1);
 
-/// From this time after its first announcement, the intention of a founder is final, and it asks other founders for
-/// answers. If it fails before, the others do not wait for it.
-const FINAL_AFTER: Duration = Duration::from_millis(550);
+/// A founder asks other founders for answers from this time after its first announcement. So its intention is final
+/// only shortly before it founds the council: if it fails earlier, others do not wait for it.
+const ASK_AFTER: Duration = Duration::from_millis(400);
 
 /// While its disk stores the new council, a founder needs new answers this often.
 const ANSWERS_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,6 +53,8 @@ pub(super) struct Intention {
     since: Instant,
     /// This node announces no intention before this instant.
     retry_at: Instant,
+    /// This node may found its council without another message to some members.
+    is_final: bool,
     /// How many times this node has announced its final intention to all members, and has got enough answers.
     announced: u8,
     /// Since when this node has collected the present answers.
@@ -71,6 +74,7 @@ impl Intention {
         cluster: 0,
         since: Instant::ZERO,
         retry_at: Instant::ZERO,
+        is_final: false,
         announced: 0,
         asked_at: Instant::ZERO,
         is_cut_off: false,
@@ -82,16 +86,19 @@ impl Intention {
     pub(super) fn is_yielding(&self, now: Instant) -> bool {
         now < self.yields_until
     }
-
-    fn is_final(&self, now: Instant) -> bool {
-        now.since(self.since) >= FINAL_AFTER
-    }
 }
 
 /// Whether a member may be about to found a council. Founders draw their ids from the lower half. This includes
 /// [`NOBODY`], which a member has until its details arrive.
 fn may_found(member: &Member<'_>) -> bool {
     !member.own && member.state != State::Left && member.id <= node_id(u64::MAX, true)
+}
+
+/// Whether this node has received a final intention from the member.
+fn may_have_founded<const N: usize>(protocols: &Protocols<N>, member: &Member<'_>) -> bool {
+    may_found(member)
+        && protocols.swim.must_answer(member.address)
+        && protocols.council.follows(Rule::AwaitFinalFounder)
 }
 
 fn has_answered<const N: usize>(protocols: &Protocols<N>, member: &Member<'_>) -> bool {
@@ -101,32 +108,27 @@ fn has_answered<const N: usize>(protocols: &Protocols<N>, member: &Member<'_>) -
 impl Announcements {
     /// Whether enough founders have answered this node: a majority, and each that may have founded a council unnoticed.
     fn is_heard<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        let is_missing = |it: &Member<'_>| {
-            self.counts_as_founder(it)
-                && protocols.swim.must_answer(it.address)
-                && !has_answered(protocols, it)
-        };
+        let is_missing =
+            |it: &Member<'_>| may_have_founded(protocols, it) && !has_answered(protocols, it);
         // Once this node has begun to found its council, those founders have answered that they have none.
         let awaits_founder = !protocols.council.can_give_up_founding()
-            && protocols.council.follows(Rule::AwaitFinalFounder)
             && protocols.swim.members(0).any(|(_, member)| is_missing(&member));
         !awaits_founder && self.is_majority(protocols, &|it| has_answered(protocols, it))
     }
 
-    /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
-    /// a council: then an operator may have stopped the members of that council, in order to start over.
-    fn counts_as_founder(&self, member: &Member<'_>) -> bool {
-        may_found(member) && (member.is_live() || self.remembered_cluster() == 0)
-    }
-
     /// Whether this node and the founders that `agree` are a majority of the founders whose ids it knows. Of two
     /// equal halves, the one with the least id counts as the majority.
+    ///
+    /// Failed founders count, because this node may be cut off from them. They do not count if a member has remembered
+    /// a council: then an operator may have stopped the members of that council, in order to start over.
     fn is_majority<const N: usize>(
         &self,
         protocols: &Protocols<N>,
         agrees: &dyn Fn(&Member<'_>) -> bool,
     ) -> bool {
-        let counts = |it: &Member<'_>| it.id != NOBODY && self.counts_as_founder(it);
+        let counts = |it: &Member<'_>| {
+            it.id != NOBODY && may_found(it) && (it.is_live() || self.remembered_cluster() == 0)
+        };
         let (mut founders, mut agreeing, mut least) = (1, 1, (protocols.council.me().id, true));
         for (_, member) in protocols.swim.members(0).filter(|(_, member)| counts(member)) {
             founders += 1;
@@ -151,7 +153,14 @@ impl Announcements {
             if now < self.intention.retry_at {
                 return false;
             }
-            self.intention = Intention { cluster, since: now, announced: 0, ..self.intention };
+            self.intention =
+                Intention { cluster, since: now, is_final: false, announced: 0, ..self.intention };
+            self.broadcast = Broadcast::start(now);
+            self.ask_anew(protocols, now);
+        }
+        let is_due = now.since(self.intention.since) >= ASK_AFTER;
+        if !self.intention.is_final && is_due && self.is_heard(protocols) {
+            self.intention.is_final = true;
             self.broadcast = Broadcast::start(now);
             self.ask_anew(protocols, now);
         }
@@ -183,7 +192,7 @@ impl Announcements {
         now: Instant,
         member: &Member<'_>,
     ) -> bool {
-        self.intention.is_final(now)
+        now.since(self.intention.since) >= ASK_AFTER
             && may_found(member)
             && !protocols.swim.has_answered(member.address)
     }
@@ -198,7 +207,6 @@ impl Announcements {
     pub(super) fn founding_announcement<const N: usize>(
         &self,
         protocols: &Protocols<N>,
-        now: Instant,
     ) -> Option<Announcement> {
         let is_needed = self.intention.cluster != 0 && !self.latest.is_some();
         is_needed.then(|| Announcement {
@@ -206,28 +214,49 @@ impl Announcements {
             leader_id: NOBODY,
             id: Version {
                 term: protocols.council.record().term.next(),
-                seq: self.intention.is_final(now).into(),
+                seq: self.intention.is_final.into(),
             },
             promise_ms: 0,
             addresses: [protocols.own_address()].into_iter().collect(),
         })
     }
 
-    /// Handles the intention of another node, the `founder`. This node answers in two cases: it knows of a council, or
-    /// it has announced its own intention and has the lesser address. Otherwise it gives way.
+    /// Handles the intention of a `founder`, which that founder or another member has sent.
     pub(super) fn handle_intention<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
         from: Address,
         founder: Address,
-        is_final: bool,
+        intention: &Announcement,
+    ) {
+        let is_final = intention.is_final_intention();
+        if is_final && founder == from {
+            protocols.swim.require_answer(founder);
+        }
+        // Another member passes a final intention on only if that founder may have a council already.
+        let is_race = !is_final || founder == from;
+        self.answer_or_give_way(protocols, now, from, is_race.then_some(founder));
+        if founder == from {
+            self.name_other_founder(protocols, now, founder, intention);
+        }
+    }
+
+    /// This node answers an intention in two cases: it knows of a council, or it has announced its own intention and
+    /// has a lesser address than its `competitor`. Otherwise it gives way.
+    fn answer_or_give_way<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        from: Address,
+        competitor: Option<Address>,
     ) {
         let council = &mut protocols.council;
         let can_give_up = council.can_give_up_founding();
         let is_in_council = council.has_council() || council.awaits_state();
         let knows_council = self.latest.is_some() || is_in_council && !can_give_up;
-        let goes_first = self.intention.cluster != 0 && council.me().address < founder;
+        let goes_first =
+            self.intention.cluster != 0 && competitor.is_some_and(|it| council.me().address < it);
         if knows_council || goes_first {
             self.send_announcement_to(from);
             return;
@@ -238,25 +267,34 @@ impl Announcements {
             let clocks = protocols.clocks(now);
             protocols.council.leave_council(&clocks);
         }
-        if is_final && founder == from {
-            protocols.swim.require_answer(founder);
-        }
     }
 
-    /// Notes an intention that its `founder` has sent. Two founders may reach this node, but not each other. So if
-    /// another one goes first, this node tells `founder` of it.
-    pub(super) fn compare_founders(
+    /// Tells `founder` of another founder that may not have reached it: one that may have founded a council and is
+    /// silent now, or one that goes first.
+    fn name_other_founder<const N: usize>(
         &mut self,
+        protocols: &Protocols<N>,
         now: Instant,
         founder: Address,
         intention: &Announcement,
     ) {
+        let is_yielding = self.is_yielding(now);
+        let mut pass_on = |other: Address, is_final: bool| {
+            let id = Version { seq: is_final.into(), ..intention.id };
+            let addresses = [other].into_iter().collect();
+            self.passed_on = Some((founder, Announcement { id, addresses, ..*intention }));
+        };
+        let is_silent = |it: &Member<'_>| it.state != State::Alive && it.address != founder;
+        let mut members = protocols.swim.members(0).map(|(_, member)| member);
         let (first, heard_at) = self.intention.first_founder;
-        if first != Address::NONE && first < founder && now.since(heard_at) < YIELD_TIME {
-            let addresses = [first].into_iter().collect();
-            self.passed_on = Some((founder, Announcement { addresses, ..*intention }));
-        } else {
-            self.intention.first_founder = (founder, now);
+        if let Some(silent) = members.find(|it| is_silent(it) && may_have_founded(protocols, it)) {
+            pass_on(silent.address, true);
+        } else if is_yielding {
+            if first != Address::NONE && first < founder && now.since(heard_at) < YIELD_TIME {
+                pass_on(first, false);
+            } else {
+                self.intention.first_founder = (founder, now);
+            }
         }
     }
 
@@ -270,7 +308,6 @@ impl Announcements {
     pub(super) fn poll_answer<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
-        now: Instant,
     ) -> Option<(Address, Announcement)> {
         let member = core::mem::replace(&mut self.intention.member_to_tell, Address::NONE);
         if member == Address::NONE || member == protocols.own_address() {
@@ -280,7 +317,7 @@ impl Announcements {
         // `latest` may still name this node as the leader, although it leads no more. Other members would believe that,
         // so they get an announcement without a leader.
         let is_over = self.is_leadership_over || self.is_former_leader(council);
-        let answer = self.founding_announcement(protocols, now).unwrap_or_else(|| {
+        let answer = self.founding_announcement(protocols).unwrap_or_else(|| {
             if self.latest.is_some() && !is_over {
                 self.latest.clone()
             } else {
@@ -307,8 +344,7 @@ impl Announcements {
             self.ask_anew(protocols, now);
         }
         if now.since(self.intention.since) < INTENTION_TIMEOUT {
-            if is_heard && self.intention.is_final(now) && self.intention.announced < ANNOUNCEMENTS
-            {
+            if is_heard && self.intention.is_final && self.intention.announced < ANNOUNCEMENTS {
                 self.intention.announced += 1;
                 if self.intention.announced < ANNOUNCEMENTS {
                     self.ask_anew(protocols, now);

@@ -225,16 +225,7 @@ impl Announcements {
         }
         if is_intention {
             if let Some(founder) = member {
-                self.handle_intention(
-                    protocols,
-                    now,
-                    from,
-                    founder,
-                    announcement.is_final_intention(),
-                );
-                if founder == from && self.is_yielding(now) {
-                    self.compare_founders(now, founder, &announcement);
-                }
+                self.handle_intention(protocols, now, from, founder, &announcement);
             }
             return;
         }

@@ -115,10 +115,11 @@ fn founders_that_have_met(count: u8) -> Cluster {
 
 #[test]
 fn founders_that_have_met_found_one_council_although_the_network_fails() {
-    let faults: [fn(&mut Cluster); 4] = [
+    let faults: [fn(&mut Cluster); 5] = [
         |cluster| cluster.hosts[0].cut = true,
         |cluster| cluster.hosts[4].cut = true,
         |cluster| cluster.mute.push(1),
+        |cluster| cluster.deaf.push(1),
         |cluster| {
             cluster.walls = (1..=2).flat_map(|few| (3..=5).map(move |it| [few, it])).collect()
         },
@@ -131,7 +132,7 @@ fn founders_that_have_met_found_one_council_although_the_network_fails() {
             cluster.run(40_000);
             assert_eq!(cluster.count_leaders(), 1, "fault {number} after {after_ms} ms");
             cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-            (cluster.mute, cluster.walls) = Default::default();
+            (cluster.mute, cluster.deaf, cluster.walls) = Default::default();
             cluster.run(40_000);
             assert_eq!(
                 cluster.count_leaders(),
@@ -180,6 +181,62 @@ fn founder_that_is_lost_after_its_final_intention_blocks_others_until_it_is_forg
     cluster.hosts[0].node.forget(cluster.now, address(1)).unwrap();
     cluster.run(10_000);
     assert!(cluster.leader().is_some());
+}
+
+/// Host 1 has a disk that takes 300 ms a write, and is writing the first version of its council.
+fn founder_before_its_first_commit() -> Cluster {
+    let mut cluster = founders_that_have_met(3);
+    cluster.hosts[0].write_time = Duration::from_millis(300);
+    cluster.run_until("a version", |cluster| cluster.hosts[0].node.council().has_council());
+    cluster.run(100);
+    cluster
+}
+
+#[test]
+fn founders_wait_for_one_that_has_restarted_with_its_council_and_is_cut_off() {
+    for cut_after_ms in [100, 1_000, 3_000] {
+        let mut cluster = founder_before_its_first_commit();
+        // The write reaches the disk, and the process dies before it learns so.
+        let (.., record) = cluster.remove(0).write.unwrap();
+        cluster.run(1_000);
+        let founder = cluster.start(1, Some(&record));
+        cluster.run(cut_after_ms);
+        cluster.hosts[founder].cut = true;
+        cluster.run(60_000);
+        assert_eq!(cluster.count_leaders(), 1, "{cut_after_ms} ms");
+    }
+}
+
+#[test]
+fn founder_that_starts_later_also_waits_for_one_that_is_cut_off() {
+    for new_host in [3, 4] {
+        let mut cluster = founder_before_its_first_commit();
+        cluster.hosts[0].cut = true;
+        cluster.hosts.swap(0, 1);
+        cluster.run(30_000);
+        cluster.hosts.retain(|host| host.address != address(new_host));
+        let at = cluster.start(new_host, None);
+        cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(120_000);
+        assert_eq!((cluster.count_leaders(), cluster.claims(1)), (1, true), "host {new_host}");
+    }
+}
+
+/// Host 1 would go first, but nobody hears it until host 2 is cut off.
+#[test]
+fn founder_that_was_mute_waits_for_one_that_has_not_given_way_to_it() {
+    for count in [3, 5] {
+        for after_ms in (2_000..4_000).step_by(100) {
+            let mut cluster = founders_that_have_met(count);
+            cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(300));
+            cluster.mute.push(1);
+            cluster.run(after_ms);
+            cluster.mute.clear();
+            cluster.hosts[1].cut = true;
+            cluster.run(20_000);
+            assert!(cluster.count_leaders() <= 1, "{count} founders, after {after_ms} ms");
+        }
+    }
 }
 
 #[test]

@@ -103,3 +103,39 @@ fn distant_new_leader_without_a_lease_soon_lets_the_near_voters_elect_another() 
     }
     assert!((1_000..6_000).contains(&longest_ms), "{longest_ms} ms without a leader");
 }
+
+/// A minority of the voters is distant, and a near one has a slow disk. Only that one can give a new leader a lease
+/// without gaps, although the distant ones store its first version sooner.
+#[test]
+fn near_majority_with_a_slow_disk_elects_a_leader_that_stays() {
+    for (voters, one_way_ms) in
+        [3, 5].into_iter().flat_map(|it| [450, 480, 520, 700].map(|ms| (it, ms)))
+    {
+        for (run, write_ms) in [(0, 2_000), (1, 3_000), (2, 8_000)] {
+            let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
+            cluster.start(1, None);
+            let constants = Constants { voters, ..Constants::of_lease(1_000) };
+            cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+            for host in 2..=voters {
+                cluster.start(host, None);
+            }
+            cluster.run(4_000 + 37 * run);
+            assert_eq!(cluster.voters(0).len(), voters.into());
+            let distant =
+                (voters / 2 + 2..=voters).map(|it| (it, Duration::from_millis(one_way_ms)));
+            cluster.distant = distant.collect();
+            cluster.hosts[1].write_time = Duration::from_millis(write_ms);
+            let disk = cluster.remove(0).disk;
+            cluster.start(1, disk.as_ref());
+            cluster.run(15_000 + 6 * write_ms);
+            for _ in 0..100 {
+                cluster.run(50);
+                let leader = cluster.leader();
+                assert!(
+                    leader.is_some(),
+                    "{voters} voters, {one_way_ms} ms, {write_ms} ms a write"
+                );
+            }
+        }
+    }
+}

@@ -232,13 +232,13 @@ fn answer_requests_for_details(node: &mut Node<1024>, now: Instant) {
 }
 
 #[test]
-fn founder_announces_its_intention_twice_to_each_of_1000_members_within_5_seconds() {
+fn founder_announces_its_final_intention_twice_to_each_of_1000_members_within_6_seconds() {
     let mut now = START;
     let mut node = node_among_1000(now);
     let mut announced = BTreeMap::new();
     // `7 << 32` is an example of a cluster id.
     while !node.announcements.announce_founding(&mut node.protocols, now, 7 << 32) {
-        assert!(now.since(START) < Duration::from_secs(5));
+        assert!(now.since(START) < Duration::from_secs(6));
         answer_requests_for_details(&mut node, now);
         let Node { protocols, announcements, .. } = &mut *node;
         let mut buffer = [0; MTU_BYTES];
@@ -250,7 +250,8 @@ fn founder_announces_its_intention_twice_to_each_of_1000_members_within_5_second
         now += Duration::from_millis(1);
     }
     assert_eq!(announced.len(), 1_000);
-    assert!(announced.values().all(|times| *times == 2), "{announced:?}");
+    // The first half also gets the intention before it is final.
+    assert!(announced.values().all(|times| (2..=3).contains(times)), "{announced:?}");
 }
 
 impl Cluster {
@@ -363,4 +364,27 @@ fn only_one_of_several_founders_founds_a_council_in_a_larger_cluster() {
     }
     cluster.run(20_000);
     assert_eq!(cluster.leader(), Some(cluster.position(11)));
+}
+
+/// A founding needs all votes. When the cut ends, all founders get their last pre-vote at the same moment.
+#[test]
+fn listed_founders_with_slow_disks_elect_a_leader_soon_after_an_outage() {
+    for count in [3, 5, 7] {
+        for cut_after_ms in (500..9_000).step_by(1_400) {
+            let mut cluster = Cluster::new();
+            cluster.distant = (1..=count).map(|host| (host, Duration::from_millis(1))).collect();
+            let list: List<_> = (1..=count).map(address).collect();
+            for host in 1..=count {
+                let at = cluster.start(host, None);
+                cluster.hosts[at].write_time = Duration::from_secs(2);
+                cluster.hosts[at].node.found_with(cluster.now, &list, Constants::DEFAULT).unwrap();
+            }
+            cluster.run(cut_after_ms);
+            cluster.hosts[1].cut = true;
+            cluster.run(10_000);
+            cluster.hosts[1].cut = false;
+            cluster.run(15_000);
+            assert!(cluster.leader().is_some(), "{count} founders, cut after {cut_after_ms} ms");
+        }
+    }
 }

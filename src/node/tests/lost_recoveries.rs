@@ -194,12 +194,13 @@ fn restarted_founder_exceeds_the_tokens_that_a_member_remembers() {
     assert!(cluster.token(founder) > last.token());
 }
 
-/// Only founder 11 has met the member, and another founder is elected.
+/// Only founder 11 has met the member, and another founder is elected, because it has a lesser id.
 #[test]
 fn listed_founders_exceed_the_tokens_that_one_of_them_has_heard_of() {
     let (mut cluster, disk, last) = after_lost_recovery();
+    cluster.id = Some(1 << 40);
     cluster.start(11, None);
-    cluster.hosts[0].node.stop_leading(cluster.now);
+    cluster.id = None;
     cluster.start(5, disk.as_ref());
     cluster.run(5_000);
     cluster.remove(1);

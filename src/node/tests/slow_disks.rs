@@ -216,3 +216,22 @@ fn leader_that_has_given_way_leads_again_soon_if_its_successor_is_lost() {
     let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     assert!(ms < 4_000, "{ms} ms");
 }
+
+/// One voter leaves, and no member can replace it. So only one of the other two can keep its vote.
+#[test]
+fn leader_that_stops_does_not_make_itself_the_only_voter() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(8_000);
+    let spare = cluster.start(4, None);
+    cluster.hosts[spare].disk_hangs = true;
+    cluster.run(3_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run(500);
+    cluster.hosts[0].node.stop(cluster.now);
+    while !cluster.hosts[0].node.may_stop() {
+        cluster.run_and_exit(100);
+    }
+    cluster.remove(0);
+    cluster.run_and_exit(10_000);
+    assert_eq!(cluster.leader(), Some(cluster.position(3)));
+}
