@@ -23,6 +23,9 @@ const CANDIDATE_TIME: Duration = Duration::from_secs(5);
 /// For this many leases, a node repeats its requests for pre-votes quickly.
 const LEASES_AT_FULL_PACE: u32 = 3;
 
+/// The turn of a listed founder to become the candidate, in multiples of the time for a step.
+const STEPS_A_TURN: u32 = 3;
+
 impl Council {
     /// Rules 1 and 2: whether this node would vote for a candidate with this version. There is no check that the
     /// candidate is a voter, because this node may not know new voters yet.
@@ -182,17 +185,19 @@ impl Council {
             self.become_leader(now);
         } else if self.role == Role::PreCandidate
             && self.is_elected_by(&has_pre_voted)
-            && !self.has_lesser_founder()
+            && !self.awaits_lesser_founder(now)
         {
             self.start_election(now);
         }
     }
 
-    /// Whether this node founds a council together with a node that has a lesser id. Only the founder with the least id
-    /// becomes a candidate: a founding needs all votes, so a second candidate would spoil the election.
-    fn has_lesser_founder(&self) -> bool {
-        let mut founders = self.record.state.configuration.voters();
-        self.is_founding() && founders.any(|founder| founder.id < self.settings.me.id)
+    /// Whether this node leaves the election to a founder with a lesser id. A founding needs all votes, so a second
+    /// candidate would spoil it. But the lesser founder may not reach all others, so each has one turn only.
+    fn awaits_lesser_founder(&self, now: &Now) -> bool {
+        let state = &self.record.state;
+        let lesser = state.configuration.voters().filter(|it| it.id < self.settings.me.id).count();
+        let turns = state.constants.change_timeout().times(STEPS_A_TURN * lesser as u32);
+        self.is_founding() && now.mono.since(self.election.asking_since()) < turns
     }
 
     /// Whether this node and the voters that agree are a quorum. During the founding of a council, all founders have to

@@ -270,6 +270,10 @@ impl<const N: usize> Swim<N> {
         let changed = !has_texts && !is_cut;
         let is_news = !row.flags.has(Flags::DETAILS_KNOWN) || row.id != details.id;
         row.flags.set(Flags::DETAILS_KNOWN);
+        if row.id != details.id && row.id != 0 {
+            // The node that had to answer is gone.
+            row.flags.clear(Flags::MUST_ANSWER);
+        }
         row.life = Some(details.life);
         row.id = details.id;
         let address = row.address;

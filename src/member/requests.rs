@@ -132,7 +132,7 @@ impl<const N: usize> Swim<N> {
         self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::ANSWERED))
     }
 
-    /// Notes that other members cannot answer in place of this one. The note stays as long as the member's row.
+    /// Notes that other members cannot answer in place of this one. The note stays until the member gets another id.
     pub(crate) fn require_answer(&mut self, address: Address) {
         if let Some(slot) = self.find(&address) {
             self.row_mut(slot).flags.set(Flags::MUST_ANSWER);

@@ -79,6 +79,14 @@ impl<const N: usize> Node<N> {
         holder.or_else(|| self.announcements.remembering_member(&self.protocols))
     }
 
+    /// A failed founder that keeps this node from founding a council [alone](Self::found). That founder may only be cut
+    /// off, and have a council. If it is gone for good, [`forget`](Self::forget) it on a node that knows it.
+    #[must_use]
+    pub fn awaited_founder(&self, now: Instant) -> Option<Address> {
+        let founds_alone = matches!(self.tasks.founders, Founders::Alone(_));
+        self.announcements.awaited_founder(&self.protocols, now).filter(|_| founds_alone)
+    }
+
     /// Two live members with the same id, this node first if it is one of them. Neither votes while they share the id.
     #[must_use]
     pub fn id_conflict(&self) -> Option<[Address; 2]> {

@@ -278,6 +278,15 @@ impl<const N: usize> Summary<'_, N> {
 
     /// Writes what this node waits for before it founds the council.
     fn write_founding(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(founder) = self.node.awaited_founder(self.now.mono) {
+            f.write_str("this node waits for the founder ")?;
+            self.write_names(f, &mut [founder].into_iter())?;
+            return write!(
+                f,
+                ", which has failed. If it is gone for good, run on a node that lists it: midge forget {founder}. If \
+                 it is only cut off, that makes two clusters"
+            );
+        }
         let status = self.node.status();
         // The holder of the founding claim begins to found the council even if no seed has answered.
         if status.joined || self.node.council().is_founding() {
@@ -376,9 +385,7 @@ impl<const N: usize> Summary<'_, N> {
             f.write_str(self.voting.founding_awaits)
         } else if self.node.status().failed > 0 {
             f.write_str(
-                "none is founded yet. A node with --bootstrap waits until it reaches most of the others with this \
-                 option that it has met, and each that was about to found one. If failed members are gone for good, \
-                 run there: midge forget NODE. If they are only cut off, that makes two clusters",
+                "none is founded yet. A node with --bootstrap may wait for a failed member; midge status there says so",
             )
         } else {
             f.write_str("none is founded yet; see: midge help council")

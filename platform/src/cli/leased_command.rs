@@ -31,9 +31,6 @@ const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Voters usually elect a new leader within this time.
 const ELECTION_TIME: Duration = Duration::from_secs(5);
 
-/// After a start delay, a certificate has to leave this much time to start the command.
-const START_TIME: Duration = Duration::from_millis(10);
-
 /// The lease that the command needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Purpose {
@@ -119,9 +116,8 @@ impl LeasedCommand {
                 lease.release();
                 cannot_run(&command, error)
             });
-            if matches!(ended, Ok((Outcome::Lost(_), _))) {
-                self.report_delays(periods_before);
-            }
+            let is_lost = matches!(ended, Ok((Outcome::Lost(_), _)));
+            self.report_delays(is_lost && throttled_periods() > periods_before);
             match ended? {
                 (Outcome::Exited(status), _) => os::exit(status.into()),
                 (Outcome::Killed(signal), _) | (Outcome::Lost(_), Some(signal)) => {
@@ -132,13 +128,13 @@ impl LeasedCommand {
                     if !has_been_late {
                         complain(format_args!(
                             "too little time was left to start {command}: midge or its agent gets too little \
-                             processor time, or the lease is too short"
+                             processor time, or no renewal has come"
                         ));
                     }
                     has_been_late = true;
                     let limit = |timeout: Duration| start + timeout.max(FIRST_ANSWER_TIMEOUT);
                     let is_over = self.timeout.is_some_and(|timeout| os::now() >= limit(timeout));
-                    if has_run && is_over || !matches!(purpose, Purpose::Lead) {
+                    if is_over && (has_run || !matches!(purpose, Purpose::Lead)) {
                         return Err(Failure::Failed);
                     }
                     if is_over {
@@ -271,17 +267,20 @@ impl LeasedCommand {
             let now = os::now();
             match lease.poll(now) {
                 Some(Answer::Held(of, renewed)) if of == token => certificate = renewed,
-                None if !certificate.is_ending(now + START_TIME) => {}
-                _ => return None,
+                Some(_) => return None,
+                None => {}
+            }
+            if certificate.is_ending(now) {
+                return None;
             }
         }
         Some((token, certificate))
     }
 
-    /// Warns after a lost lease if midge has been late, or a CPU limit has paused it since `periods_before`.
-    fn report_delays(&self, periods_before: u64) {
+    /// Warns if midge has been late, or has lost the lease after a CPU limit had paused it.
+    fn report_delays(&self, was_throttled: bool) {
         let Self { command, wrapper, .. } = self;
-        if throttled_periods() > periods_before {
+        if was_throttled {
             complain(format_args!(
                 "a CPU limit has paused midge together with {command}. So midge may lose the lease, or end the \
                  command late. Remove the limit, or set it for the command alone"
@@ -289,8 +288,8 @@ impl LeasedCommand {
         }
         if wrapper.overrun() > Duration::ZERO {
             complain(format_args!(
-                "midge was paused or got no processor time, so {command} may have run for {} ms after the lease. To \
-                 allow for that, give all nodes a longer --start-delay",
+                "{command} may have run for {} ms after the lease, because midge was paused or got no processor \
+                 time. To allow for that, give all nodes a longer --start-delay",
                 wrapper.overrun().as_micros().div_ceil(1_000)
             ));
         }

@@ -11,7 +11,7 @@ use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::{Pid, read, setsid, write};
 
-use super::priority::raise_priority;
+use super::priority::Priority;
 use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, Shared, wait};
 use crate::child::{next_ended, pipe, reap};
@@ -46,15 +46,16 @@ struct Guard<'a> {
     loss: Loss,
 }
 
-/// Runs the guard in this process, which is a copy of the wrapper.
+/// Runs the guard in this process, which is a copy of the wrapper. The command gets `priority`, or else that of the
+/// guard.
 pub(super) fn run(
-    command: &Command<'_>,
+    (command, priority): (&Command<'_>, Option<Priority>),
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,
     shared: &Shared,
 ) -> ! {
-    let status = match start_and_guard(command, lease, held, signal_pipe, shared) {
+    let status = match start_and_guard((command, priority), lease, held, signal_pipe, shared) {
         Ok(()) => 0,
         Err(error) => {
             complain(format_args!("cannot run {command}: {}", Reason(error)));
@@ -66,7 +67,7 @@ pub(super) fn run(
 }
 
 fn start_and_guard(
-    command: &Command<'_>,
+    (command, priority): (&Command<'_>, Option<Priority>),
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,
@@ -83,7 +84,6 @@ fn start_and_guard(
     unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"lease-guard".as_ptr(), 0, 0, 0) };
     tree::become_subreaper();
     os::lock_memory();
-    raise_priority();
     let mut sigchld = SigSet::empty();
     sigchld.add(nix::sys::signal::SIGCHLD);
     let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
@@ -97,6 +97,7 @@ fn start_and_guard(
     let (wait_to_go, go) = pipe()?;
     let pid = command.start(&wait_to_go)?;
     shared.command.store(pid.as_raw(), Ordering::Relaxed);
+    priority.map_or(Ok(()), |priority| priority.set(pid))?;
     setsid()?;
     let (token, certificate) = held;
     // The child waits for the byte that `write` sends below, and then executes the command. If this process was paused

@@ -43,7 +43,7 @@ use crate::monotonic::{Alarm, now_and_slept};
 use crate::os;
 
 pub(crate) use command::Command;
-use priority::raise_priority;
+use priority::Priority;
 pub(crate) use throttling::{delay_for_cpu_limit, throttled_periods};
 use tree::Children;
 
@@ -356,6 +356,8 @@ pub(crate) struct Wrapper {
     pub(crate) signals: Signals,
     pub(crate) alarm: Alarm,
     shared: &'static Shared,
+    /// The priority for the command; `None` = that of this process.
+    priority: Option<Priority>,
 }
 
 impl Wrapper {
@@ -369,8 +371,7 @@ impl Wrapper {
         tree::become_subreaper();
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
         os::lock_memory();
-        raise_priority();
-        Ok(Self { signals, alarm, shared })
+        Ok(Self { signals, alarm, shared, priority: Priority::raise() })
     }
 
     /// Whether the last [`run`](Self::run) has started its command.
@@ -417,7 +418,7 @@ impl Wrapper {
         let guard = Pid::from_raw(unsafe { os::fork(libc::SIGCHLD)? });
         if guard.as_raw() == 0 {
             drop(to_guard);
-            guard::run(command, lease, held, signal_pipe, self.shared);
+            guard::run((command, self.priority), lease, held, signal_pipe, self.shared);
         }
         drop(signal_pipe);
         let ended = self.supervise(guard, &to_guard, lease, children)?;

@@ -1,42 +1,101 @@
-//! The priority of the wrapper and the guard. With the usual one, they wait for their turn behind all busy processes of
-//! the command.
+//! The priority of the wrapper and the guard. If it were that of the command, they would wait for their turn behind all
+//! its busy processes. See sched(7).
 
-use nix::libc;
+use nix::errno::Errno;
+use nix::libc::{self, c_int};
+use nix::unistd::Pid;
+
+use crate::logger::complain;
 
 /// The nice value with the highest priority.
-const LEAST_NICE: libc::c_int = -20;
+const LEAST_NICE: c_int = -20;
 
-/// Raises the priority of this process as far as it is allowed to. Its children get the default priority (sched(7)).
-///
-/// So a process with another policy or nice value than the default keeps these: the user has chosen them for the
-/// command.
-pub(super) fn raise_priority() {
-    // SAFETY: all arguments of these system calls are numbers. The second one returns 20 minus the nice value.
-    let is_default = unsafe {
-        libc::syscall(libc::SYS_sched_getscheduler, 0) == libc::c_long::from(libc::SCHED_OTHER)
-            && libc::syscall(libc::SYS_getpriority, libc::PRIO_PROCESS, 0) == 20
-    };
-    if !is_default || is_real_time_wanted() && set_policy(libc::SCHED_FIFO, 1) {
-        return;
+/// In the system calls here, this means the calling process.
+const THIS: Pid = Pid::from_raw(0);
+
+/// How the kernel schedules a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Priority {
+    policy: c_int,
+    /// 1 to 99 with a real-time policy, and otherwise 0.
+    level: c_int,
+    nice: c_int,
+}
+
+impl Priority {
+    /// Raises the priority of this process as far as it is allowed to. If the priority has changed, returns the former
+    /// one, which the command has to get.
+    pub(super) fn raise() -> Option<Self> {
+        let former = Self::read();
+        // With `CONFIG_RT_GROUP_SCHED`, a real-time process keeps others from enabling the CPU controller of cgroups.
+        // So even root needs a limit that allows this priority.
+        let wants_real_time = real_time_limit() > 0;
+        // A filter may kill a process that changes its priority, as `SystemCallFilter=~@resources` of systemd does.
+        let may_change = wants_real_time || !has_system_call_filter();
+        match former.policy {
+            libc::SCHED_FIFO | libc::SCHED_RR => {
+                if !may_change || (Self { level: former.level + 1, ..former }).set(THIS).is_err() {
+                    complain(format_args!(
+                        "midge cannot take a higher real-time priority than its command, so it may never end a busy \
+                         command. Allow one more level: ulimit -r {}",
+                        former.level + 1
+                    ));
+                }
+            }
+            libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE if may_change => {
+                let real_time = Self { policy: libc::SCHED_FIFO, level: 1, ..former };
+                if !wants_real_time || real_time.set(THIS).is_err() {
+                    // Most users are not allowed to do this, which is no error.
+                    let _ =
+                        Self { policy: libc::SCHED_OTHER, level: 0, nice: LEAST_NICE }.set(THIS);
+                }
+            }
+            _ => {}
+        }
+        (Self::read() != former).then_some(former)
     }
-    if set_policy(libc::SCHED_OTHER, 0) {
-        // SAFETY: all arguments of this system call are numbers.
-        unsafe { libc::syscall(libc::SYS_setpriority, libc::PRIO_PROCESS, 0, LEAST_NICE) };
+
+    fn read() -> Self {
+        let mut level = 0;
+        // SAFETY: the kernel writes one `sched_param`, which is one integer. All other arguments are numbers.
+        unsafe {
+            libc::syscall(libc::SYS_sched_getparam, 0, &raw mut level);
+            let policy = libc::syscall(libc::SYS_sched_getscheduler, 0) as c_int;
+            // This system call returns 20 minus the nice value.
+            let nice = 20 - libc::syscall(libc::SYS_getpriority, libc::PRIO_PROCESS, 0) as c_int;
+            Self { policy, level, nice }
+        }
+    }
+
+    /// Gives a process this priority.
+    ///
+    /// # Errors
+    /// The priority is higher than this process may give.
+    pub(super) fn set(self, pid: Pid) -> Result<(), Errno> {
+        let (Self { policy, level, nice }, pid) = (self, pid.as_raw());
+        // SAFETY: the kernel only reads one `sched_param`, which is one integer. All other arguments are numbers.
+        unsafe {
+            Errno::result(libc::syscall(
+                libc::SYS_sched_setscheduler,
+                pid,
+                policy,
+                &raw const level,
+            ))?;
+            Errno::result(libc::syscall(libc::SYS_setpriority, libc::PRIO_PROCESS, pid, nice))
+                .map(drop)
+        }
     }
 }
 
-/// Even root takes a real-time priority only if its limit allows one. With `CONFIG_RT_GROUP_SCHED`, a real-time process
-/// keeps others from enabling the CPU controller of cgroups.
-fn is_real_time_wanted() -> bool {
+/// The value of `ulimit -r`.
+fn real_time_limit() -> libc::rlim_t {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the kernel writes one `rlimit`.
     unsafe { libc::getrlimit(libc::RLIMIT_RTPRIO, &raw mut limit) };
-    limit.rlim_cur > 0
+    limit.rlim_cur
 }
 
-/// Sets a policy that children do not inherit. Returns whether the kernel has allowed it.
-fn set_policy(policy: libc::c_int, priority: libc::c_int) -> bool {
-    let policy = policy | libc::SCHED_RESET_ON_FORK;
-    // SAFETY: the kernel only reads its `sched_param`, which is one integer.
-    unsafe { libc::syscall(libc::SYS_sched_setscheduler, 0, policy, &raw const priority) == 0 }
+fn has_system_call_filter() -> bool {
+    // SAFETY: all arguments of this system call are numbers.
+    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_GET_SECCOMP, 0, 0, 0, 0) > 0 }
 }

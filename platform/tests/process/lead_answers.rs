@@ -72,7 +72,7 @@ fn command_that_could_not_start_in_time_has_not_run() {
         assert_eq!(
             stderr(&output),
             "midge: too little time was left to start `echo`: midge or its agent gets too little processor time, or \
-             the lease is too short\n"
+             no renewal has come\n"
         );
     }
 }

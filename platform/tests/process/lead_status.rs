@@ -584,29 +584,41 @@ fn lead_warns_only_if_a_cpu_limit_has_paused_it_before_it_ends_the_command() {
 fn midge_raises_its_priority_but_not_that_of_the_command() {
     // The tests themselves may run with another priority.
     let reset = "ulimit -Sr 0; exec nice -n $((0 - $(nice)))";
-    let probe = Command::new("sh").args(["-c", &format!("{reset} nice -n -20 nice")]).output();
+    let probe =
+        format!("grep -q '^Seccomp:.*2' /proc/self/status && exit; {reset} nice -n -20 nice");
+    let probe = Command::new("sh").args(["-c", &probe]).output();
     if stdout(&probe.unwrap()) != "-20\n" {
         return skip("own-priority");
     }
     let council = council_of_one();
     // The fields 19 and 41 are the nice value and the policy (proc_pid_stat(5)): first of the guard, then of the job.
     let job = "cut -d' ' -f19,41 /proc/$PPID/stat /proc/$$/stat";
-    for (prefix, expected) in [("", "-20 0\n0 0\n"), ("nice -n 5", "5 0\n5 0\n")] {
+    for (prefix, expected) in [("", "-20 0\n0 0\n"), ("nice -n 5 chrt -b 0", "-20 0\n5 3\n")] {
         let script = format!(r#"{reset} {prefix} "$MIDGE" lead --api "$API" -- sh -c "$JOB""#);
         let output = shell(&council.agents[0], &script).env("JOB", job).output().unwrap();
         assert_eq!(stdout(&output), expected, "{prefix}: {}", stderr(&output));
     }
 }
 
-/// The command pauses both processes of midge, and resumes them after the lease.
+/// Both processes of midge are paused until after the lease. The command goes on, or ends by itself meanwhile.
 #[test]
 fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
     let council = council_of_one();
-    let job = r#"midge="$PPID $(cut -d' ' -f4 /proc/$PPID/stat)"; kill -STOP $midge; sleep 6; kill -CONT $midge
-        exec sleep 60"#;
-    let script = r#""$MIDGE" lead --api "$API" --wait 0 -- sh -c "$JOB""#;
-    let output = shell(&council.agents[0], script).env("JOB", job).output().unwrap();
-    assert!(stderr(&output).contains("ms after the lease"), "{output:?}");
+    let mut runs = ["60", "5.5"].map(|seconds| {
+        let (lead, _) = running(&council.agents[0], &format!("echo ready; exec sleep {seconds}"));
+        let processes = [child_of(pid_of(&lead)), pid_of(&lead)];
+        processes.iter().for_each(|pid| kill(*pid, Signal::SIGSTOP).unwrap());
+        (lead, processes)
+    });
+    sleep(Duration::from_secs(6));
+    for (lead, [guard, wrapper]) in &mut runs {
+        kill(*guard, Signal::SIGCONT).unwrap();
+        sleep(Duration::from_millis(100));
+        kill(*wrapper, Signal::SIGCONT).unwrap();
+        let mut message = String::new();
+        BufReader::new(lead.stderr.take().unwrap()).read_line(&mut message).unwrap();
+        assert!(message.contains("ms after the lease"), "{message}");
+    }
 }
 
 /// The agent is paused until the start delay and the lease of the lock are over.

@@ -39,8 +39,13 @@ const PAUSE: Duration = Duration::from_millis(150);
 const INTENTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// After `INTENTION_TIMEOUT`, a founder announces nothing for this long, so that others can found the council.
 const RETRY_TIME: Duration = Duration::from_secs(60);
-/// This replaces `RETRY_TIME` if too few founders have answered: the network may be back at any time.
-const RETRY_TIME_IF_CUT_OFF: Duration = Duration::from_secs(6);
+/// These replace the two times above while too few founders answer. The pause lets other founders go first, even if
+/// members pass the intention on. It is short, because the network may be back at any time.
+const TIMEOUT_IF_CUT_OFF: Duration = Duration::from_secs(5);
+const RETRY_TIME_IF_CUT_OFF: Duration = Duration::from_secs(15);
+
+/// If a founder is still alive this long after its final intention, gossip would have told of its council.
+const GOSSIP_TIME: Duration = Duration::from_secs(20);
 
 /// A node founds no council for this long after it has given way to another founder.
 const YIELD_TIME: Duration = Duration::from_secs(3);
@@ -53,8 +58,8 @@ pub(super) struct Intention {
     since: Instant,
     /// This node announces no intention before this instant.
     retry_at: Instant,
-    /// This node may found its council without another message to some members.
-    is_final: bool,
+    /// `Some` = the intention is final. Before this instant, answers to earlier requests may still arrive.
+    final_answers_from: Option<Instant>,
     /// How many times this node has announced its final intention to all members, and has got enough answers.
     announced: u8,
     /// Since when this node has collected the present answers.
@@ -67,6 +72,8 @@ pub(super) struct Intention {
     yields_until: Instant,
     /// The founder with the least address that has lately sent its intention to this node, and when it last did so.
     first_founder: (Address, Instant),
+    /// The founder of the last final intention that this node has received or been told of, and when that was.
+    last_final: (Address, Instant),
 }
 
 impl Intention {
@@ -74,17 +81,22 @@ impl Intention {
         cluster: 0,
         since: Instant::ZERO,
         retry_at: Instant::ZERO,
-        is_final: false,
+        final_answers_from: None,
         announced: 0,
         asked_at: Instant::ZERO,
         is_cut_off: false,
         member_to_tell: Address::NONE,
         yields_until: Instant::ZERO,
         first_founder: (Address::NONE, Instant::ZERO),
+        last_final: (Address::NONE, Instant::ZERO),
     };
 
     pub(super) fn is_yielding(&self, now: Instant) -> bool {
         now < self.yields_until
+    }
+
+    const fn is_final(&self) -> bool {
+        self.final_answers_from.is_some()
     }
 }
 
@@ -107,13 +119,37 @@ fn has_answered<const N: usize>(protocols: &Protocols<N>, member: &Member<'_>) -
 
 impl Announcements {
     /// Whether enough founders have answered this node: a majority, and each that may have founded a council unnoticed.
-    fn is_heard<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        let is_missing =
-            |it: &Member<'_>| may_have_founded(protocols, it) && !has_answered(protocols, it);
-        // Once this node has begun to found its council, those founders have answered that they have none.
+    fn is_heard<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        let has_gossip_told = now.since(self.intention.last_final.1) >= GOSSIP_TIME;
+        let is_missing = |it: &Member<'_>| {
+            may_have_founded(protocols, it)
+                && !has_answered(protocols, it)
+                && (it.state != State::Alive || !has_gossip_told)
+        };
+        // This node has begun to found its council only after those founders had time to tell it of theirs.
         let awaits_founder = !protocols.council.can_give_up_founding()
             && protocols.swim.members(0).any(|(_, member)| is_missing(&member));
         !awaits_founder && self.is_majority(protocols, &|it| has_answered(protocols, it))
+    }
+
+    /// See [`Node::awaited_founder`](crate::Node::awaited_founder).
+    pub(in crate::node) fn awaited_founder<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let (last, told_at) = self.intention.last_final;
+        let is_told = last != Address::NONE
+            && now.since(told_at) < GOSSIP_TIME + RETRY_TIME_IF_CUT_OFF
+            && protocols.swim.member(last).is_none_or(|it| it.state == State::Failed);
+        let lacks_majority = !self.is_majority(protocols, &|it| it.is_live());
+        let is_awaited = |it: &Member<'_>| {
+            it.state == State::Failed
+                && (may_have_founded(protocols, it)
+                    || lacks_majority && it.id != NOBODY && may_found(it))
+        };
+        let mut members = protocols.swim.members(0).map(|(_, member)| member);
+        members.find(is_awaited).map(|it| it.address).or(is_told.then_some(last))
     }
 
     /// Whether this node and the founders that `agree` are a majority of the founders whose ids it knows. Of two
@@ -147,25 +183,32 @@ impl Announcements {
         cluster: u64,
     ) -> bool {
         if !protocols.swim.has_live_peers() {
-            return self.is_heard(protocols);
+            return self.is_heard(protocols, now);
         }
         if self.intention.cluster == 0 {
             if now < self.intention.retry_at {
                 return false;
             }
-            self.intention =
-                Intention { cluster, since: now, is_final: false, announced: 0, ..self.intention };
+            self.intention = Intention {
+                cluster,
+                since: now,
+                final_answers_from: None,
+                announced: 0,
+                ..self.intention
+            };
             self.broadcast = Broadcast::start(now);
             self.ask_anew(protocols, now);
         }
         let is_due = now.since(self.intention.since) >= ASK_AFTER;
-        if !self.intention.is_final && is_due && self.is_heard(protocols) {
-            self.intention.is_final = true;
+        if !self.intention.is_final() && is_due && self.is_heard(protocols, now) {
+            // The first answers have shown how long a round trip takes at most.
+            let round_trip = now.since(self.intention.since + ASK_AFTER);
+            self.intention.final_answers_from = Some(now + round_trip);
             self.broadcast = Broadcast::start(now);
             self.ask_anew(protocols, now);
         }
         self.intention.announced >= ANNOUNCEMENTS
-            && self.is_heard(protocols)
+            && self.is_heard(protocols, now)
             && now.since(self.intention.since) >= ANNOUNCEMENT_TIME
     }
 
@@ -214,7 +257,7 @@ impl Announcements {
             leader_id: NOBODY,
             id: Version {
                 term: protocols.council.record().term.next(),
-                seq: self.intention.is_final.into(),
+                seq: self.intention.is_final().into(),
             },
             promise_ms: 0,
             addresses: [protocols.own_address()].into_iter().collect(),
@@ -231,6 +274,9 @@ impl Announcements {
         intention: &Announcement,
     ) {
         let is_final = intention.is_final_intention();
+        if is_final {
+            self.intention.last_final = (founder, now);
+        }
         if is_final && founder == from {
             protocols.swim.require_answer(founder);
         }
@@ -337,14 +383,17 @@ impl Announcements {
         if self.intention.cluster == 0 || self.latest.is_some() {
             return;
         }
-        let is_heard = self.is_heard(protocols);
+        let is_heard = self.is_heard(protocols, now);
         let has_begun = protocols.council.can_give_up_founding();
         if has_begun && now.since(self.intention.asked_at) >= ANSWERS_INTERVAL {
             self.intention.is_cut_off |= !is_heard;
             self.ask_anew(protocols, now);
         }
-        if now.since(self.intention.since) < INTENTION_TIMEOUT {
-            if is_heard && self.intention.is_final && self.intention.announced < ANNOUNCEMENTS {
+        let timeout =
+            if self.intention.is_final() { INTENTION_TIMEOUT } else { TIMEOUT_IF_CUT_OFF };
+        if now.since(self.intention.since) < timeout {
+            let are_answers_new = self.intention.final_answers_from.is_some_and(|at| now >= at);
+            if is_heard && are_answers_new && self.intention.announced < ANNOUNCEMENTS {
                 self.intention.announced += 1;
                 if self.intention.announced < ANNOUNCEMENTS {
                     self.ask_anew(protocols, now);

@@ -100,8 +100,12 @@ fn two_recoveries_at_once_on_slow_disks_end_with_one_leader() {
 
 /// The founders have met, and none has founded a council yet.
 fn founders_that_have_met(count: u8) -> Cluster {
+    distant_founders_that_have_met(count, Duration::from_millis(1))
+}
+
+fn distant_founders_that_have_met(count: u8, distance: Duration) -> Cluster {
     let mut cluster = Cluster::new();
-    cluster.distant = (1..=count).map(|host| (host, Duration::from_millis(1))).collect();
+    cluster.distant = (1..=count).map(|host| (host, distance)).collect();
     for host in 1..=count {
         let at = cluster.start(host, None);
         cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
@@ -177,9 +181,16 @@ fn founder_that_is_lost_after_its_final_intention_blocks_others_until_it_is_forg
     cluster.run(10);
     cluster.remove(0);
     cluster.run(60_000);
+    // A new founder learns from the others whom they wait for.
+    let at = cluster.start(4, None);
+    cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(60_000);
     assert_eq!(cluster.leader(), None);
+    for host in &cluster.hosts {
+        assert_eq!(host.node.awaited_founder(cluster.now), Some(address(1)));
+    }
     cluster.hosts[0].node.forget(cluster.now, address(1)).unwrap();
-    cluster.run(10_000);
+    cluster.run(20_000);
     assert!(cluster.leader().is_some());
 }
 
@@ -329,9 +340,71 @@ fn founder_whose_fellow_founders_have_failed_founds_a_council_when_they_are_forg
     cluster.hosts.truncate(1);
     cluster.run(60_000);
     assert_eq!(cluster.leader(), None);
+    assert!(cluster.hosts[0].node.awaited_founder(cluster.now).is_some());
     for host in [2, 3] {
         cluster.hosts[0].node.forget(cluster.now, address(host)).unwrap();
     }
     cluster.run(1_000);
     assert_eq!(cluster.leader(), Some(0));
+}
+
+/// A round trip takes longer than two announcements, so answers to earlier requests arrive after the final intention.
+#[test]
+fn distant_founder_does_not_take_late_answers_for_new_ones() {
+    for distance_ms in [125, 175] {
+        for after_ms in (1_400..3_400).step_by(80) {
+            let mut cluster = distant_founders_that_have_met(3, Duration::from_millis(distance_ms));
+            cluster.run(after_ms);
+            cluster.mute.push(1);
+            cluster.run(20_000);
+            assert!(
+                cluster.count_leaders() <= 1,
+                "{distance_ms} ms away, mute after {after_ms} ms"
+            );
+        }
+    }
+}
+
+#[test]
+fn founder_that_reaches_only_other_members_does_not_keep_the_founders_waiting() {
+    for after_ms in (0..3_000).step_by(250) {
+        let mut cluster = founders_that_have_met(3);
+        cluster.hosts[0].write_time = Duration::from_secs(2);
+        for host in [4, 5] {
+            cluster.id = Some(crate::node_id(host.into(), false));
+            cluster.start(host, None);
+        }
+        cluster.run(after_ms + 100);
+        cluster.walls = [[1, 2], [1, 3]].to_vec();
+        cluster.run(90_000);
+        assert_eq!(cluster.count_leaders(), 1, "{after_ms} ms");
+    }
+}
+
+#[test]
+fn founders_do_not_wait_for_a_node_that_has_only_taken_the_address_of_a_lost_one() {
+    let mut cluster = founders_that_have_met(3);
+    let must_answer = |cluster: &Cluster| {
+        cluster.hosts[cluster.position(2)].node.protocols.swim.must_answer(address(1))
+    };
+    cluster.run_until("the intention is final", must_answer);
+    cluster.remove(0);
+    cluster.start(1, None);
+    cluster.run(1_000);
+    assert!(!must_answer(&cluster));
+}
+
+#[test]
+fn listed_founders_found_a_council_although_the_first_one_does_not_reach_all() {
+    let mut cluster = Cluster::new();
+    for host in 1..=3 {
+        cluster.start(host, None);
+    }
+    cluster.run(3_000);
+    cluster.walls = [[1, 3]].to_vec();
+    for host in &mut cluster.hosts {
+        host.node.found_with(cluster.now, &[1, 2, 3].map(address), Constants::DEFAULT).unwrap();
+    }
+    cluster.run(40_000);
+    assert_eq!(cluster.leader(), Some(1));
 }
