@@ -23,6 +23,10 @@ const CANDIDATE_TIME: Duration = Duration::from_secs(5);
 /// For this many leases, a node repeats its requests for pre-votes quickly.
 const LEASES_AT_FULL_PACE: u32 = 3;
 
+/// After a split vote, the candidate with the lesser id starts no election for this many leases, but for
+/// [`CANDIDATE_TIME`] at most.
+const LEASES_AFTER_SPLIT_VOTE: u32 = 2;
+
 /// The turn of a listed founder to become the candidate, in multiples of the time for a step.
 const STEPS_A_TURN: u32 = 3;
 
@@ -127,14 +131,28 @@ impl Council {
             self.election.note_vote(now.mono);
             self.restart_election_timeout(now);
         }
-        // If two candidates are in the same term, maybe neither is elected. So the one with the greater id soon starts
-        // another election, before the other one does.
-        let is_split = self.role == Role::Candidate && message.term == self.record.term;
-        if is_split && self.settings.me.id > candidate && self.is_durable() {
-            let soon = now.mono + self.record.state.constants.resend_interval();
-            self.election.set_timeout(self.election.timeout_at().min(soon));
+        if self.election.candidate_since().is_some() && message.term == self.record.term {
+            self.resolve_split_vote(now, candidate, version);
         }
         self.reply(message, self.record.term, Answer::Vote(granted));
+    }
+
+    /// Another `candidate` is in the same term as this one, so maybe neither is elected. The one with the greater id
+    /// soon starts another election. The other one leaves it time for that, because a round trip between them may take
+    /// longer than an election timeout.
+    fn resolve_split_vote(&mut self, now: &Now, candidate: u64, version: Version) {
+        let state = &self.record.state;
+        if self.settings.me.id < candidate && version >= state.id {
+            let pause = state.constants.lease().times(LEASES_AFTER_SPLIT_VOTE);
+            let until = now.mono + pause.min(CANDIDATE_TIME);
+            self.election.set_earliest(until.max(self.election.earliest_at()));
+        } else if self.settings.me.id > candidate
+            && self.role == Role::Candidate
+            && self.is_durable()
+        {
+            let soon = now.mono + state.constants.resend_interval();
+            self.election.set_timeout(self.election.timeout_at().min(soon));
+        }
     }
 
     /// Stores the vote. A node without a council also stores the candidate's cluster id.
@@ -185,6 +203,7 @@ impl Council {
             self.become_leader(now);
         } else if self.role == Role::PreCandidate
             && self.is_elected_by(&has_pre_voted)
+            && now.mono >= self.election.earliest_at()
             && !self.awaits_lesser_founder(now)
         {
             self.start_election(now);

@@ -125,10 +125,8 @@ impl Council {
     /// the quorum that has stored the version may be too distant for a lasting lease. Then it waits only if the voters
     /// that may still be writing could give it one. Otherwise this leader may be the distant one.
     fn awaits_first_writes(&self) -> bool {
-        let may_be_writing = |id| {
-            let peer = self.peers.get(id);
-            peer.is_some_and(|it| it.accepted.term < self.record.term && !it.gossip.seems_dead)
-        };
+        let may_be_writing =
+            |id| self.peers.get(id).is_some_and(|it| it.accepted.term < self.record.term);
         let may_help = |id| may_be_writing(id) || self.can_sustain_lease(id, Duration::ZERO);
         let mut voters = self.record.state.configuration.voters();
         !self.has_committed_in_term()

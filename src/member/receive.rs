@@ -147,12 +147,22 @@ impl<const N: usize> Swim<N> {
         let member = match &hello {
             // If this node refuses the hello, it ignores the rest of the datagram, too.
             Some(hello) => self.receive_hello(&sender, &datagram.header, hello)?,
-            None => known.filter(|slot| self.is_verified(*slot, &sender)),
+            None => known.filter(|slot| self.row(*slot).is_live() && self.is_from(*slot, &sender)),
         };
         match member {
             Some(slot) => self.handle_member_datagram(slot, &sender, &datagram),
             None if hello.is_none() => {
-                return self.receive_from_unverified(known, &sender, &datagram).map(|()| None);
+                let result = self.receive_from_unverified(known, &sender, &datagram);
+                // Gossip may take a distant voter for failed, although it answers in time for a lease.
+                let is_failed = |slot: &Slot| {
+                    self.row(*slot).state == State::Failed && self.is_from(*slot, &sender)
+                };
+                match known.filter(is_failed) {
+                    Some(slot) if datagram.is_between_voters() => {
+                        self.record_session(slot, &sender)
+                    }
+                    _ => return result.map(|()| None),
+                }
             }
             // `receive_hello` has queued a challenge, or the unknown sender is leaving.
             None => return Ok(None),
@@ -181,18 +191,18 @@ impl<const N: usize> Swim<N> {
         Reject::Own
     }
 
-    /// Whether the sender of a datagram without a hello is verified. A sealed datagram has to belong to the member's
+    /// Whether a datagram without a hello comes from this member. A sealed datagram has to belong to the member's
     /// session. A plain one has to come from the member's address, or from the source address of the member's
     /// introduction.
-    fn is_verified(&self, slot: Slot, sender: &Sender<'_>) -> bool {
+    fn is_from(&self, slot: Slot, sender: &Sender<'_>) -> bool {
         let row = self.row(slot);
         if let Some(seal) = &sender.seal {
             // Without a hello, an introduction is a challenge or a refusal. An attacker may have recorded it on its way
             // to another node. So `receive_from_unverified` checks whether it returns a token of this node.
-            return row.is_live() && row.session.has(seal) && !seal.is_introduction;
+            return row.session.has(seal) && !seal.is_introduction;
         }
         let source_hash = self.source_hash_of(sender);
-        row.is_live() && (source_hash == 0 || row.source_hash == source_hash)
+        source_hash == 0 || row.source_hash == source_hash
     }
 
     /// Handles a datagram that has no hello, and whose sender is not verified. Ignores all sections except those that

@@ -7,7 +7,9 @@ use heapless::String;
 
 use super::codec::{Builder, Flaw, Reader};
 use super::header::{self, ClusterCrc, Header};
-use super::kind::{CHALLENGE, HELLO, LOCK_REQUEST, MESSAGE_ACK, REFUSED, bit_of};
+use super::kind::{
+    APPEND_ACK, CHALLENGE, HELLO, LOCK_REQUEST, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
+};
 use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
 use crate::limits::{CLUSTER_NAME_BYTES, MTU_BYTES};
@@ -253,6 +255,12 @@ impl<'a> Datagram<'a> {
     /// `kind` must be below 64.
     pub(crate) const fn has(&self, kind: u8) -> bool {
         self.kinds & bit_of(kind) != 0
+    }
+
+    /// Whether all sections are about votes or heartbeats of the council.
+    pub(crate) const fn is_between_voters(&self) -> bool {
+        let kinds = bit_of(APPEND_ACK + 1) - bit_of(PRE_VOTE);
+        self.kinds != 0 && self.kinds & !kinds == 0
     }
 
     pub(crate) const fn has_sections_for_other_parts(&self) -> bool {

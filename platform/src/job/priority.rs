@@ -34,11 +34,12 @@ impl Priority {
         let may_change = wants_real_time || !has_system_call_filter();
         match former.policy {
             libc::SCHED_FIFO | libc::SCHED_RR => {
-                if !may_change || (Self { level: former.level + 1, ..former }).set(THIS).is_err() {
+                let higher = Self { level: former.level + 1, ..former };
+                if !may_change || higher.set(THIS).is_err() {
                     complain(format_args!(
                         "midge cannot take a higher real-time priority than its command, so it may never end a busy \
                          command. Allow one more level: ulimit -r {}",
-                        former.level + 1
+                        higher.level
                     ));
                 }
             }

@@ -139,3 +139,44 @@ fn near_majority_with_a_slow_disk_elects_a_leader_that_stays() {
         }
     }
 }
+
+/// The near members declare the distant voter failed again and again, because it misses their probes.
+#[test]
+fn distant_voter_keeps_the_lease_alive_although_gossip_takes_it_for_failed() {
+    for (lease_ms, round_trip_ms) in [(2_000, 1_200), (5_000, 3_000)] {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(lease_ms), 2);
+        cluster.run(20_000);
+        for host in 4..=6 {
+            let at = cluster.start(host, None);
+            cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
+        }
+        cluster.run(5_000);
+        cluster.distant.push((2, Duration::from_millis(round_trip_ms / 2)));
+        cluster.run(10_000);
+        cluster.remove(2);
+        let mut has_failed = false;
+        for _ in 0..600 {
+            cluster.run(100);
+            has_failed |= !cluster.hosts[0].node.member(address(2)).unwrap().is_live();
+            assert_eq!(cluster.leader(), Some(0), "{round_trip_ms} ms");
+        }
+        assert!(has_failed, "{round_trip_ms} ms");
+    }
+}
+
+#[test]
+fn near_majority_with_a_very_slow_disk_gets_a_leader_when_the_old_one_becomes_distant() {
+    for (run, write_secs) in [(0, 8), (1, 12), (2, 25), (3, 25)] {
+        let mut cluster = Cluster { nodes_started: 13 * run, ..Cluster::new() };
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(1_000)).unwrap();
+        cluster.start(2, None);
+        cluster.start(3, None);
+        cluster.run(8_000);
+        cluster.hosts[1].write_time = Duration::from_secs(write_secs);
+        cluster.hosts[2].write_time = Duration::from_millis(300);
+        cluster.distant.push((1, Duration::from_millis(700)));
+        cluster.run(20_000 + 6_000 * write_secs);
+        assert!(cluster.leader().is_some(), "run {run}");
+    }
+}
