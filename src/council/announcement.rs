@@ -40,6 +40,10 @@ impl Announcement {
         addresses: Vec::new(),
     };
 
+    /// The `seq` of a final intention, and that of its withdrawal. Other intentions have 0.
+    pub(crate) const FINAL_INTENTION: u64 = 1;
+    pub(crate) const WITHDRAWAL: u64 = 2;
+
     /// Whether this announces a council, or the intention to found one.
     #[must_use]
     pub const fn is_some(&self) -> bool {
@@ -53,7 +57,12 @@ impl Announcement {
 
     /// Whether a node may found the council without another message to the receiver of this announcement.
     pub(crate) const fn is_final_intention(&self) -> bool {
-        self.is_intention() && self.id.seq == 1
+        self.is_intention() && self.id.seq == Self::FINAL_INTENTION
+    }
+
+    /// Whether a node has given up its final intention, and has founded nothing.
+    pub(crate) const fn is_withdrawal(&self) -> bool {
+        self.is_intention() && self.id.seq == Self::WITHDRAWAL
     }
 
     /// The leader's address.

@@ -144,8 +144,7 @@ impl Council {
         let state = &self.record.state;
         if self.settings.me.id < candidate && version >= state.id {
             let pause = state.constants.lease().times(LEASES_AFTER_SPLIT_VOTE);
-            let until = now.mono + pause.min(CANDIDATE_TIME);
-            self.election.set_earliest(until.max(self.election.earliest_at()));
+            self.election.delay_until(now.mono + pause.min(CANDIDATE_TIME));
         } else if self.settings.me.id > candidate
             && self.role == Role::Candidate
             && self.is_durable()

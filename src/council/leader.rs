@@ -7,7 +7,7 @@ use crate::time::{Duration, Instant};
 
 /// While a quorum answers, a leader waits at most this long for the disks to store its first version, or a joint
 /// configuration. A disk that takes longer counts as failed, and other voters may be able to do without it.
-pub(super) const LONGEST_WRITE: Duration = Duration::from_secs(120);
+pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
 impl Council {
     pub(super) fn send_heartbeat(&mut self, now: &Now) {
@@ -124,9 +124,12 @@ impl Council {
     /// Whether this new leader still needs voters to store its first version. It may need them after the commit, too:
     /// the quorum that has stored the version may be too distant for a lasting lease. Then it waits only if the voters
     /// that may still be writing could give it one. Otherwise this leader may be the distant one.
-    fn awaits_first_writes(&self) -> bool {
-        let may_be_writing =
-            |id| self.peers.get(id).is_some_and(|it| it.accepted.term < self.record.term);
+    pub(crate) fn awaits_first_writes(&self) -> bool {
+        let may_be_writing = |id| {
+            self.peers
+                .get(id)
+                .is_some_and(|it| it.accepted.term < self.record.term && !it.gossip.is_silent)
+        };
         let may_help = |id| may_be_writing(id) || self.can_sustain_lease(id, Duration::ZERO);
         let mut voters = self.record.state.configuration.voters();
         !self.has_committed_in_term()
@@ -174,7 +177,7 @@ impl Council {
         if is_transfer_over || !self.may_vote(now) || self.is_lease_lost(now) {
             if self.is_too_distant(now) {
                 // The near voters may have slower disks, so this node could win one election after another.
-                self.election.set_earliest(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
+                self.election.delay_until(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
             }
             return self.step_down(now);
         }

@@ -60,6 +60,7 @@ pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, vot
 pub use configuration::{Configuration, Voter, Voters};
 pub use ended::EndedCouncil;
 pub(crate) use ended::{OF_CLAIMANT, cluster_of_claimant, is_of_other_claimant};
+pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub(crate) use local::Gossip;
 pub use local::PeerStatus;

@@ -139,6 +139,12 @@ impl<const N: usize> Swim<N> {
         }
     }
 
+    pub(crate) fn waive_answer(&mut self, address: Address) {
+        if let Some(slot) = self.find(&address) {
+            self.row_mut(slot).flags.clear(Flags::MUST_ANSWER);
+        }
+    }
+
     pub(crate) fn must_answer(&self, address: Address) -> bool {
         self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::MUST_ANSWER))
     }

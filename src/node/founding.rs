@@ -11,7 +11,7 @@ use crate::council::{
     Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
 };
 use crate::limits::VOTERS;
-use crate::member::Member;
+use crate::member::{Member, State};
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
 
@@ -121,13 +121,14 @@ impl Founders {
                 && announcements.is_founder_cut_off(protocols)
             || protocols.swim.has_other_council(now);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
-        let gives_way = expects_leader || protocols.swim.status().leaving;
+        let is_going = protocols.swim.status().leaving
+            || protocols.council.is_stopping() && !protocols.council.has_council();
+        let gives_way = expects_leader
+            || is_going
+            || announcements.has_founder_stalled(&protocols.council, now);
         if may_miss_council || gives_way || has_low_term {
             // This node gives up what it has begun. A later call begins anew.
-            announcements.end_intention();
-            if has_begun {
-                protocols.council.leave_council(&clocks);
-            }
+            announcements.give_up_founding(protocols, now);
             return true;
         }
         match self {
@@ -210,9 +211,14 @@ fn is_next_founder<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bo
 }
 
 /// Whether a node that knows no other member has waited long enough for one. If the node has seeds, or looks for
-/// seeds, the answer is always `false`: it has to meet a member first.
+/// seeds, it has to meet a member first.
 fn has_waited_for_members<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    protocols.swim.has_joined() && now.since(protocols.clock.awake_since) >= DISCOVERY_TIME
+    let swim = &protocols.swim;
+    // This node has met such seeds, and they have told it of no council. An operator may have forgotten them since.
+    let has_left = |seed: &Address| swim.member(*seed).is_some_and(|it| it.state == State::Left);
+    let are_seeds_gone = !swim.seeds().is_empty() && swim.seeds().iter().all(has_left);
+    (swim.has_joined() || are_seeds_gone)
+        && now.since(protocols.clock.awake_since) >= DISCOVERY_TIME
 }
 
 /// Draws a cluster id: the upper half is random, the lower half is 0. The bit [`OF_CLAIMANT`] is only for founders with

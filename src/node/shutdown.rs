@@ -78,6 +78,9 @@ impl Shutdown {
             look_for_successor(protocols, announcements, now);
             return true;
         }
+        if now < until && announcements.is_withdrawing() {
+            return true;
+        }
         if !is_leaving {
             *self = Self::Done;
             return false;

@@ -216,6 +216,11 @@ impl Lease for Lock {
         if self.is_waiting { self.leader.why_no_answer } else { self.requests.why_no_answer }
     }
 
+    fn forget(&mut self) {
+        self.requests.abandon();
+        (self.token, self.request_id) = (0, 0);
+    }
+
     fn release(&mut self) {
         // The answer that grants the lock may have just arrived. Then the lock has to be released. If the request still
         // waits, the agent drops it when the connection closes.

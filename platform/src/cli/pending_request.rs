@@ -76,6 +76,11 @@ impl Requests {
         Some(Received { status, body, sent_at })
     }
 
+    /// Gives up the pending request. The next one is due at once.
+    pub(super) fn abandon(&mut self) {
+        (self.pending, self.next) = (None, Instant::ZERO);
+    }
+
     pub(super) fn is_due(&self, now: Instant) -> bool {
         self.pending.is_none() && self.next <= now
     }

@@ -151,6 +151,9 @@ pub(crate) trait Lease {
 
     /// Gives the lease back. All processes of the command must have ended.
     fn release(&mut self);
+
+    /// A copy of this process has used the lease, and has given it back. Answers to earlier requests no longer count.
+    fn forget(&mut self) {}
 }
 
 /// How a run of the command ended.
@@ -422,6 +425,7 @@ impl Wrapper {
         }
         drop(signal_pipe);
         let ended = self.supervise(guard, &to_guard, lease, children)?;
+        lease.forget();
         if self.shared.has_leftovers.load(Ordering::Relaxed) {
             complain(format_args!(
                 "{command}: ended, but processes that it started still ran, and were ended, too. The command has to \

@@ -6,6 +6,7 @@ use nix::libc::{self, c_int};
 use nix::unistd::Pid;
 
 use crate::logger::complain;
+use crate::os;
 
 /// The nice value with the highest priority.
 const LEAST_NICE: c_int = -20;
@@ -30,16 +31,18 @@ impl Priority {
         // With `CONFIG_RT_GROUP_SCHED`, a real-time process keeps others from enabling the CPU controller of cgroups.
         // So even root needs a limit that allows this priority.
         let wants_real_time = real_time_limit() > 0;
+        let is_real_time = matches!(former.policy, libc::SCHED_FIFO | libc::SCHED_RR);
         // A filter may kill a process that changes its priority, as `SystemCallFilter=~@resources` of systemd does.
-        let may_change = wants_real_time || !has_system_call_filter();
+        // The kernel logs such a death, so midge tries only if the user has asked for a real-time priority.
+        let may_change = !has_system_call_filter()
+            || (wants_real_time || is_real_time) && former.is_harmless_to_set();
         match former.policy {
             libc::SCHED_FIFO | libc::SCHED_RR => {
                 let higher = Self { level: former.level + 1, ..former };
                 if !may_change || higher.set(THIS).is_err() {
                     complain(format_args!(
-                        "midge cannot take a higher real-time priority than its command, so it may never end a busy \
-                         command. Allow one more level: ulimit -r {}",
-                        higher.level
+                        "the command has the same real-time priority as midge, so midge may never end it. Choose a \
+                         priority below the limit of `ulimit -r`"
                     ));
                 }
             }
@@ -51,9 +54,26 @@ impl Priority {
                         Self { policy: libc::SCHED_OTHER, level: 0, nice: LEAST_NICE }.set(THIS);
                 }
             }
+            // This includes policies that children do not inherit (`SCHED_RESET_ON_FORK`).
             _ => {}
         }
         (Self::read() != former).then_some(former)
+    }
+
+    /// Whether a copy of this process survives when it sets its present priority again.
+    fn is_harmless_to_set(self) -> bool {
+        // SAFETY: the wrapper has one thread, and the copy exits here.
+        let Ok(child) = (unsafe { os::fork(libc::SIGCHLD) }) else { return false };
+        if child == 0 {
+            // SAFETY: all arguments of this system call, which prevents a core dump, are numbers.
+            unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_DUMPABLE, 0, 0, 0, 0) };
+            let _ = self.set(THIS);
+            os::exit(0);
+        }
+        let mut status = -1;
+        // SAFETY: the kernel writes one integer.
+        unsafe { libc::waitpid(child, &raw mut status, 0) };
+        status == 0
     }
 
     fn read() -> Self {

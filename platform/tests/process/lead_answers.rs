@@ -76,3 +76,21 @@ fn command_that_could_not_start_in_time_has_not_run() {
         );
     }
 }
+
+/// The first certificate leaves no time to start the command, so midge releases the lock. The mock would still renew
+/// it.
+#[test]
+fn lock_that_midge_has_released_is_not_used_again() {
+    let mut grants = 0;
+    let mut has_renewed = false;
+    let agent = MockAgent::start(move |request| {
+        grants += u32::from(request.start.starts_with("PUT"));
+        let left_ms = if has_renewed { 5_000 } else { 400 };
+        has_renewed |= request.start.contains("/renew");
+        answer(200, &format!("{{\"token\":{grants},\"left_ms\":{left_ms}}}\n"))
+    });
+    let job = "echo $MIDGE_TOKEN";
+    let output =
+        midge(&["lock", "a", "--api", &agent.api(), "--start-delay", "0", "--", "sh", "-c", job]);
+    assert_eq!(stdout(&output), "2\n", "{output:?}");
+}

@@ -24,8 +24,8 @@ pub(crate) struct Election {
     /// The end of the election timeout. The node then asks for pre-votes. Each message of a leader restarts the
     /// timeout.
     timeout_at: Instant,
-    /// The election timeout does not end before this instant. This gives a restarted founder time to join another
-    /// council, because it may have given up its own council before the restart.
+    /// The election timeout does not end before this instant. So the node leaves an election to others, or a restarted
+    /// founder has time to join another council.
     earliest_at: Instant,
     /// When the node repeats its request for votes or pre-votes. Voters that have agreed do not get it again.
     resend_at: Instant,
@@ -92,6 +92,11 @@ impl Election {
 
     pub(crate) const fn set_earliest(&mut self, at: Instant) {
         self.earliest_at = at;
+    }
+
+    /// Like [`set_earliest`](Self::set_earliest), but keeps a later instant.
+    pub(crate) fn delay_until(&mut self, at: Instant) {
+        self.earliest_at = self.earliest_at.max(at);
     }
 
     /// Returns a random timeout between `shortest` and twice `shortest`. So two nodes seldom become candidates at

@@ -36,13 +36,15 @@ pub(crate) struct Peer {
     pub(crate) heard_at: Instant,
 }
 
-/// What gossip says about a peer. A transfer of the leadership prefers voters for which neither holds.
+/// What gossip says about a peer. A transfer of the leadership prefers voters that are alive and can grant locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Gossip {
     /// The peer is not alive. With a long lease, the leader would miss its answers much later.
     pub(crate) seems_dead: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
     pub(crate) lacks_locks: bool,
+    /// No datagram of the peer has lately reached this leader. A peer that only writes to its disk still sends some.
+    pub(crate) is_silent: bool,
 }
 
 /// What a node knows of another voter.
@@ -69,7 +71,7 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             is_leaving: false,
-            gossip: Gossip { seems_dead: false, lacks_locks: false },
+            gossip: Gossip { seems_dead: false, lacks_locks: false, is_silent: false },
             is_elsewhere: false,
             heard_at: Instant::ZERO,
         }

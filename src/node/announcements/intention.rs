@@ -11,7 +11,7 @@
 use super::Announcements;
 use super::broadcast::Broadcast;
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, Rule, Version};
+use crate::council::{Announcement, Council, LONGEST_WRITE, NOBODY, Rule, Version};
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
 use crate::node_id;
@@ -60,6 +60,10 @@ pub(super) struct Intention {
     retry_at: Instant,
     /// `Some` = the intention is final. Before this instant, answers to earlier requests may still arrive.
     final_answers_from: Option<Instant>,
+    /// The cluster id in a final intention for which members may still wait; 0 = none.
+    binding: u64,
+    /// This node tells all members that they need not wait any more.
+    is_withdrawing: bool,
     /// How many times this node has announced its final intention to all members, and has got enough answers.
     announced: u8,
     /// Since when this node has collected the present answers.
@@ -82,6 +86,8 @@ impl Intention {
         since: Instant::ZERO,
         retry_at: Instant::ZERO,
         final_answers_from: None,
+        binding: 0,
+        is_withdrawing: false,
         announced: 0,
         asked_at: Instant::ZERO,
         is_cut_off: false,
@@ -193,6 +199,7 @@ impl Announcements {
                 cluster,
                 since: now,
                 final_answers_from: None,
+                is_withdrawing: false,
                 announced: 0,
                 ..self.intention
             };
@@ -204,6 +211,7 @@ impl Announcements {
             // The first answers have shown how long a round trip takes at most.
             let round_trip = now.since(self.intention.since + ASK_AFTER);
             self.intention.final_answers_from = Some(now + round_trip);
+            self.intention.binding = self.intention.cluster;
             self.broadcast = Broadcast::start(now);
             self.ask_anew(protocols, now);
         }
@@ -240,25 +248,60 @@ impl Announcements {
             && !protocols.swim.has_answered(member.address)
     }
 
-    pub(in crate::node) const fn end_intention(&mut self) {
+    /// Whether members wait for this founder, although its disk has not completed the first write in time.
+    pub(in crate::node) fn has_founder_stalled(&self, council: &Council, now: Instant) -> bool {
+        self.intention.binding != 0
+            && council.is_founding()
+            && now.since(self.intention.since) >= INTENTION_TIMEOUT + LONGEST_WRITE
+    }
+
+    const fn end_intention(&mut self) {
         self.intention.cluster = 0;
         self.intention.is_cut_off = false;
     }
 
-    /// The announcement of this node's intention; `None` if the node has no intention, or knows a leader. Other nodes
-    /// recognize a founding announcement by its `promise_ms` of 0, and a final one by its `seq` of 1.
+    /// Gives up the intention of this node, and the council that it has begun to found. Withdraws a final intention,
+    /// unless the first version may be on the disk: with it, this node could lead after a restart.
+    pub(in crate::node) fn give_up_founding<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+    ) {
+        self.end_intention();
+        if protocols.council.has_council() {
+            self.intention.binding = 0;
+        }
+        if self.intention.binding != 0 && !self.intention.is_withdrawing {
+            self.intention.is_withdrawing = true;
+            self.broadcast = Broadcast::start(now);
+        }
+        if protocols.council.can_give_up_founding() {
+            let clocks = protocols.clocks(now);
+            protocols.council.leave_council(&clocks);
+        }
+    }
+
+    pub(in crate::node) const fn is_withdrawing(&self) -> bool {
+        self.intention.is_withdrawing && !self.latest.is_some()
+    }
+
+    /// The announcement of this node's intention, or its withdrawal; `None` if the node has neither, or knows a leader.
+    /// Other nodes recognize a founding announcement by its `promise_ms` of 0.
     pub(super) fn founding_announcement<const N: usize>(
         &self,
         protocols: &Protocols<N>,
     ) -> Option<Announcement> {
-        let is_needed = self.intention.cluster != 0 && !self.latest.is_some();
-        is_needed.then(|| Announcement {
-            cluster: self.intention.cluster,
+        let (cluster, seq) = if self.is_withdrawing() {
+            (self.intention.binding, Announcement::WITHDRAWAL)
+        } else if self.intention.is_final() {
+            (self.intention.cluster, Announcement::FINAL_INTENTION)
+        } else {
+            (self.intention.cluster, 0)
+        };
+        (cluster != 0 && !self.latest.is_some()).then(|| Announcement {
+            cluster,
             leader_id: NOBODY,
-            id: Version {
-                term: protocols.council.record().term.next(),
-                seq: self.intention.is_final().into(),
-            },
+            id: Version { term: protocols.council.record().term.next(), seq },
             promise_ms: 0,
             addresses: [protocols.own_address()].into_iter().collect(),
         })
@@ -273,6 +316,9 @@ impl Announcements {
         founder: Address,
         intention: &Announcement,
     ) {
+        if intention.is_withdrawal() {
+            return protocols.swim.waive_answer(from);
+        }
         let is_final = intention.is_final_intention();
         if is_final {
             self.intention.last_final = (founder, now);
@@ -297,7 +343,7 @@ impl Announcements {
         from: Address,
         competitor: Option<Address>,
     ) {
-        let council = &mut protocols.council;
+        let council = &protocols.council;
         let can_give_up = council.can_give_up_founding();
         let is_in_council = council.has_council() || council.awaits_state();
         let knows_council = self.latest.is_some() || is_in_council && !can_give_up;
@@ -307,12 +353,8 @@ impl Announcements {
             self.send_announcement_to(from);
             return;
         }
-        self.end_intention();
+        self.give_up_founding(protocols, now);
         self.intention.yields_until = now + YIELD_TIME;
-        if can_give_up {
-            let clocks = protocols.clocks(now);
-            protocols.council.leave_council(&clocks);
-        }
     }
 
     /// Tells `founder` of another founder that may not have reached it: one that may have founded a council and is
@@ -325,8 +367,8 @@ impl Announcements {
         intention: &Announcement,
     ) {
         let is_yielding = self.is_yielding(now);
-        let mut pass_on = |other: Address, is_final: bool| {
-            let id = Version { seq: is_final.into(), ..intention.id };
+        let mut pass_on = |other: Address, seq: u64| {
+            let id = Version { seq, ..intention.id };
             let addresses = [other].into_iter().collect();
             self.passed_on = Some((founder, Announcement { id, addresses, ..*intention }));
         };
@@ -334,10 +376,10 @@ impl Announcements {
         let mut members = protocols.swim.members(0).map(|(_, member)| member);
         let (first, heard_at) = self.intention.first_founder;
         if let Some(silent) = members.find(|it| is_silent(it) && may_have_founded(protocols, it)) {
-            pass_on(silent.address, true);
+            pass_on(silent.address, Announcement::FINAL_INTENTION);
         } else if is_yielding {
             if first != Address::NONE && first < founder && now.since(heard_at) < YIELD_TIME {
-                pass_on(first, false);
+                pass_on(first, 0);
             } else {
                 self.intention.first_founder = (founder, now);
             }
@@ -380,6 +422,9 @@ impl Announcements {
         now: Instant,
     ) {
         self.broadcast.stop();
+        if core::mem::take(&mut self.intention.is_withdrawing) {
+            self.intention.binding = 0;
+        }
         if self.intention.cluster == 0 || self.latest.is_some() {
             return;
         }

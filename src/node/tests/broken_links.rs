@@ -175,9 +175,7 @@ fn founders_have_to_wait_for_a_founder_whose_intention_was_final() {
 
 #[test]
 fn founder_that_is_lost_after_its_final_intention_blocks_others_until_it_is_forgotten() {
-    let mut cluster = founders_that_have_met(3);
-    let is_final = |cluster: &Cluster| cluster.hosts[1].node.protocols.swim.must_answer(address(1));
-    cluster.run_until("the intention is final", is_final);
+    let mut cluster = founders_after_a_final_intention();
     cluster.run(10);
     cluster.remove(0);
     cluster.run(60_000);
@@ -255,7 +253,9 @@ fn founder_that_is_cut_off_while_its_disk_stores_the_council_gives_it_up() {
     for (write_secs, cut_after_ms) in [(2, 1_000), (15, 21_000)] {
         let mut cluster = founders_that_have_met(3);
         cluster.hosts[0].write_time = Duration::from_secs(write_secs);
-        cluster.run_until("host 1 founds a council", |cluster| cluster.hosts[0].node.is_founding());
+        cluster.run_until("host 1 founds a council", |cluster| {
+            cluster.hosts[0].node.council().is_founding()
+        });
         cluster.run(cut_after_ms);
         cluster.hosts[0].cut = true;
         cluster.run(10_000);
@@ -407,4 +407,49 @@ fn listed_founders_found_a_council_although_the_first_one_does_not_reach_all() {
     }
     cluster.run(40_000);
     assert_eq!(cluster.leader(), Some(1));
+}
+
+fn founders_after_a_final_intention() -> Cluster {
+    let mut cluster = founders_that_have_met(3);
+    let is_final = |cluster: &Cluster| cluster.hosts[2].node.protocols.swim.must_answer(address(1));
+    cluster.run_until("the intention is final", is_final);
+    cluster
+}
+
+#[test]
+fn founder_that_stops_withdraws_its_final_intention() {
+    let mut cluster = founders_after_a_final_intention();
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
+    cluster.remove(0);
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+}
+
+#[test]
+fn founder_whose_disk_hangs_withdraws_its_final_intention() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.id = Some(crate::node_id(2, false));
+    cluster.start(2, None);
+    let is_final = |cluster: &Cluster| cluster.hosts[1].node.protocols.swim.must_answer(address(1));
+    cluster.run_until("the intention is final", is_final);
+    cluster.hosts[0].disk_hangs = true;
+    cluster.run(150_000);
+    cluster.remove(0);
+    cluster.run(30_000);
+    cluster.id = None;
+    let at = cluster.start(3, None);
+    cluster.hosts[at].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+}
+
+#[test]
+fn founder_founds_a_council_alone_when_its_only_seed_is_forgotten() {
+    let mut cluster = founders_that_have_met(2);
+    cluster.remove(0);
+    cluster.run(30_000);
+    assert_eq!(cluster.hosts[0].node.awaited_founder(cluster.now), Some(address(1)));
+    cluster.hosts[0].node.forget(cluster.now, address(1)).unwrap();
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
 }

@@ -180,3 +180,24 @@ fn near_majority_with_a_very_slow_disk_gets_a_leader_when_the_old_one_becomes_di
         assert!(cluster.leader().is_some(), "run {run}");
     }
 }
+
+/// Host 2 cannot tell from gossip that host 3 is out of its reach, because host 1 reaches both.
+#[test]
+fn distant_new_leader_does_not_wait_for_a_voter_that_it_cannot_reach() {
+    for (run, one_way_ms) in [(0, 445), (1, 480), (2, 520), (3, 520)] {
+        let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(1_000)).unwrap();
+        cluster.start(2, None);
+        cluster.start(3, None);
+        cluster.run(8_000);
+        cluster.hosts[2].write_time = Duration::from_millis(300);
+        cluster.distant.push((2, Duration::from_millis(one_way_ms)));
+        cluster.walls.push([2, 3]);
+        cluster.run(3_000);
+        let to = cluster.hosts[1].node.council().me().id;
+        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.run(15_000);
+        assert!(cluster.leader().is_some_and(|at| at != 1), "run {run}");
+    }
+}
