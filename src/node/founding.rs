@@ -11,7 +11,7 @@ use crate::council::{
     Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
 };
 use crate::limits::VOTERS;
-use crate::member::{Member, State};
+use crate::member::Member;
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
 
@@ -143,7 +143,7 @@ impl Founders {
                 }
                 if matches!(self, Self::Claimant(_))
                     || is_fit(protocols, now, &constants)
-                        && is_next_founder(protocols, now)
+                        && is_next_founder(protocols, announcements, now)
                         && announcements.announce_founding(protocols, now, cluster)
                 {
                     protocols.council.found(&clocks, cluster, constants);
@@ -156,7 +156,7 @@ impl Founders {
                 let has_waited = if protocols.swim.has_live_peers() {
                     protocols.has_waited_for_councils(now)
                 } else {
-                    has_waited_for_members(protocols, now)
+                    has_waited_for_members(protocols, announcements, now)
                 };
                 if is_complete && has_waited {
                     let (hash, cluster) = (hash_list(list), draw_cluster(protocols));
@@ -187,7 +187,11 @@ fn find_founder<const N: usize>(protocols: &Protocols<N>, address: Address) -> V
 }
 
 /// Whether it is this node's turn to found a council alone: see [`TURN`].
-fn is_next_founder<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+fn is_next_founder<const N: usize>(
+    protocols: &Protocols<N>,
+    announcements: &Announcements,
+    now: Instant,
+) -> bool {
     let me = protocols.council.me().id;
     let (mut first_met, mut last_lesser_met) = (Instant::FAR_FUTURE, Instant::ZERO);
     let (mut lesser, mut others) = (0, 0);
@@ -202,7 +206,7 @@ fn is_next_founder<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bo
         }
     }
     if first_met == Instant::FAR_FUTURE {
-        return has_waited_for_members(protocols, now);
+        return has_waited_for_members(protocols, announcements, now);
     }
     // If this node was paused, the members need time again to tell it of a council.
     let first_met = first_met.max(protocols.clock.awake_since);
@@ -210,14 +214,15 @@ fn is_next_founder<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bo
     now.since(first_met) >= MAX_DELAY + turn || now.since(first_met.max(last_lesser_met)) >= turn
 }
 
-/// Whether a node that knows no other member has waited long enough for one. If the node has seeds, or looks for
-/// seeds, it has to meet a member first.
-fn has_waited_for_members<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+/// Whether a node that knows no other member has waited long enough for one. If the node has seeds, or looks for seeds,
+/// it has to meet a member first. It has done so if its seeds have left without telling it of a council.
+fn has_waited_for_members<const N: usize>(
+    protocols: &Protocols<N>,
+    announcements: &Announcements,
+    now: Instant,
+) -> bool {
     let swim = &protocols.swim;
-    // This node has met such seeds, and they have told it of no council. An operator may have forgotten them since.
-    let has_left = |seed: &Address| swim.member(*seed).is_some_and(|it| it.state == State::Left);
-    let are_seeds_gone = !swim.seeds().is_empty() && swim.seeds().iter().all(has_left);
-    (swim.has_joined() || are_seeds_gone)
+    (swim.has_joined() || swim.have_seeds_left() && announcements.remembered_cluster() == 0)
         && now.since(protocols.clock.awake_since) >= DISCOVERY_TIME
 }
 

@@ -78,7 +78,7 @@ impl Shutdown {
             look_for_successor(protocols, announcements, now);
             return true;
         }
-        if now < until && announcements.is_withdrawing() {
+        if now < until && announcements.has_just_withdrawn(now) {
             return true;
         }
         if !is_leaving {

@@ -47,6 +47,11 @@ const RETRY_TIME_IF_CUT_OFF: Duration = Duration::from_secs(15);
 /// If a founder is still alive this long after its final intention, gossip would have told of its council.
 const GOSSIP_TIME: Duration = Duration::from_secs(20);
 
+/// One member that misses a withdrawal would keep all founders waiting. So a founder repeats it quickly for this long,
+/// and then at the interval.
+const WITHDRAWAL_TIME: Duration = Duration::from_secs(3);
+const WITHDRAWAL_INTERVAL: Duration = Duration::from_secs(20);
+
 /// A node founds no council for this long after it has given way to another founder.
 const YIELD_TIME: Duration = Duration::from_secs(3);
 
@@ -62,8 +67,8 @@ pub(super) struct Intention {
     final_answers_from: Option<Instant>,
     /// The cluster id in a final intention for which members may still wait; 0 = none.
     binding: u64,
-    /// This node tells all members that they need not wait any more.
-    is_withdrawing: bool,
+    /// Since when this node has told all members that they need not wait any more; `None` = it does not.
+    withdrawn_at: Option<Instant>,
     /// How many times this node has announced its final intention to all members, and has got enough answers.
     announced: u8,
     /// Since when this node has collected the present answers.
@@ -87,7 +92,7 @@ impl Intention {
         retry_at: Instant::ZERO,
         final_answers_from: None,
         binding: 0,
-        is_withdrawing: false,
+        withdrawn_at: None,
         announced: 0,
         asked_at: Instant::ZERO,
         is_cut_off: false,
@@ -189,6 +194,7 @@ impl Announcements {
         cluster: u64,
     ) -> bool {
         if !protocols.swim.has_live_peers() {
+            self.intention.withdrawn_at = None;
             return self.is_heard(protocols, now);
         }
         if self.intention.cluster == 0 {
@@ -199,7 +205,7 @@ impl Announcements {
                 cluster,
                 since: now,
                 final_answers_from: None,
-                is_withdrawing: false,
+                withdrawn_at: None,
                 announced: 0,
                 ..self.intention
             };
@@ -271,8 +277,8 @@ impl Announcements {
         if protocols.council.has_council() {
             self.intention.binding = 0;
         }
-        if self.intention.binding != 0 && !self.intention.is_withdrawing {
-            self.intention.is_withdrawing = true;
+        if self.intention.binding != 0 && self.intention.withdrawn_at.is_none() {
+            self.intention.withdrawn_at = Some(now);
             self.broadcast = Broadcast::start(now);
         }
         if protocols.council.can_give_up_founding() {
@@ -281,8 +287,9 @@ impl Announcements {
         }
     }
 
-    pub(in crate::node) const fn is_withdrawing(&self) -> bool {
-        self.intention.is_withdrawing && !self.latest.is_some()
+    /// Whether this node has only just begun to withdraw its intention, so that some members may not know it yet.
+    pub(in crate::node) fn has_just_withdrawn(&self, now: Instant) -> bool {
+        self.intention.withdrawn_at.is_some_and(|at| now.since(at) < WITHDRAWAL_TIME)
     }
 
     /// The announcement of this node's intention, or its withdrawal; `None` if the node has neither, or knows a leader.
@@ -291,7 +298,7 @@ impl Announcements {
         &self,
         protocols: &Protocols<N>,
     ) -> Option<Announcement> {
-        let (cluster, seq) = if self.is_withdrawing() {
+        let (cluster, seq) = if self.intention.withdrawn_at.is_some() {
             (self.intention.binding, Announcement::WITHDRAWAL)
         } else if self.intention.is_final() {
             (self.intention.cluster, Announcement::FINAL_INTENTION)
@@ -317,6 +324,9 @@ impl Announcements {
         intention: &Announcement,
     ) {
         if intention.is_withdrawal() {
+            if self.intention.last_final.0 == from {
+                self.intention.last_final.0 = Address::NONE;
+            }
             return protocols.swim.waive_answer(from);
         }
         let is_final = intention.is_final_intention();
@@ -422,8 +432,9 @@ impl Announcements {
         now: Instant,
     ) {
         self.broadcast.stop();
-        if core::mem::take(&mut self.intention.is_withdrawing) {
-            self.intention.binding = 0;
+        if self.intention.withdrawn_at.is_some() && !self.latest.is_some() {
+            let pause = if self.has_just_withdrawn(now) { PAUSE } else { WITHDRAWAL_INTERVAL };
+            self.broadcast = Broadcast::start(now + pause);
         }
         if self.intention.cluster == 0 || self.latest.is_some() {
             return;

@@ -416,10 +416,15 @@ fn founders_after_a_final_intention() -> Cluster {
     cluster
 }
 
+/// Host 3 misses the first withdrawal.
 #[test]
 fn founder_that_stops_withdraws_its_final_intention() {
     let mut cluster = founders_after_a_final_intention();
+    cluster.deaf.push(3);
     cluster.hosts[0].node.stop(cluster.now);
+    cluster.run(100);
+    assert!(!cluster.hosts[0].node.may_stop());
+    cluster.deaf.clear();
     cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
     cluster.remove(0);
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
@@ -435,7 +440,12 @@ fn founder_whose_disk_hangs_withdraws_its_final_intention() {
     let is_final = |cluster: &Cluster| cluster.hosts[1].node.protocols.swim.must_answer(address(1));
     cluster.run_until("the intention is final", is_final);
     cluster.hosts[0].disk_hangs = true;
-    cluster.run(150_000);
+    cluster.run(139_000);
+    // Host 2 misses the first withdrawals.
+    cluster.deaf.push(2);
+    cluster.run(6_000);
+    cluster.deaf.clear();
+    cluster.run(60_000);
     cluster.remove(0);
     cluster.run(30_000);
     cluster.id = None;
@@ -452,4 +462,24 @@ fn founder_founds_a_council_alone_when_its_only_seed_is_forgotten() {
     assert_eq!(cluster.hosts[0].node.awaited_founder(cluster.now), Some(address(1)));
     cluster.hosts[0].node.forget(cluster.now, address(1)).unwrap();
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+}
+
+/// After a power cut, only a member without a vote has returned.
+#[test]
+fn founder_founds_no_council_when_its_only_seed_has_told_it_of_one_and_leaves() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.start(4, None);
+    cluster.run(5_000);
+    let disk = cluster.remove(3).disk;
+    cluster.hosts.clear();
+    cluster.start(4, disk.as_ref());
+    let founder = cluster.start(5, None);
+    cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(10_000);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("the seed has left", |cluster| cluster.hosts[0].node.has_left());
+    cluster.remove(0);
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), None);
 }
