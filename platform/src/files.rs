@@ -109,6 +109,8 @@ pub(crate) struct Metadata {
     pub(crate) owner: u32,
     pub(crate) bytes: u64,
     pub(crate) id: FileId,
+    /// No directory has the file any more. Only a descriptor or a mount keeps it.
+    pub(crate) is_removed: bool,
 }
 
 /// Reads the metadata of the file at `path`, or of the open file `fd` if `path` is empty. Follows no symbolic link.
@@ -134,6 +136,7 @@ pub(crate) fn read_metadata(fd: RawFd, path: &CStr) -> Result<Metadata, Errno> {
         owner: file.stx_uid,
         bytes: file.stx_size,
         id: FileId { device, inode: file.stx_ino },
+        is_removed: file.stx_nlink == 0,
     })
 }
 

@@ -10,6 +10,8 @@ use nix::sys::socket::{
     self, AddressFamily, MsgFlags, Shutdown, SockFlag, SockType, SockaddrLike, UnixAddr,
 };
 
+use crate::files::read_metadata;
+
 /// A non-blocking socket. Only a helper process or helper thread makes its socket blocking.
 #[derive(Debug)]
 pub struct Socket(OwnedFd);
@@ -192,6 +194,21 @@ impl SocketPath {
             path.extend_from_bytes(part.as_bytes()).ok()?;
         }
         Some(path)
+    }
+
+    /// Whether this process sees the socket or its directory through a mount, although it has been removed. A new one
+    /// at the original path stays out of its sight.
+    pub(crate) fn is_stale_mount(self) -> bool {
+        let Some(path) = self.c_path() else { return false };
+        let is_removed = |path: &CPath| {
+            read_metadata(libc::AT_FDCWD, path.as_c_str()).is_ok_and(|it| it.is_removed)
+        };
+        let bytes = path.as_bytes();
+        let directory_len = bytes.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
+        let mut directory = CPath::new();
+        // A part of the path fits, too.
+        let _ = directory.extend_from_bytes(&bytes[..directory_len]);
+        is_removed(&path) || is_removed(&directory)
     }
 }
 

@@ -85,6 +85,11 @@ impl Tasks {
         }
         if protocols.council.role() == Role::Leader {
             let is_leaving = matches!(self.shutdown, Shutdown::Leaving(_));
+            let is_new = protocols.council.elected_at() >= Some(self.last_run);
+            if is_new && !protocols.council.is_only_voter() {
+                // `update_voters` has to know which voters this leader reaches now.
+                protocols.swim.forget_answers();
+            }
             let watch = &mut self.watch;
             update_voters(protocols, id_conflicts, watch, &self.eligible, is_leaving, now);
             if now >= self.contact_seeds_at {

@@ -88,6 +88,8 @@ struct Cluster {
     need_clocks: List<u8>,
     /// Pairs of hosts that cannot reach each other.
     walls: List<[u8; 2]>,
+    /// Pairs of hosts of which the first one's datagrams do not reach the second one.
+    broken_ways: List<[u8; 2]>,
     /// Hosts that receive datagrams, but whose own datagrams are lost.
     mute: List<u8>,
     /// Hosts that send datagrams, but receive none.
@@ -112,6 +114,7 @@ impl Cluster {
             nodes_started: 0,
             need_clocks: List::new(),
             walls: List::new(),
+            broken_ways: List::new(),
             mute: List::new(),
             deaf: List::new(),
             distant: List::new(),
@@ -216,7 +219,8 @@ impl Cluster {
                 let ends = [from, to].map(|address: Address| address.octets()[15]);
                 let is_between = |wall: &[u8; 2]| ends.iter().all(|end| wall.contains(end));
                 let is_lost = self.mute.contains(&ends[0]) || self.deaf.contains(&ends[1]);
-                if is_lost || self.walls.iter().any(is_between) {
+                if is_lost || self.broken_ways.contains(&ends) || self.walls.iter().any(is_between)
+                {
                     continue;
                 }
                 let is_receiver = |host: &&mut Host| host.address == to && !host.cut;

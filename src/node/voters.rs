@@ -18,8 +18,8 @@ const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// If this many heartbeat intervals take longer than [`VOTER_TIMEOUT`], the leader waits that long instead.
 const UNANSWERED_HEARTBEATS: u32 = 3;
 
-/// A new leader waits for the disk of a voter only if a datagram of that voter has arrived within this time.
-const SILENCE: Duration = Duration::from_secs(5);
+/// A new leader waits for the disk of a voter only if that voter has answered a request for its details in this time.
+const ANSWER_TIME: Duration = Duration::from_secs(5);
 
 /// Describes a member for `council::choice`. `since` is the time of the member's last change of state. `is_leaving`
 /// says whether this node is about to leave.
@@ -87,14 +87,11 @@ pub(super) fn update_voters<const N: usize>(
         let behind = council.peers().filter(|peer| peer.accepted.term < term);
         behind.for_each(|peer| swim.request_details(peer.voter.address));
     }
-    let elected_at = council.elected_at();
+    let has_had_time = council.elected_at().is_some_and(|at| now.since(at) >= ANSWER_TIME);
     council.note_gossip(|voter| Gossip {
         seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
         lacks_locks: swim.lacks_locks(voter.address),
-        is_silent: swim
-            .last_received(voter.address)
-            .max(elected_at)
-            .is_none_or(|at| now.since(at) >= SILENCE),
+        is_silent: has_had_time && !swim.has_answered(voter.address),
     });
     watch.observe(council, &clocks);
     council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));

@@ -1,17 +1,21 @@
 //! The API server of the agent.
 
+use log::Level;
 use midge::{Address, Duration, Instant};
 
 use super::api_socket::ApiListener;
 use super::{API, CAPACITY, StartError, fill_random, log_lines};
 use crate::api::events::Events;
 use crate::api::{About, Api, Counters};
-use crate::http::{Buffers, LISTENERS, Server};
+use crate::http::{BindError, Buffers, LISTENERS, Server};
+use crate::logger::say;
 use crate::os;
 use crate::poll::{Event, Poll};
 
 /// The shortest time between two lines in the log about refused clients.
 const REFUSALS_INTERVAL: Duration = Duration::from_secs(60);
+
+const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Serves the clients of the API, and returns whether there is more to do at once.
 pub(crate) type Serve =
@@ -37,6 +41,10 @@ pub(super) struct ApiServer<'m> {
     pub(super) is_ready: bool,
     /// The number of refused clients in the last log line about them, and when the next such line may follow.
     refusals_logged: (u64, Instant),
+    /// When to check next whether the file of the socket is still there.
+    socket_check_at: Instant,
+    /// The log has said that the socket is missing.
+    has_lost_socket: bool,
 }
 
 impl<'m> ApiServer<'m> {
@@ -60,6 +68,8 @@ impl<'m> ApiServer<'m> {
             counters: Counters::default(),
             is_ready: false,
             refusals_logged: (0, Instant::ZERO),
+            socket_check_at: Instant::ZERO,
+            has_lost_socket: false,
         })
     }
 
@@ -76,6 +86,37 @@ impl<'m> ApiServer<'m> {
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
         self.has_work || self.server.poll_timeout().is_some_and(|due| due <= now)
+    }
+
+    /// Makes the socket again if somebody has removed its file. Otherwise this node could lead, although no program
+    /// can ask it.
+    pub(super) fn restore_socket(&mut self, now: Instant, poll: &Poll) {
+        let Some(ApiListener::Unix(socket)) = self.server.local_listener() else { return };
+        if now < self.socket_check_at {
+            return;
+        }
+        self.socket_check_at = now + SOCKET_CHECK_INTERVAL;
+        let restored = match socket.renew() {
+            Ok(None) => return,
+            Ok(Some(new)) => self
+                .server
+                .set_local_listener(ApiListener::Unix(new), poll)
+                .map_err(BindError::Socket),
+            Err(error) => Err(error),
+        };
+        match restored {
+            Ok(()) => {
+                say(Level::Warn, format_args!("api=restored note=\"its socket was removed\""))
+            }
+            Err(_) if self.has_lost_socket => {}
+            Err(error) => say(
+                Level::Warn,
+                format_args!(
+                    "api=missing note=\"its socket was removed, and the agent {error}; it keeps trying\""
+                ),
+            ),
+        }
+        self.has_lost_socket = restored.is_err();
     }
 
     pub(super) fn log_refusals(&mut self, now: Instant) {

@@ -142,6 +142,7 @@ impl<E: Embedder> Driver<'_, E> {
             self.receive(&mut incoming);
             self.handle_timeout();
             self.watch_clock();
+            self.api.restore_socket(woken, &self.poll);
             self.serve();
             if E::IS_PROCESS {
                 let events = &self.api.events;

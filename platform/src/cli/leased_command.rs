@@ -189,6 +189,13 @@ impl LeasedCommand {
                     client::print_error("refuses", lease.trouble());
                     return Err(Failure::Failed);
                 }
+                Some(Answer::NoAgent) if self.path.is_stale_mount() => {
+                    return Err(Failure::failed(format_args!(
+                        "{} is mounted from a place that has been removed, so no agent can return there. Start the \
+                         container again",
+                        self.path
+                    )));
+                }
                 Some(_) => *answered = true,
                 None => {}
             }

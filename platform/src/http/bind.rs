@@ -28,8 +28,8 @@ pub struct UnixSocket {
     listener: Socket,
     path: CPath,
     file: FileId,
+    access: Access,
     /// This has to be the last field. Fields are dropped in order, and the lock must outlast the socket.
-    #[expect(dead_code, reason = "held for its drop")]
     lock: OwnedFd,
 }
 
@@ -101,6 +101,28 @@ pub fn bind_unix(path: &CStr, access: Access) -> Result<UnixSocket, BindError> {
     bind_free(path, access, lock)
 }
 
+impl UnixSocket {
+    /// If somebody has removed the file of this socket, returns a new socket at the same path.
+    ///
+    /// # Errors
+    /// The file is missing, and a new one cannot be made.
+    pub(crate) fn renew(&self) -> Result<Option<Self>, BindError> {
+        let path = self.path.as_c_str();
+        if file_id(path) != Err(Errno::ENOENT) {
+            return Ok(None);
+        }
+        let is_locked = read_metadata(self.lock.as_raw_fd(), c"").is_ok_and(|it| !it.is_removed);
+        let lock =
+            if is_locked { duplicate(&self.lock).map_err(BindError::Lock)? } else { lock(path)? };
+        bind_free(path, self.access, lock).map(Some)
+    }
+}
+
+/// The copy shares the lock of the original (flock(2)).
+fn duplicate(file: &OwnedFd) -> Result<OwnedFd, Errno> {
+    file.try_clone().map_err(|error| Errno::from_raw(error.raw_os_error().unwrap_or(libc::EIO)))
+}
+
 /// Creates and locks the lock file of this path. The lock ends when the returned descriptor is closed.
 fn lock(path: &CStr) -> Result<OwnedFd, BindError> {
     let bytes = path.to_bytes();
@@ -134,7 +156,7 @@ fn bind_free(path: &CStr, access: Access, lock: OwnedFd) -> Result<UnixSocket, B
     let file = begin_to_listen(&listener, path, access.group).inspect_err(|_| {
         let _ = unlink(path);
     })?;
-    Ok(UnixSocket { listener, path: own_path, file, lock })
+    Ok(UnixSocket { listener, path: own_path, file, access, lock })
 }
 
 fn bind_with_mode(path: &CStr, mode: u32) -> Result<Socket, Errno> {

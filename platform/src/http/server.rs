@@ -81,6 +81,18 @@ impl<'b, L: Listener> Server<'b, L> {
         })
     }
 
+    /// The listener for local connections.
+    pub(crate) const fn local_listener(&self) -> Option<&L> {
+        self.listeners[0].as_ref()
+    }
+
+    /// Replaces the listener for local connections. Accepted connections go on.
+    pub(crate) fn set_local_listener(&mut self, listener: L, poll: &Poll) -> Result<(), Errno> {
+        poll.add(&listener, Token(self.first_token), Interest::Read)?;
+        self.listeners[0] = Some(listener);
+        Ok(())
+    }
+
     /// Whether a token belongs to this server.
     pub fn owns(&self, token: Token) -> bool {
         (self.first_token..self.first_token + Self::TOKENS).contains(&token.0)

@@ -332,6 +332,20 @@ fn socket_of_a_crashed_agent_is_replaced() {
 }
 
 #[test]
+fn removed_socket_is_made_again_and_stays_locked() {
+    let agent = Agent::start(&Options::default());
+    let api = agent.api().to_str().unwrap();
+    let mode = fs::metadata(api).unwrap().permissions();
+    let lock = format!("{api}.lock");
+    for files in [&[api][..], &[&lock, api]] {
+        files.iter().for_each(|file| fs::remove_file(file).unwrap());
+        eventually("the agent answers again", || agent.get("/v1/status"));
+        assert_eq!(fs::metadata(api).unwrap().permissions(), mode);
+        assert!(fs::File::open(&lock).unwrap().try_lock().is_err(), "{files:?}");
+    }
+}
+
+#[test]
 fn unusable_socket_paths_are_refused() {
     let directory = Directory::new();
     let file = directory.path("file");

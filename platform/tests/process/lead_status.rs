@@ -15,7 +15,7 @@ use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::libc;
 use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, setsid};
+use nix::unistd::{Pid, geteuid, setsid};
 
 use crate::electing::{Council, LONG_LEASE};
 use crate::harness::{
@@ -639,4 +639,23 @@ fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
     let mut output = String::new();
     lock.stdout.take().unwrap().read_to_string(&mut output).unwrap();
     assert_eq!(output, "started\n");
+}
+
+/// systemd removes the directory of the socket when the agent stops. A container still has the old one.
+#[test]
+fn lead_fails_if_it_sees_the_socket_through_the_mount_of_a_removed_directory() {
+    if !geteuid().is_root() {
+        return skip("service-limits");
+    }
+    let (mut council, inside) = (council_of_one(), Directory::new());
+    let agent = &council.agents[0];
+    let script = r#"exec unshare --mount sh -c 'mount --bind "${API%/*}" "$INSIDE" &&
+        exec "$MIDGE" lead --api "$INSIDE/${API##*/}" -- sh -c "$JOB"'"#;
+    let job =
+        format!(r#"trap "" TERM; kill -KILL {}; rm -r "${{API%/*}}"; exec sleep 60"#, agent.pid());
+    let output =
+        shell(agent, script).env("INSIDE", inside.path("")).env("JOB", job).output().unwrap();
+    council.agents[0].wait_for_end();
+    assert_eq!(output.status.code(), Some(125), "{output:?}");
+    assert!(stderr(&output).contains("Start the container again"), "{output:?}");
 }

@@ -43,7 +43,7 @@ pub(crate) struct Gossip {
     pub(crate) seems_dead: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
     pub(crate) lacks_locks: bool,
-    /// No datagram of the peer has lately reached this leader. A peer that only writes to its disk still sends some.
+    /// The peer has not answered this leader as a member, which a peer that only writes to its disk would do.
     pub(crate) is_silent: bool,
 }
 

@@ -184,7 +184,7 @@ fn near_majority_with_a_very_slow_disk_gets_a_leader_when_the_old_one_becomes_di
 /// Host 2 cannot tell from gossip that host 3 is out of its reach, because host 1 reaches both.
 #[test]
 fn distant_new_leader_does_not_wait_for_a_voter_that_it_cannot_reach() {
-    for (run, one_way_ms) in [(0, 445), (1, 480), (2, 520), (3, 520)] {
+    for (run, one_way_ms) in [(0, 445), (1, 480), (2, 520), (3, 520), (4, 480), (5, 520)] {
         let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
         cluster.start(1, None);
         cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(1_000)).unwrap();
@@ -193,7 +193,8 @@ fn distant_new_leader_does_not_wait_for_a_voter_that_it_cannot_reach() {
         cluster.run(8_000);
         cluster.hosts[2].write_time = Duration::from_millis(300);
         cluster.distant.push((2, Duration::from_millis(one_way_ms)));
-        cluster.walls.push([2, 3]);
+        // In the last runs, host 2 still receives the datagrams of host 3.
+        if run < 4 { &mut cluster.walls } else { &mut cluster.broken_ways }.push([2, 3]);
         cluster.run(3_000);
         let to = cluster.hosts[1].node.council().me().id;
         cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
