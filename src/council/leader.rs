@@ -2,7 +2,7 @@
 
 use super::local::Stage;
 use super::promise::{NO_TRUE_TIME, Promise};
-use super::{Constants, Council, LeaseEnd, Now, Round, Rule, Term};
+use super::{Constants, Council, LeaseEnd, Now, Round, Rule, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// While a quorum answers, a leader waits at most this long for the disks to store its first version, or a joint
@@ -128,7 +128,7 @@ impl Council {
         let may_be_writing = |id| {
             self.peers
                 .get(id)
-                .is_some_and(|it| it.accepted.term < self.record.term && !it.gossip.is_silent)
+                .is_some_and(|it| it.accepted.term < self.record.term && !it.is_silent)
         };
         let may_help = |id| may_be_writing(id) || self.can_sustain_lease(id, Duration::ZERO);
         let mut voters = self.record.state.configuration.voters();
@@ -136,6 +136,11 @@ impl Council {
             || !self.leadership.has_had_lease()
                 && voters.any(|voter| may_be_writing(voter.id))
                 && self.has_quorum(&may_help)
+    }
+
+    /// Tells this leader which voters are out of its reach. It does not wait for their disks.
+    pub(crate) fn note_silent(&mut self, is_silent: impl Fn(&Voter) -> bool) {
+        self.peers.note_silent(is_silent);
     }
 
     /// When this leader steps down if no more heartbeats are acknowledged. This is the end of its lease in monotonic

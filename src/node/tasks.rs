@@ -7,7 +7,7 @@ use super::id_conflicts::IdConflicts;
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
 use super::voter_watch::VoterWatch;
-use super::voters::update_voters;
+use super::voters::{probe_writing_voters, update_voters};
 use crate::council::{Eligible, Role};
 use crate::time::{Duration, Instant};
 
@@ -85,11 +85,7 @@ impl Tasks {
         }
         if protocols.council.role() == Role::Leader {
             let is_leaving = matches!(self.shutdown, Shutdown::Leaving(_));
-            let is_new = protocols.council.elected_at() >= Some(self.last_run);
-            if is_new && !protocols.council.is_only_voter() {
-                // `update_voters` has to know which voters this leader reaches now.
-                protocols.swim.forget_answers();
-            }
+            probe_writing_voters(protocols, self.last_run, now);
             let watch = &mut self.watch;
             update_voters(protocols, id_conflicts, watch, &self.eligible, is_leaving, now);
             if now >= self.contact_seeds_at {

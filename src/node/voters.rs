@@ -18,8 +18,8 @@ const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// If this many heartbeat intervals take longer than [`VOTER_TIMEOUT`], the leader waits that long instead.
 const UNANSWERED_HEARTBEATS: u32 = 3;
 
-/// A new leader waits for the disk of a voter only if that voter has answered a request for its details in this time.
-const ANSWER_TIME: Duration = Duration::from_secs(5);
+/// A new leader waits for the disk of a voter only while that voter answers once in each period of this length.
+const ANSWER_PERIOD: Duration = Duration::from_secs(5);
 
 /// Describes a member for `council::choice`. `since` is the time of the member's last change of state. `is_leaving`
 /// says whether this node is about to leave.
@@ -68,6 +68,32 @@ fn must_not_vote(member: &Member<'_>) -> bool {
     tag(member.tags, "voter") == Some("never")
 }
 
+/// A voter that writes to its disk acknowledges nothing, like one that is out of reach. So a new leader asks such
+/// voters for their details, which they send in any case. `last_run` is the time of the previous periodic tasks.
+pub(super) fn probe_writing_voters<const N: usize>(
+    protocols: &mut Protocols<N>,
+    last_run: Instant,
+    now: Instant,
+) {
+    let Protocols { council, swim, .. } = protocols;
+    let Some(elected_at) = council.elected_at() else { return };
+    let is_new = elected_at >= last_run;
+    // A founder is the only voter, and needs the answers for its founding.
+    if council.is_only_voter() || !is_new && !council.awaits_first_writes() {
+        return;
+    }
+    let period = |at: Instant| at.since(elected_at).as_micros() / ANSWER_PERIOD.as_micros();
+    if is_new || period(now) != period(last_run) {
+        council.note_silent(|voter| !is_new && !swim.has_answered(voter.address));
+        swim.forget_answers();
+    }
+    if council.awaits_first_writes() {
+        let term = council.record().term;
+        let behind = council.peers().filter(|peer| peer.accepted.term < term);
+        behind.for_each(|peer| swim.request_details(peer.voter.address));
+    }
+}
+
 /// Checks the voters, and takes the next step if they have to change. Only the leader calls this.
 pub(super) fn update_voters<const N: usize>(
     protocols: &mut Protocols<N>,
@@ -81,17 +107,9 @@ pub(super) fn update_voters<const N: usize>(
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
     let Protocols { council, swim, .. } = protocols;
-    if council.awaits_first_writes() {
-        // The answers show which voters are only busy with their disks.
-        let term = council.record().term;
-        let behind = council.peers().filter(|peer| peer.accepted.term < term);
-        behind.for_each(|peer| swim.request_details(peer.voter.address));
-    }
-    let has_had_time = council.elected_at().is_some_and(|at| now.since(at) >= ANSWER_TIME);
     council.note_gossip(|voter| Gossip {
         seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
         lacks_locks: swim.lacks_locks(voter.address),
-        is_silent: has_had_time && !swim.has_answered(voter.address),
     });
     watch.observe(council, &clocks);
     council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));

@@ -112,7 +112,7 @@ impl<'m> ApiServer<'m> {
             Err(error) => say(
                 Level::Warn,
                 format_args!(
-                    "api=missing note=\"its socket was removed, and the agent {error}; it keeps trying\""
+                    "api=missing note=\"its socket was removed; the agent keeps trying: {error}\""
                 ),
             ),
         }

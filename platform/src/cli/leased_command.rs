@@ -191,8 +191,8 @@ impl LeasedCommand {
                 }
                 Some(Answer::NoAgent) if self.path.is_stale_mount() => {
                     return Err(Failure::failed(format_args!(
-                        "{} is mounted from a place that has been removed, so no agent can return there. Start the \
-                         container again",
+                        "{} is in a place that has been removed, so no agent can return there. If it is mounted into \
+                         a container, start the container again",
                         self.path
                     )));
                 }

@@ -657,5 +657,5 @@ fn lead_fails_if_it_sees_the_socket_through_the_mount_of_a_removed_directory() {
         shell(agent, script).env("INSIDE", inside.path("")).env("JOB", job).output().unwrap();
     council.agents[0].wait_for_end();
     assert_eq!(output.status.code(), Some(125), "{output:?}");
-    assert!(stderr(&output).contains("Start the container again"), "{output:?}");
+    assert!(stderr(&output).contains("start the container again"), "{output:?}");
 }

@@ -30,21 +30,21 @@ pub(crate) struct Peer {
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
+    /// It has lately not answered this leader as a member, which a peer that only writes to its disk would do.
+    pub(crate) is_silent: bool,
     /// It belongs to another council.
     pub(crate) is_elsewhere: bool,
     /// When it answered last.
     pub(crate) heard_at: Instant,
 }
 
-/// What gossip says about a peer. A transfer of the leadership prefers voters that are alive and can grant locks.
+/// What gossip says about a peer. A transfer of the leadership prefers voters for which neither holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Gossip {
     /// The peer is not alive. With a long lease, the leader would miss its answers much later.
     pub(crate) seems_dead: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
     pub(crate) lacks_locks: bool,
-    /// The peer has not answered this leader as a member, which a peer that only writes to its disk would do.
-    pub(crate) is_silent: bool,
 }
 
 /// What a node knows of another voter.
@@ -71,7 +71,8 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             is_leaving: false,
-            gossip: Gossip { seems_dead: false, lacks_locks: false, is_silent: false },
+            gossip: Gossip { seems_dead: false, lacks_locks: false },
+            is_silent: false,
             is_elsewhere: false,
             heard_at: Instant::ZERO,
         }
@@ -141,6 +142,10 @@ impl Peers {
         if let Some(peer) = self.get_mut(voter.id) {
             peer.voter.address = voter.address;
         }
+    }
+
+    pub(crate) fn note_silent(&mut self, is_silent: impl Fn(&Voter) -> bool) {
+        self.peers.iter_mut().for_each(|peer| peer.is_silent = is_silent(&peer.voter));
     }
 
     /// Notes whether a peer belongs to another council.

@@ -194,7 +194,8 @@ impl Announcements {
         cluster: u64,
     ) -> bool {
         if !protocols.swim.has_live_peers() {
-            self.intention.withdrawn_at = None;
+            // No member is left that could wait for an earlier intention.
+            (self.intention.binding, self.intention.withdrawn_at) = (0, None);
             return self.is_heard(protocols, now);
         }
         if self.intention.cluster == 0 {
@@ -289,7 +290,8 @@ impl Announcements {
 
     /// Whether this node has only just begun to withdraw its intention, so that some members may not know it yet.
     pub(in crate::node) fn has_just_withdrawn(&self, now: Instant) -> bool {
-        self.intention.withdrawn_at.is_some_and(|at| now.since(at) < WITHDRAWAL_TIME)
+        !self.latest.is_some()
+            && self.intention.withdrawn_at.is_some_and(|at| now.since(at) < WITHDRAWAL_TIME)
     }
 
     /// The announcement of this node's intention, or its withdrawal; `None` if the node has neither, or knows a leader.

@@ -430,8 +430,8 @@ fn founder_that_stops_withdraws_its_final_intention() {
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
 }
 
-#[test]
-fn founder_whose_disk_hangs_withdraws_its_final_intention() {
+/// Host 1 is the only founder, and its disk hangs after its final intention. Host 2 is a member.
+fn founder_with_a_hanging_disk() -> Cluster {
     let mut cluster = Cluster::new();
     cluster.start(1, None);
     cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
@@ -440,6 +440,23 @@ fn founder_whose_disk_hangs_withdraws_its_final_intention() {
     let is_final = |cluster: &Cluster| cluster.hosts[1].node.protocols.swim.must_answer(address(1));
     cluster.run_until("the intention is final", is_final);
     cluster.hosts[0].disk_hangs = true;
+    cluster
+}
+
+#[test]
+fn founder_that_has_withdrawn_founds_a_council_when_it_is_alone() {
+    let mut cluster = founder_with_a_hanging_disk();
+    cluster.run(150_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_and_exit(10_000);
+    (cluster.hosts[0].disk_hangs, cluster.hosts[0].write_time) =
+        (false, Duration::from_millis(500));
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+}
+
+#[test]
+fn founder_whose_disk_hangs_withdraws_its_final_intention() {
+    let mut cluster = founder_with_a_hanging_disk();
     cluster.run(139_000);
     // Host 2 misses the first withdrawals.
     cluster.deaf.push(2);

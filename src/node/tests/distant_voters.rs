@@ -202,3 +202,25 @@ fn distant_new_leader_does_not_wait_for_a_voter_that_it_cannot_reach() {
         assert!(cluster.leader().is_some_and(|at| at != 1), "run {run}");
     }
 }
+
+/// Host 3 still writes when its link to the new leader breaks.
+#[test]
+fn distant_new_leader_stops_waiting_for_a_voter_that_has_answered_once() {
+    let delays = (1_100..2_400).step_by(200);
+    for (write_secs, after_ms) in delays.flat_map(|ms| [(1, ms), (2, ms)]) {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+        cluster.run(8_000);
+        cluster.hosts[2].write_time = Duration::from_secs(write_secs);
+        cluster.distant.push((2, Duration::from_millis(520)));
+        cluster.run(3_000);
+        let to = cluster.hosts[1].node.council().me().id;
+        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.run_until("host 2 is elected", |cluster| {
+            cluster.hosts[1].node.council().role() == Role::Leader
+        });
+        cluster.run(after_ms);
+        cluster.walls.push([2, 3]);
+        cluster.run(25_000);
+        assert!(cluster.leader().is_some(), "{write_secs} s, {after_ms} ms");
+    }
+}
