@@ -26,10 +26,11 @@ impl Council {
         if self.claim(now).is_ok() {
             self.attendance.note_leader(now.mono, &self.record.state.constants);
         }
-        let width = self.window_width(now);
-        if self.has_committed_in_term() && self.has_quorum(&|id| self.can_sustain_lease(id, width))
-        {
-            self.leadership.note_lease();
+        if self.has_committed_in_term() && !self.leadership.has_had_lease() {
+            let width = self.window_width(now);
+            if self.has_quorum(&|id| self.can_sustain_lease(id, width)) {
+                self.leadership.note_lease();
+            }
         }
     }
 

@@ -175,7 +175,12 @@ impl Cluster {
 
     /// Like [`founded`](Self::founded), with these constants.
     fn founded_with(constants: Constants, others: u8) -> Self {
-        let mut cluster = Self::new();
+        Self::founded_after(0, constants, others)
+    }
+
+    /// Like [`founded_with`](Self::founded_with). Each value of `nodes_started` gives other ids and random numbers.
+    fn founded_after(nodes_started: u64, constants: Constants, others: u8) -> Self {
+        let mut cluster = Self { nodes_started, ..Self::new() };
         cluster.start(1, None);
         cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
         for host in 2..2 + others {

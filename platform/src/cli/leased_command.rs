@@ -327,12 +327,10 @@ fn cannot_run(command: &Command<'_>, error: Errno) -> Failure {
 /// Ends this process by `signal`, so that its parent learns of the signal from wait(2).
 pub(super) fn die_of_signal(signal: i32) -> ! {
     os::reset_signal(signal);
-    // The first call prevents a core dump of midge, which would be useless.
+    // A core dump of midge would be useless.
+    os::hide_memory();
     // SAFETY: all arguments of these system calls are numbers.
-    unsafe {
-        libc::syscall(libc::SYS_prctl, libc::PR_SET_DUMPABLE, 0, 0, 0, 0);
-        libc::syscall(libc::SYS_kill, libc::getpid(), signal);
-    }
+    unsafe { libc::syscall(libc::SYS_kill, libc::getpid(), signal) };
     // The signal was blocked until now, and takes effect here.
     let _ = SigSet::empty().thread_set_mask();
     // Only the first process of a container gets here, because it cannot kill itself by a signal.

@@ -65,8 +65,7 @@ impl Priority {
         // SAFETY: the wrapper has one thread, and the copy exits here.
         let Ok(child) = (unsafe { os::fork(libc::SIGCHLD) }) else { return false };
         if child == 0 {
-            // SAFETY: all arguments of this system call, which prevents a core dump, are numbers.
-            unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_DUMPABLE, 0, 0, 0, 0) };
+            os::hide_memory();
             let _ = self.set(THIS);
             os::exit(0);
         }

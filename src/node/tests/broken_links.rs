@@ -3,6 +3,11 @@
 use super::*;
 
 impl Cluster {
+    /// Whether this host holds the final intention of host 1.
+    fn awaits_host_1(&self, host: u8) -> bool {
+        self.hosts[self.position(host)].node.protocols.swim.must_answer(address(1))
+    }
+
     /// Unlike [`leader`](Self::leader), this allows several, and includes nodes that are cut off.
     fn count_leaders(&self) -> usize {
         (0..self.hosts.len()).filter(|at| self.claims(*at)).count()
@@ -384,14 +389,11 @@ fn founder_that_reaches_only_other_members_does_not_keep_the_founders_waiting() 
 #[test]
 fn founders_do_not_wait_for_a_node_that_has_only_taken_the_address_of_a_lost_one() {
     let mut cluster = founders_that_have_met(3);
-    let must_answer = |cluster: &Cluster| {
-        cluster.hosts[cluster.position(2)].node.protocols.swim.must_answer(address(1))
-    };
-    cluster.run_until("the intention is final", must_answer);
+    cluster.run_until("the intention is final", |cluster| cluster.awaits_host_1(2));
     cluster.remove(0);
     cluster.start(1, None);
     cluster.run(1_000);
-    assert!(!must_answer(&cluster));
+    assert!(!cluster.awaits_host_1(2));
 }
 
 #[test]
@@ -411,8 +413,7 @@ fn listed_founders_found_a_council_although_the_first_one_does_not_reach_all() {
 
 fn founders_after_a_final_intention() -> Cluster {
     let mut cluster = founders_that_have_met(3);
-    let is_final = |cluster: &Cluster| cluster.hosts[2].node.protocols.swim.must_answer(address(1));
-    cluster.run_until("the intention is final", is_final);
+    cluster.run_until("the intention is final", |cluster| cluster.awaits_host_1(3));
     cluster
 }
 
@@ -437,8 +438,7 @@ fn founder_with_a_hanging_disk() -> Cluster {
     cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
     cluster.id = Some(crate::node_id(2, false));
     cluster.start(2, None);
-    let is_final = |cluster: &Cluster| cluster.hosts[1].node.protocols.swim.must_answer(address(1));
-    cluster.run_until("the intention is final", is_final);
+    cluster.run_until("the intention is final", |cluster| cluster.awaits_host_1(2));
     cluster.hosts[0].disk_hangs = true;
     cluster
 }

@@ -81,13 +81,8 @@ fn members_that_are_too_far_from_each_other_do_not_become_voters() {
 fn distant_new_leader_without_a_lease_soon_lets_the_near_voters_elect_another() {
     let mut longest_ms = 0;
     for run in 0..8 {
-        let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
-        cluster.start(1, None);
         let constants = Constants { voters: 5, ..Constants::of_lease(1_000) };
-        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
-        for host in 2..=5 {
-            cluster.start(host, None);
-        }
+        let mut cluster = Cluster::founded_after(10 * run, constants, 4);
         cluster.run(4_000 + 37 * run);
         assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), 5));
         cluster.distant = [(2, Duration::from_millis(510))].to_vec();
@@ -112,13 +107,8 @@ fn near_majority_with_a_slow_disk_elects_a_leader_that_stays() {
         [3, 5].into_iter().flat_map(|it| [450, 480, 520, 700].map(|ms| (it, ms)))
     {
         for (run, write_ms) in [(0, 2_000), (1, 3_000), (2, 8_000)] {
-            let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
-            cluster.start(1, None);
             let constants = Constants { voters, ..Constants::of_lease(1_000) };
-            cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
-            for host in 2..=voters {
-                cluster.start(host, None);
-            }
+            let mut cluster = Cluster::founded_after(10 * run, constants, voters - 1);
             cluster.run(4_000 + 37 * run);
             assert_eq!(cluster.voters(0).len(), voters.into());
             let distant =
@@ -167,11 +157,7 @@ fn distant_voter_keeps_the_lease_alive_although_gossip_takes_it_for_failed() {
 #[test]
 fn near_majority_with_a_very_slow_disk_gets_a_leader_when_the_old_one_becomes_distant() {
     for (run, write_secs) in [(0, 8), (1, 12), (2, 25), (3, 25)] {
-        let mut cluster = Cluster { nodes_started: 13 * run, ..Cluster::new() };
-        cluster.start(1, None);
-        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(1_000)).unwrap();
-        cluster.start(2, None);
-        cluster.start(3, None);
+        let mut cluster = Cluster::founded_after(13 * run, Constants::of_lease(1_000), 2);
         cluster.run(8_000);
         cluster.hosts[1].write_time = Duration::from_secs(write_secs);
         cluster.hosts[2].write_time = Duration::from_millis(300);
@@ -185,11 +171,7 @@ fn near_majority_with_a_very_slow_disk_gets_a_leader_when_the_old_one_becomes_di
 #[test]
 fn distant_new_leader_does_not_wait_for_a_voter_that_it_cannot_reach() {
     for (run, one_way_ms) in [(0, 445), (1, 480), (2, 520), (3, 520), (4, 480), (5, 520)] {
-        let mut cluster = Cluster { nodes_started: 10 * run, ..Cluster::new() };
-        cluster.start(1, None);
-        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(1_000)).unwrap();
-        cluster.start(2, None);
-        cluster.start(3, None);
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 2);
         cluster.run(8_000);
         cluster.hosts[2].write_time = Duration::from_millis(300);
         cluster.distant.push((2, Duration::from_millis(one_way_ms)));
