@@ -197,19 +197,40 @@ impl SocketPath {
     }
 
     /// Whether this process sees the socket or its directory through a mount, although it has been removed. A new one
-    /// at the original path stays out of its sight.
+    /// at the original path stays out of its sight. The path may be a symbolic link to the socket.
     pub(crate) fn is_stale_mount(self) -> bool {
-        let Some(path) = self.c_path() else { return false };
         let is_removed = |path: &CPath| {
             read_metadata(libc::AT_FDCWD, path.as_c_str()).is_ok_and(|it| it.is_removed)
         };
-        let bytes = path.as_bytes();
-        let directory_len = bytes.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
-        let mut directory = CPath::new();
-        // A part of the path fits, too.
-        let _ = directory.extend_from_bytes(&bytes[..directory_len]);
-        is_removed(&path) || is_removed(&directory)
+        core::iter::successors(self.c_path(), follow_link)
+            .take(MAX_LINKS)
+            .any(|path| is_removed(&path) || is_removed(&directory_of(&path)))
     }
+}
+
+/// Linux follows this many symbolic links in a path (path_resolution(7)).
+const MAX_LINKS: usize = 40;
+
+/// The path up to and including its last slash; empty if it has none.
+fn directory_of(path: &CPath) -> CPath {
+    let bytes = path.as_bytes();
+    let len = bytes.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
+    let mut directory = CPath::new();
+    // A part of the path fits, too.
+    let _ = directory.extend_from_bytes(&bytes[..len]);
+    directory
+}
+
+/// Where a symbolic link points; `None` if the path is no link, or the result is too long for a socket.
+fn follow_link(link: &CPath) -> Option<CPath> {
+    // With one more byte, a target that was cut off does not fit into the result.
+    let mut space = [0_u8; PATH_BYTES + 1];
+    // SAFETY: the kernel reads the string `link`, and writes at most `space.len()` bytes.
+    let len = unsafe { libc::readlink(link.as_ptr(), space.as_mut_ptr().cast(), space.len()) };
+    let target = space.get(..usize::try_from(len).ok()?)?;
+    let mut path = if target.starts_with(b"/") { CPath::new() } else { directory_of(link) };
+    path.extend_from_bytes(target).ok()?;
+    Some(path)
 }
 
 impl fmt::Display for SocketPath {

@@ -83,7 +83,7 @@ const START_DELAY: Opt = Opt::new(
     "start-delay TIME",
     text!(
         "wait this long before CMD starts with a new token, in case a busy node ends its CMD late; default: 0, but \
-         more under a CPU limit"
+         more with a CPU limit or a low CPU weight"
     ),
 );
 

@@ -14,7 +14,7 @@ use super::options::{Options, Value};
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
-    Answer, Certificate, Command, Lease, Outcome, Wrapper, delay_for_cpu_limit, throttled_periods,
+    Answer, Certificate, Command, Lease, Outcome, Wrapper, default_start_delay, throttled_periods,
     wait,
 };
 use crate::logger::complain;
@@ -103,11 +103,17 @@ impl LeasedCommand {
         // The newest fencing token, and when the command may start with it.
         let (mut delayed_token, mut start_at) = (0, Instant::ZERO);
         loop {
-            let held = self.wait_for_lease(lease, purpose, &mut answered, has_run)?;
+            let held = self.wait_for_lease(lease, purpose, start, &mut answered, has_run)?;
             if held.0 != delayed_token {
                 (delayed_token, start_at) = (held.0, os::now() + self.start_delay());
             }
-            let Some(held) = self.renew_until(start_at, lease, held) else { continue };
+            let Some(held) = self.renew_until(start_at, lease, held) else {
+                complain(format_args!(
+                    "{} has not started: the lease was lost or not renewed during the start delay",
+                    self.command
+                ));
+                continue;
+            };
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
@@ -161,12 +167,13 @@ impl LeasedCommand {
 
     /// Waits until this node holds the lease. Returns the fencing token, and for how long the lease is certainly held.
     ///
-    /// Until the agent has `answered`, the time limit is `FIRST_ANSWER_TIMEOUT`. After that, it is `--wait`. `has_run`
-    /// = the command has already run, and was ended.
+    /// Until the agent has `answered`, the time limit is `FIRST_ANSWER_TIMEOUT`. After that, it is `--wait`, counted
+    /// from `idle_since`. `has_run` = the command has already run, and was ended.
     fn wait_for_lease(
         &self,
         lease: &mut dyn Lease,
         purpose: Purpose,
+        idle_since: Instant,
         answered: &mut bool,
         has_run: bool,
     ) -> Result<(u64, Certificate), Failure> {
@@ -210,7 +217,7 @@ impl LeasedCommand {
             let extra = if has_no_known_holder { purpose.takeover_time() } else { Duration::ZERO };
             let until = match timeout {
                 _ if !*answered => start + FIRST_ANSWER_TIMEOUT,
-                Some(timeout) => start + *timeout + extra,
+                Some(timeout) => start.max(idle_since + *timeout) + extra,
                 None => Instant::FAR_FUTURE,
             };
             let timed_out = now >= until;
@@ -248,7 +255,7 @@ impl LeasedCommand {
 
     /// How long the command waits for the previous holder of the lease to end its own.
     fn start_delay(&self) -> Duration {
-        let delay = self.delay.unwrap_or_else(delay_for_cpu_limit);
+        let delay = self.delay.unwrap_or_else(default_start_delay);
         if self.delay.is_none() && delay > ELECTION_TIME {
             complain(format_args!(
                 "{} starts in {} s: with such a low CPU limit, another node may need this long to end it",

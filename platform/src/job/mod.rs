@@ -44,7 +44,7 @@ use crate::os;
 
 pub(crate) use command::Command;
 use priority::Priority;
-pub(crate) use throttling::{delay_for_cpu_limit, throttled_periods};
+pub(crate) use throttling::{default_start_delay, throttled_periods};
 use tree::Children;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.
@@ -490,6 +490,11 @@ impl Wrapper {
                 self.shared.note_end();
                 children.kill_and_wait(&self.alarm);
                 lease.release();
+                if let Some(Ended { by_signal: true, number }) = guard_ended {
+                    complain(format_args!(
+                        "signal {number} has killed the process lease-guard: ended all processes of the command"
+                    ));
+                }
                 let of_guard = guard_ended.map_or(Outcome::Lost(Loss::NotRenewed), Outcome::from);
                 return Ok((self.shared.outcome().unwrap_or(of_guard), stop));
             }

@@ -1,5 +1,6 @@
-//! CPU limits of this process. The kernel pauses all processes of a cgroup when they have used up its quota, until the
-//! next period begins. So a busy command can keep its guard from ending it in time.
+//! CPU limits and weights of this process. The kernel pauses all processes of a cgroup when they have used up its
+//! quota, until the next period begins. A cgroup with a low weight waits for its busy neighbours. In both cases, a busy
+//! command can keep its guard from ending it in time.
 
 use core::fmt::Write as _;
 
@@ -16,12 +17,15 @@ const ROOT: &str = "/sys/fs/cgroup";
 const PROCESSOR_TIME_TO_END: Duration = Duration::from_millis(200);
 /// However large the quota is, a guard may miss its turn in several periods.
 const PERIODS_TO_END: u32 = 5;
+/// The start delay in a cgroup whose weight is below the default. It does not follow the weight, because the pauses
+/// also depend on the neighbours, which this process may not see.
+const DELAY_FOR_LOW_WEIGHT: Duration = Duration::from_secs(1);
 /// A start delay is never longer.
 const LONGEST_DELAY: Duration = Duration::from_secs(30);
 
-/// How long a command has to wait after this node has got the lease; zero without a CPU limit. The previous holder
-/// probably has the same limit, and its guard may be this late.
-pub(crate) fn delay_for_cpu_limit() -> Duration {
+/// How long a command has to wait after this node has got the lease; zero without a CPU limit or a low weight.
+/// The previous holder probably has the same cgroups, and its guard may be this late.
+pub(crate) fn default_start_delay() -> Duration {
     let mut space = [0; 4_096];
     longest_delay(read_text("/proc/self/cgroup", &mut space), ROOT)
 }
@@ -39,6 +43,9 @@ fn longest_delay(cgroups: &str, root: &str) -> Duration {
             let periods = PROCESSOR_TIME_TO_END.as_micros().div_ceil(quota_us.max(1)) as u32;
             let period = Duration::from_micros(period_us).min(LONGEST_DELAY);
             longest = longest.max(period.times(periods.max(PERIODS_TO_END)));
+        }
+        if cgroup.has_low_weight() {
+            longest = longest.max(DELAY_FOR_LOW_WEIGHT);
         }
     });
     longest.min(LONGEST_DELAY)
@@ -84,13 +91,21 @@ impl Cgroup<'_> {
     /// The quota and its period, in microseconds. Without a limit, the quota is `max` in version 2 and `-1` in version
     /// 1, and the result is `None`.
     fn read_limit(&self) -> Option<(u64, u64)> {
-        let number = |text: &str| parse_number(text.trim_ascii().as_bytes());
         let mut space = [0; 64];
         if let Some((quota, period)) = cut(self.read("cpu.max", &mut space), b' ') {
             return number(quota).zip(number(period));
         }
-        let quota = number(self.read("cpu.cfs_quota_us", &mut space))?;
-        Some((quota, number(self.read("cpu.cfs_period_us", &mut space))?))
+        self.read_number("cpu.cfs_quota_us").zip(self.read_number("cpu.cfs_period_us"))
+    }
+
+    /// Whether the weight is below its default, which is 100 in version 2, and 1,024 in version 1.
+    fn has_low_weight(&self) -> bool {
+        let is_below = |name, default| self.read_number(name).is_some_and(|it| it < default);
+        is_below("cpu.weight", 100) || is_below("cpu.shares", 1_024)
+    }
+
+    fn read_number(&self, name: &str) -> Option<u64> {
+        number(self.read(name, &mut [0; 64]))
     }
 
     fn read_periods(&self) -> Option<u64> {
@@ -104,6 +119,10 @@ impl Cgroup<'_> {
         let mut file = String::<PATH_BYTES>::new();
         write!(file, "{root}{controller}{path}/{name}").map_or("", |()| read_text(&file, space))
     }
+}
+
+fn number(text: &str) -> Option<u64> {
+    parse_number(text.trim_ascii().as_bytes())
 }
 
 /// The content of a file; empty if it cannot be read.
@@ -134,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn start_delay_follows_the_tightest_limit_in_both_versions() {
+    fn start_delay_follows_the_tightest_limit_and_a_low_weight_in_both_versions() {
         let root = std::env::temp_dir().join(format!("midge-limits-{}", std::process::id()));
         for (file, content) in [
             ("pod/cpu.max", "10000 100000\n"),
@@ -142,6 +161,11 @@ mod tests {
             ("large/cpu.max", "400000 100000\n"),
             ("tiny/cpu.max", "1000 1000000\n"),
             ("free/cpu.max", "max 100000\n"),
+            ("free/cpu.weight", "100\n"),
+            ("pod/cpu.weight", "4\n"),
+            ("light/cpu.weight", "99\n"),
+            ("cpu/cpu.shares", "1024\n"),
+            ("cpu/light/cpu.shares", "102\n"),
             ("cpu/cpu.cfs_quota_us", "-1\n"),
             ("cpu/cpu.cfs_period_us", "100000\n"),
             ("cpu/docker/cpu.cfs_quota_us", "25000\n"),
@@ -156,6 +180,8 @@ mod tests {
             ("0::/tiny\n", 30_000),
             ("0::/free\n", 0),
             ("2:cpu,cpuacct:/docker\n", 800),
+            ("0::/light/job\n", 1_000),
+            ("2:cpu,cpuacct:/light\n", 1_000),
             ("2:cpu,cpuacct:/\n", 0),
             ("", 0),
         ] {

@@ -112,6 +112,7 @@ fn children_started_before_the_exec_of_midge_are_left_alone() {
     assert_eq!(output.status.signal(), Some(9), "{}", stderr(&output));
     let other = Pid::from_raw(stdout(&output).trim().parse().unwrap());
     kill(other, Signal::SIGKILL).expect("the process still runs");
+    assert!(stderr(&output).contains("signal 9 has killed the process lease-guard"), "{output:?}");
 }
 
 /// A shell starts a subshell, and then becomes midge by `exec`, as in some containers. The subshell starts `sleep` and

@@ -22,7 +22,7 @@ use crate::harness::{
     Agent, Directory, Options, Running, binary, command, command_with_default_signals, eventually,
     reset_signals, skip, stderr, stdout, without_variables, write_program,
 };
-use crate::lead::{child_of, with_cgroups};
+use crate::lead::child_of;
 
 /// Starts a council of one node, which leads.
 pub(crate) fn council_of_one() -> Council {
@@ -47,7 +47,7 @@ pub(crate) fn shell(agent: &Agent, script: &str) -> Command {
 }
 
 /// Starts a script with `midge lead`, and waits until the script prints `ready`.
-fn running(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>>) {
+pub(crate) fn running(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>>) {
     let mut lead = lead(agent, &["--", "sh", "-c", script]);
     let mut lead = Running::start(lead.stdout(Stdio::piped()).stderr(Stdio::piped()));
     let mut lines = BufReader::new(lead.stdout.take().unwrap());
@@ -555,107 +555,26 @@ fn ctrl_c_and_ctrl_z_in_a_terminal_work_as_with_any_program() {
     until("Quit");
 }
 
-/// The test hides the real cgroups behind a directory of its own, in which the command counts a throttled period.
-#[test]
-fn lead_warns_only_if_a_cpu_limit_has_paused_it_before_it_ends_the_command() {
-    for periods in [0, 1] {
-        with_cgroups("true", || {
-            let mut council = council_of_one();
-            let job = format!(
-                "cd /sys/fs/cgroup; echo nr_throttled {periods} | tee cpu.stat >cpu/cpu.stat; kill -KILL {}; \
-                 exec sleep 60",
-                council.agents[0].pid()
-            );
-            let script = r#"exec "$MIDGE" lead --api "$API" --wait 0 -- sh -c "$JOB""#;
-            let output = shell(&council.agents[0], script).env("JOB", job).output().unwrap();
-            council.agents[0].wait_for_end();
-            let messages = stderr(&output);
-            assert!(messages.contains("this node no longer leads"), "{messages}");
-            assert_eq!(
-                messages.contains("a CPU limit has paused midge"),
-                periods == 1,
-                "{messages}"
-            );
-        });
-    }
-}
-
-#[test]
-fn midge_raises_its_priority_but_not_that_of_the_command() {
-    // The tests themselves may run with another priority.
-    let reset = "ulimit -Sr 0; exec nice -n $((0 - $(nice)))";
-    let probe =
-        format!("grep -q '^Seccomp:.*2' /proc/self/status && exit; {reset} nice -n -20 nice");
-    let probe = Command::new("sh").args(["-c", &probe]).output();
-    if stdout(&probe.unwrap()) != "-20\n" {
-        return skip("own-priority");
-    }
-    let council = council_of_one();
-    // The fields 19 and 41 are the nice value and the policy (proc_pid_stat(5)): first of the guard, then of the job.
-    let job = "cut -d' ' -f19,41 /proc/$PPID/stat /proc/$$/stat";
-    for (prefix, expected) in [("", "-20 0\n0 0\n"), ("nice -n 5 chrt -b 0", "-20 0\n5 3\n")] {
-        let script = format!(r#"{reset} {prefix} "$MIDGE" lead --api "$API" -- sh -c "$JOB""#);
-        let output = shell(&council.agents[0], &script).env("JOB", job).output().unwrap();
-        assert_eq!(stdout(&output), expected, "{prefix}: {}", stderr(&output));
-    }
-}
-
-/// Both processes of midge are paused until after the lease. The command goes on, or ends by itself meanwhile.
-#[test]
-fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
-    let council = council_of_one();
-    let mut runs = ["60", "5.5"].map(|seconds| {
-        let (lead, _) = running(&council.agents[0], &format!("echo ready; exec sleep {seconds}"));
-        let processes = [child_of(pid_of(&lead)), pid_of(&lead)];
-        processes.iter().for_each(|pid| kill(*pid, Signal::SIGSTOP).unwrap());
-        (lead, processes)
-    });
-    sleep(Duration::from_secs(6));
-    for (lead, [guard, wrapper]) in &mut runs {
-        kill(*guard, Signal::SIGCONT).unwrap();
-        sleep(Duration::from_millis(100));
-        kill(*wrapper, Signal::SIGCONT).unwrap();
-        let mut message = String::new();
-        BufReader::new(lead.stderr.take().unwrap()).read_line(&mut message).unwrap();
-        assert!(message.contains("ms after the lease"), "{message}");
-    }
-}
-
-/// The agent is paused until the start delay and the lease of the lock are over.
-#[test]
-fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
-    let council = council_of_one();
-    let agent = &council.agents[0];
-    let script = r#"exec "$MIDGE" lock job --api "$API" --start-delay 5 -- echo started"#;
-    let mut lock = Running::start(shell(agent, script).stdout(Stdio::piped()));
-    eventually("the lock is held", || {
-        let locks = agent.client(&["locks"]);
-        if stdout(&locks).contains("job") { Ok(()) } else { Err(format!("{locks:?}")) }
-    });
-    sleep(Duration::from_millis(300));
-    agent.signal(Signal::SIGSTOP);
-    sleep(Duration::from_secs(6));
-    agent.signal(Signal::SIGCONT);
-    let mut output = String::new();
-    lock.stdout.take().unwrap().read_to_string(&mut output).unwrap();
-    assert_eq!(output, "started\n");
-}
-
 /// systemd removes the directory of the socket when the agent stops. A container still has the old one.
 #[test]
 fn lead_fails_if_it_sees_the_socket_through_the_mount_of_a_removed_directory() {
     if !geteuid().is_root() {
         return skip("service-limits");
     }
-    let (mut council, inside) = (council_of_one(), Directory::new());
-    let agent = &council.agents[0];
-    let script = r#"exec unshare --mount sh -c 'mount --bind "${API%/*}" "$INSIDE" &&
-        exec "$MIDGE" lead --api "$INSIDE/${API##*/}" -- sh -c "$JOB"'"#;
-    let job =
-        format!(r#"trap "" TERM; kill -KILL {}; rm -r "${{API%/*}}"; exec sleep 60"#, agent.pid());
-    let output =
-        shell(agent, script).env("INSIDE", inside.path("")).env("JOB", job).output().unwrap();
-    council.agents[0].wait_for_end();
-    assert_eq!(output.status.code(), Some(125), "{output:?}");
-    assert!(stderr(&output).contains("start the container again"), "{output:?}");
+    for api in ["mount/$NAME", "link", "link-to-link"] {
+        let (mut council, inside) = (council_of_one(), Directory::new());
+        let agent = &council.agents[0];
+        let script = format!(
+            r#"exec unshare --mount sh -c 'NAME=${{API##*/}}; cd "$INSIDE" && mkdir mount &&
+            mount --bind "${{API%/*}}" mount && ln -s "mount/$NAME" link && ln -s "$INSIDE/link" link-to-link &&
+            exec "$MIDGE" lead --api "$INSIDE/{api}" -- sh -c "$JOB"'"#
+        );
+        let pid = agent.pid();
+        let job = format!(r#"trap "" TERM; kill -KILL {pid}; rm -r "${{API%/*}}"; exec sleep 60"#);
+        let mut lead = shell(agent, &script);
+        let output = lead.env("INSIDE", inside.path("")).env("JOB", job).output().unwrap();
+        council.agents[0].wait_for_end();
+        assert_eq!(output.status.code(), Some(125), "{api}: {output:?}");
+        assert!(stderr(&output).contains("start the container again"), "{api}: {output:?}");
+    }
 }

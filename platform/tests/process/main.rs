@@ -28,6 +28,7 @@ mod key_orders;
 mod late_network;
 mod lead;
 mod lead_answers;
+mod lead_delays;
 mod lead_leftovers;
 mod lead_status;
 mod leader;
