@@ -97,21 +97,24 @@ impl LeasedCommand {
     /// status. If the lease is lost, `midge lead` waits for it again, and `midge lock` fails.
     pub(super) fn run(&self, lease: &mut dyn Lease, purpose: Purpose) -> Result<(), Failure> {
         let api = Variable::<{ PATH_BYTES + 16 }>::new(format_args!("MIDGE_API={}", self.path));
-        let (mut answered, mut has_run, mut has_been_late) = (false, false, false);
+        let (mut has_held, mut has_run, mut has_been_late) = (false, false, false);
         // Since when the command has not run.
         let mut start = os::now();
         // The newest fencing token, and when the command may start with it.
         let (mut delayed_token, mut start_at) = (0, Instant::ZERO);
         loop {
-            let held = self.wait_for_lease(lease, purpose, start, &mut answered, has_run)?;
+            let held = self.wait_for_lease(lease, purpose, start, has_held, has_run)?;
+            has_held = true;
             if held.0 != delayed_token {
                 (delayed_token, start_at) = (held.0, os::now() + self.start_delay());
             }
             let Some(held) = self.renew_until(start_at, lease, held) else {
-                complain(format_args!(
-                    "{} has not started: the lease was lost or not renewed during the start delay",
-                    self.command
-                ));
+                if !core::mem::replace(&mut has_been_late, true) {
+                    complain(format_args!(
+                        "{} has not started yet: the lease was lost or not renewed during the start delay",
+                        self.command
+                    ));
+                }
                 continue;
             };
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
@@ -167,18 +170,24 @@ impl LeasedCommand {
 
     /// Waits until this node holds the lease. Returns the fencing token, and for how long the lease is certainly held.
     ///
-    /// Until the agent has `answered`, the time limit is `FIRST_ANSWER_TIMEOUT`. After that, it is `--wait`, counted
-    /// from `idle_since`. `has_run` = the command has already run, and was ended.
+    /// Until the agent has answered, the time limit is `FIRST_ANSWER_TIMEOUT`. After that, it is `--wait`, counted from
+    /// `idle_since`. `has_held` = this node has held the lease before. `has_run` = the command has already run, and was
+    /// ended.
     fn wait_for_lease(
         &self,
         lease: &mut dyn Lease,
         purpose: Purpose,
         idle_since: Instant,
-        answered: &mut bool,
+        has_held: bool,
         has_run: bool,
     ) -> Result<(u64, Certificate), Failure> {
         let Self { wrapper, timeout, .. } = self;
         let start = os::now();
+        let end = timeout.map(|timeout| start.max(idle_since + timeout));
+        // After a lost lease, the agent may need more time to answer than is left of `--wait`. Then it gets as much
+        // time as for its first answer.
+        let answer_by = start + FIRST_ANSWER_TIMEOUT;
+        let mut answered = has_held && end.is_none_or(|end| end >= answer_by);
         let mut reported = false;
         let mut trouble_since = None;
         loop {
@@ -186,10 +195,6 @@ impl LeasedCommand {
             let now = os::now();
             match lease.poll(now) {
                 Some(Answer::Held(token, certificate)) => {
-                    // `midge lead` calls this function again after it has lost the lease. The agent may then need more
-                    // time to answer than a short `--wait` allows. So if `--wait` is shorter than
-                    // `FIRST_ANSWER_TIMEOUT`, the agent gets `FIRST_ANSWER_TIMEOUT` again.
-                    *answered = timeout.is_none_or(|timeout| timeout >= FIRST_ANSWER_TIMEOUT);
                     return Ok((token, certificate));
                 }
                 Some(Answer::Refused) => {
@@ -203,7 +208,7 @@ impl LeasedCommand {
                         self.path
                     )));
                 }
-                Some(_) => *answered = true,
+                Some(_) => answered = true,
                 None => {}
             }
             // Why no node is known to hold the lease; empty while another node holds it.
@@ -215,17 +220,17 @@ impl LeasedCommand {
             // `--wait` says. Otherwise all nodes could give up, and none would run the command.
             let has_no_known_holder = matches!(purpose, Purpose::Lock(_)) && !trouble.is_empty();
             let extra = if has_no_known_holder { purpose.takeover_time() } else { Duration::ZERO };
-            let until = match timeout {
-                _ if !*answered => start + FIRST_ANSWER_TIMEOUT,
-                Some(timeout) => start.max(idle_since + *timeout) + extra,
+            let until = match end {
+                _ if !answered => answer_by,
+                Some(end) => end + extra,
                 None => Instant::FAR_FUTURE,
             };
             let timed_out = now >= until;
-            if timed_out && !*answered && !lease.trouble().is_empty() {
+            if timed_out && !answered && !lease.trouble().is_empty() {
                 client::print_error("says", lease.trouble());
                 return Err(Failure::Failed);
             }
-            if timed_out && !*answered {
+            if timed_out && !answered {
                 let secs = FIRST_ANSWER_TIMEOUT.as_millis() / 1_000;
                 return Err(Failure::unreachable(format_args!(
                     "the agent has not answered for {secs} s"
@@ -237,7 +242,7 @@ impl LeasedCommand {
             let since = *trouble_since.get_or_insert(now);
             // Short trouble, such as during an election, is not reported.
             let is_lasting = timed_out || now >= since + purpose.takeover_time();
-            if *answered && !reported && !trouble.is_empty() && is_lasting {
+            if answered && !reported && !trouble.is_empty() && is_lasting {
                 complain(format_args!("this node does not {purpose}: {trouble}"));
                 reported = true;
             }

@@ -69,7 +69,12 @@ impl Command<'_> {
         // SAFETY: both arrays end with a null pointer, and their strings with a null byte. The first place in `words`
         // is free for the shell that `execute` may need.
         let status = unsafe { child::execute(&mut words, &environment, path) };
-        complain(format_args!("{self}: {}", child::explain_exit(status).unwrap_or_default()));
+        let why = if status == child::NOT_FOUND && self.check().is_ok() {
+            "its interpreter is missing; check the line with #!, which must not end with a carriage return"
+        } else {
+            child::explain_exit(status).unwrap_or_default()
+        };
+        complain(format_args!("{self}: {why}"));
         os::exit(status)
     }
 

@@ -96,3 +96,18 @@ fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
     lock.stdout.take().unwrap().read_to_string(&mut output).unwrap();
     assert!(output.ends_with("not renewed during the start delay\nstarted\n"), "{output}");
 }
+
+/// midge misses renewals during the start delay, and the time of `--wait` ends before the agent answers again.
+#[test]
+fn lead_asks_again_after_a_missed_renewal_during_the_start_delay() {
+    let council = council_of_one();
+    let script = r#"exec "$MIDGE" lead --api "$API" --wait 10 --start-delay 12 -- echo started"#;
+    let mut lead = Running::start(shell(&council.agents[0], script).stdout(Stdio::piped()));
+    sleep(Duration::from_secs(5));
+    council.agents[0].signal(Signal::SIGSTOP);
+    sleep(Duration::from_millis(5_500));
+    council.agents[0].signal(Signal::SIGCONT);
+    let mut output = String::new();
+    lead.stdout.take().unwrap().read_to_string(&mut output).unwrap();
+    assert_eq!(output, "started\n");
+}
