@@ -10,7 +10,7 @@ use core::marker::PhantomData;
 pub struct RuleSet<R> {
     /// A bit for each rule that is turned off.
     #[cfg(any(test, feature = "mutants"))]
-    off: u32,
+    off: u64,
     rules: PhantomData<R>,
 }
 

@@ -146,7 +146,7 @@ impl Council {
         self.promises.limit(longest);
         self.election.limit_earlier_leases(longest);
         self.leadership.lease.drop_expired(&usable);
-        self.leadership.lease.limit_earlier(longest);
+        self.leadership.lease.limit(longest);
     }
 }
 

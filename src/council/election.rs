@@ -10,7 +10,8 @@
 use super::local::{Answer, LastLeader};
 use super::promise::Promise;
 use super::{
-    Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version, VoterChange,
+    Append, Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version,
+    VoterChange,
 };
 use crate::time::{Duration, Instant};
 
@@ -56,7 +57,9 @@ impl Council {
     fn hears_another_leader(&self, now: &Now, candidate: u64) -> bool {
         let shortest = self.record.state.constants.election_timeout();
         let is_another = |leader: LastLeader| {
-            leader.voter.id != candidate && now.mono.since(leader.heard_at) < shortest
+            leader.voter.id != candidate
+                && !leader.is_in_doubt
+                && now.mono.since(leader.heard_at) < shortest
         };
         self.role == Role::Leader || self.election.last_leader().is_some_and(is_another)
     }
@@ -366,11 +369,29 @@ impl Council {
         }
     }
 
-    pub(super) fn follow(&mut self, now: &Now, leader: super::Voter) {
-        self.step_down(now);
+    /// Notes a heartbeat of the leader of this term, and restarts the election timeout.
+    ///
+    /// Rule 1: in two cases, the leader may never get a lease, although other voters could. Then the election timeout
+    /// goes on. If a quorum still relies on this leader, pre-votes protect it.
+    pub(super) fn follow(&mut self, now: &Now, leader: super::Voter, append: &Append) {
         let term = self.record.term;
-        self.election.follow(LastLeader { voter: leader, term, heard_at: now.mono });
-        self.restart_election_timeout(now);
+        let known = self.election.last_leader().filter(|last| last.term == term);
+        let since = known.map_or(now.mono, |last| last.since);
+        let is_stalled = append.committed.term != term
+            && self.is_durable()
+            && now.mono.since(since) >= self.record.state.constants.change_timeout();
+        let is_in_doubt = (is_stalled || self.refuses_promise(now, append.promise))
+            && self.follows(Rule::DoubtLeader);
+        let heard_at = now.mono;
+        self.election.follow(LastLeader { voter: leader, term, heard_at, since, is_in_doubt });
+        self.election.give_up();
+        let goes_on = is_in_doubt
+            && self.role != Role::Candidate
+            && self.may_become_candidate()
+            && self.election.timeout_at() != Instant::FAR_FUTURE;
+        if !goes_on {
+            self.postpone_election(now);
+        }
     }
 
     /// Becomes a follower, and restarts the election timeout. So this node starts no election before that timeout ends.

@@ -48,6 +48,9 @@ impl Council {
         let constants = &self.record.state.constants;
         if self.leadership.transfer().is_none() || !self.follows(Rule::ReleaseEnds) {
             let usable = self.usable(now);
+            if usable.window.is_none() {
+                self.peers.forget_true_time();
+            }
             let rules = self.settings.rules;
             self.leadership.lease.number_heartbeat(&usable, constants, rules);
             self.record_own_promise(now);

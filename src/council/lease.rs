@@ -179,9 +179,11 @@ impl Lease {
         self.has_waited = false;
     }
 
-    /// Rule 9: shortens the earlier leases to `longest`, because no promise can last longer.
-    pub(super) fn limit_earlier(&mut self, longest: Promise) {
+    /// Rule 9: shortens the earlier leases to `longest`, because no promise can last longer. The promise to this leader
+    /// can be longer only in true time, after its clock was ahead.
+    pub(super) fn limit(&mut self, longest: Promise) {
         self.earlier = self.earlier.min(longest);
+        self.greatest.true_ns = self.greatest.true_ns.min(longest.true_ns);
     }
 
     /// When the earlier leases will be over, as far as the clocks can tell now.

@@ -77,7 +77,7 @@ impl Council {
             // replaced by a forced recovery. So this node need not remember how long those could last.
             self.forget_other_promise();
         }
-        self.follow(now, message.from);
+        self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.attendance.note_leader(now.mono, &self.record.state.constants);
         }
@@ -118,8 +118,7 @@ impl Council {
     fn record_promise(&mut self, now: &Now, message: &Message, append: &Append, early: bool) {
         let usable = self.usable(now);
         let is_in_true_time = self.may_promise_in_true_time(&usable, append.promise);
-        let is_refused = !is_in_true_time && self.settings.require_clock;
-        if is_refused || !self.may_promise(append.promise) || !self.may_vote(now) {
+        if self.refuses_promise(now, append.promise) || !self.may_vote(now) {
             // An earlier acknowledgement may still wait for the disk. It would name the newest version, but the promise
             // that came with this version is not stored.
             self.replies.drop_acknowledgement(message.from.id);
@@ -140,9 +139,13 @@ impl Council {
         self.reply(message, message.term, Answer::Ack { number: append.number, bounded, early });
     }
 
-    /// Rule 9: whether a promise lasts for at most `Pmax` in monotonic time, apart from rounding.
-    fn may_promise(&self, promise: RemainingPromise) -> bool {
-        promise.hold <= self.record.state.constants.promise() + ROUNDING
+    /// Rule 9: whether a promise lasts longer than `Pmax`: in monotonic time, apart from rounding, or on the bounded
+    /// clock that this node has and needs.
+    pub(super) fn refuses_promise(&self, now: &Now, promise: RemainingPromise) -> bool {
+        let usable = self.usable(now);
+        let needs_true_time = self.settings.require_clock && usable.window.is_some();
+        promise.hold > self.record.state.constants.promise() + ROUNDING
+            || needs_true_time && !self.may_promise_in_true_time(&usable, promise)
     }
 
     /// Rule 9: whether a promise in true time ends at most `Pmax` after the latest instant of the window; `false`

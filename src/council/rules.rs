@@ -52,6 +52,8 @@ pub enum Rule {
     DurableFirst,
     /// No node founds a council while a member remembers one.
     AwaitRememberedCouncil,
+    /// A founder that has met other members still leaves its seeds time to answer.
+    AwaitSeeds,
     /// A founder needs the answer of each founder whose final intention it has received.
     AwaitFinalFounder,
     /// The first term of a council, and the first one after a restart, is at least the Unix time.
@@ -60,6 +62,8 @@ pub enum Rule {
     RecoveryCountsBothSets,
     /// The election timeout begins when the record is on the disk.
     TimeoutFromDurable,
+    /// Heartbeats that lead to no lease do not keep a voter from elections.
+    DoubtLeader,
     /// A leader changes constants only if they are still those that the sender of the request has read.
     CompareConstants,
     /// A former leader tells all members that it leads no more.

@@ -229,6 +229,9 @@ impl<const N: usize> Swim<N> {
                     }
                     if returns_own_token {
                         self.receive_challenge(sender.address, challenge, sender.form());
+                        if let Some(at) = seed {
+                            self.joining.record_reply(at);
+                        }
                         self.retry_join_soon(seed);
                     }
                 }

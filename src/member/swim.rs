@@ -196,6 +196,14 @@ impl<const N: usize> Swim<N> {
         !seeds.is_empty() && !self.joining.is_seeking && seeds.iter().all(has_left)
     }
 
+    /// The seeds from which this node has heard nothing, and of which no member has told it.
+    pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = Address> {
+        let seeds = self.joining.seeds.iter().copied().enumerate();
+        let is_silent =
+            |at, seed: &Address| !self.joining.has_replied(at) && self.find(seed).is_none();
+        seeds.filter(move |(at, seed)| is_silent(*at, seed)).map(|(_, seed)| seed)
+    }
+
     /// Whether the member table is too small for the cluster.
     pub(super) fn is_partial(&self) -> bool {
         self.reconciliation.partial_until.is_some()

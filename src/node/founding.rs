@@ -8,7 +8,7 @@ use super::announcements::Announcements;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
 use crate::address::Address;
 use crate::council::{
-    Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
+    Constants, NOBODY, OF_CLAIMANT, Rule, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
 };
 use crate::limits::VOTERS;
 use crate::member::Member;
@@ -19,6 +19,10 @@ use crate::time::{Duration, Instant};
 /// a failed member of an existing cluster. Then the live members send a hello to this address, and the founder joins
 /// their cluster.
 pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
+
+/// A founder waits this long for most seeds, even if it knows other members. These may be as new as the founder, while
+/// the seeds still boot or are cut off. The wait has an end, because the addresses of the seeds may be out of date.
+const SEED_TIME: Duration = Duration::from_secs(60);
 
 /// A node that founds a council alone waits one turn for each live member with a lesser node id. So the founder with
 /// the least id goes first.
@@ -143,6 +147,7 @@ impl Founders {
                 }
                 if matches!(self, Self::Claimant(_))
                     || is_fit(protocols, now, &constants)
+                        && !awaits_seeds(protocols, now)
                         && is_next_founder(protocols, announcements, now)
                         && announcements.announce_founding(protocols, now, cluster)
                 {
@@ -155,6 +160,7 @@ impl Founders {
                 let is_complete = voters.iter().all(|voter| voter.id != NOBODY);
                 let has_waited = if protocols.swim.has_live_peers() {
                     protocols.has_waited_for_councils(now)
+                        && (list.len() > 1 || !awaits_seeds(protocols, now))
                 } else {
                     has_waited_for_members(protocols, announcements, now)
                 };
@@ -178,6 +184,15 @@ pub(super) fn is_fit<const N: usize>(
 ) -> bool {
     let council = &protocols.council;
     !council.lacks_clock_for(&protocols.clocks(now), constants) && council.poll_persist().is_none()
+}
+
+/// Whether this founder has met other members, but still waits for seeds: see [`SEED_TIME`]. It counts itself as a
+/// seed, because a node skips its own address in the list.
+pub(super) fn awaits_seeds<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+    protocols.swim.has_live_peers()
+        && 2 * protocols.swim.silent_seeds().count() > protocols.swim.seeds().len()
+        && now.since(protocols.clock.awake_since) < SEED_TIME
+        && protocols.council.follows(Rule::AwaitSeeds)
 }
 
 /// The listed founder at this address. Its id is [`NOBODY`] if no live member with a known id is there.

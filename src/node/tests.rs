@@ -39,6 +39,7 @@ mod shutdown_faults;
 mod slow_disks;
 mod tokens;
 mod unrelated_councils;
+mod wrong_windows;
 
 const START: Instant = Instant::from_micros(1_000_000_000);
 

@@ -287,6 +287,11 @@ impl<const N: usize> Summary<'_, N> {
                  it is only cut off, that makes two clusters"
             );
         }
+        let mut seeds = self.node.awaited_seeds(self.now.mono).take(SHOWN_SEEDS).peekable();
+        if seeds.peek().is_some() {
+            f.write_str("this node waits for up to a minute until most seeds answer, such as ")?;
+            return self.write_names(f, &mut seeds);
+        }
         let status = self.node.status();
         // The holder of the founding claim begins to found the council even if no seed has answered.
         if status.joined || self.node.council().is_founding() {

@@ -15,6 +15,10 @@ pub(crate) struct LastLeader {
     pub(crate) voter: Voter,
     pub(crate) term: Term,
     pub(crate) heard_at: Instant,
+    /// When this node first heard the leader in this term.
+    pub(crate) since: Instant,
+    /// The heartbeats of this leader lead to no lease, so they do not keep this node from elections.
+    pub(crate) is_in_doubt: bool,
 }
 
 /// The state of a node in elections. The votes for this node are stored elsewhere, in `Peer::has_voted`.

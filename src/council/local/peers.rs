@@ -232,4 +232,10 @@ impl Peers {
         }
         true
     }
+
+    /// Notes that no peer records the newest promise in true time, because it has none. A peer that has failed would
+    /// otherwise still count when the leader has true time again.
+    pub(crate) fn forget_true_time(&mut self) {
+        self.peers.iter_mut().for_each(|peer| peer.records_true_time = false);
+    }
 }

@@ -25,6 +25,9 @@ pub(crate) struct Joining {
     wanted: u32,
     /// The seeds that have refused this node, one bit each.
     refused: u32,
+    /// The seeds that have answered a hello, one bit each. Such a seed may advertise another address, as a node behind
+    /// a load balancer does.
+    replied: u32,
     /// Whether the application still looks for seeds, for example by resolving names.
     pub(crate) is_seeking: bool,
     /// The pause before the next attempt to join, on average.
@@ -46,6 +49,7 @@ impl Joining {
         next_seed: 0,
         wanted: 0,
         refused: 0,
+        replied: 0,
         is_seeking: false,
         delay: Duration::ZERO,
         last_turn: None,
@@ -66,13 +70,15 @@ impl Joining {
         Ok(())
     }
 
-    /// Removes a seed. The others keep their turns and their bits in `wanted`.
+    /// Removes a seed. The others keep their turns and their bits in `wanted` and `replied`.
     pub(crate) fn remove_seed(&mut self, seed: Address) {
         let Some(at) = self.seeds.iter().position(|known| *known == seed) else { return };
         self.seeds.remove(at);
         self.next_seed -= u8::from(usize::from(self.next_seed) > at);
         let before = (1 << at) - 1;
-        self.wanted = self.wanted & before | self.wanted >> 1 & !before;
+        for bits in [&mut self.wanted, &mut self.replied] {
+            *bits = *bits & before | *bits >> 1 & !before;
+        }
         self.refused = 0;
     }
 
@@ -85,6 +91,14 @@ impl Joining {
 
     pub(crate) const fn is_wanted(&self, at: usize) -> bool {
         self.wanted >> at & 1 != 0
+    }
+
+    pub(crate) const fn record_reply(&mut self, at: usize) {
+        self.replied |= 1 << at;
+    }
+
+    pub(crate) const fn has_replied(&self, at: usize) -> bool {
+        self.replied >> at & 1 != 0
     }
 
     pub(crate) const fn record_refusal(&mut self, at: usize) {

@@ -178,7 +178,10 @@ impl Announcements {
         protocols.council.remember_council(&clocks, cluster, term, promise_ms);
         let leader = self.successor.leader;
         let Self { ended, is_end_claimed, .. } = *self;
-        *self = Self { led_at: now, ended, is_end_claimed, ..Self::NONE };
+        // As after a restart, this node tells of the council that it remembers. It may never reach the leader there,
+        // and may be the only one from which other voters of the earlier council can hear of it.
+        self.init(protocols, now);
+        (self.ended, self.is_end_claimed) = (ended, is_end_claimed);
         // This node announces itself to the leader of the successor, which answers with its own announcement.
         self.send_announcement_to(leader);
     }

@@ -133,6 +133,54 @@ fn replacement_founder_that_lists_only_itself_founds_no_second_council() {
     }
 }
 
+/// Starts a founder at the address of host 1, and the new host 6. The seeds are the hosts 1, 2, 3 and 6.
+fn start_founder_and_new_node(cluster: &mut Cluster, found: fn(&mut Node<16>, Instant)) {
+    let others = core::mem::take(&mut cluster.hosts);
+    cluster.start(1, None);
+    let node = &mut cluster.hosts[0].node;
+    [2, 3, 6].into_iter().for_each(|seed| node.join(cluster.now, address(seed)).unwrap());
+    found(node, cluster.now);
+    cluster.start(6, None);
+    cluster.hosts.extend(others);
+}
+
+fn found_alone(node: &mut Node<16>, now: Instant) {
+    node.found(now, Constants::DEFAULT).unwrap();
+}
+
+#[test]
+fn replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds() {
+    for found in [found_alone, found_with_list_of_itself] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        cluster.remove(0);
+        cluster.walls = [[1, 2], [1, 3], [6, 2], [6, 3]].to_vec();
+        start_founder_and_new_node(&mut cluster, found);
+        cluster.run(55_000);
+        cluster.walls.clear();
+        expect_one_council(&mut cluster);
+    }
+}
+
+#[test]
+fn waiting_for_seeds_is_needed() {
+    let test = replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds;
+    assert_needed(Rule::AwaitSeeds, test);
+}
+
+#[test]
+fn founder_whose_seeds_are_gone_founds_a_council_with_other_members_after_a_minute() {
+    for found in [found_alone, found_with_list_of_itself] {
+        let mut cluster = Cluster::new();
+        start_founder_and_new_node(&mut cluster, found);
+        cluster.run(59_000);
+        let awaited: List<_> = cluster.hosts[0].node.awaited_seeds(cluster.now).collect();
+        assert_eq!((awaited, cluster.leader()), ([2, 3].map(address).to_vec(), None));
+        cluster.run(4_000);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
 /// While the founder is paused, another member founds a council. After the pause, news of this council takes 200 ms to
 /// reach the founder.
 #[test]

@@ -37,6 +37,32 @@ fn recovered_without_its_voters(others: u8) -> (Cluster, List<Host>) {
     (cluster, lost)
 }
 
+/// One lost voter returns first, and goes over to the recovered council. It reaches only a member there that does not
+/// lead. The two other lost voters reach only that first one.
+#[test]
+fn voter_that_has_gone_over_tells_of_the_recovered_council_without_reaching_its_leader() {
+    for first in 0..3 {
+        let (mut cluster, mut lost) = recovered_without_its_voters(4);
+        lost.swap(0, first);
+        let last_octet = |host: &Host| host.address.octets()[15];
+        let [leader, member] = [0, 1].map(|at| last_octet(&cluster.hosts[at]));
+        let bridge = last_octet(&lost[0]);
+        for host in lost.iter().map(last_octet) {
+            let hidden = if host == bridge { &[leader][..] } else { &[leader, member] };
+            cluster.walls.extend(hidden.iter().map(|other| [host, *other]));
+        }
+        for (host, seed, ms) in [(0, member, 5_000), (1, bridge, 0), (2, bridge, 40_000)] {
+            let at = cluster.start(last_octet(&lost[host]), lost[host].disk.as_ref());
+            cluster.hosts[at].node.join(cluster.now, address(seed)).unwrap();
+            for _ in 0..ms / 100 {
+                cluster.run(100);
+                assert_eq!(cluster.leader(), Some(0));
+            }
+        }
+        assert!(cluster.hosts[2].node.check_recovery(cluster.now).is_err());
+    }
+}
+
 /// The three lost voters return. One of them reaches no member of the recovered council. The two others reach all its
 /// members except the leader.
 #[test]

@@ -235,3 +235,22 @@ fn leader_that_stops_does_not_make_itself_the_only_voter() {
     cluster.run_and_exit(10_000);
     assert_eq!(cluster.leader(), Some(cluster.position(3)));
 }
+
+/// Host 2 is elected, and does not reach host 3. So it can commit its first version only with its own disk.
+#[test]
+fn new_leader_whose_disk_hangs_does_not_keep_the_other_voters_from_leading() {
+    for run in 0..4 {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 2);
+        cluster.run(6_000);
+        cluster.walls.push([2, 3]);
+        cluster.hosts[1].write_time = Duration::from_millis(5);
+        let to = cluster.hosts[1].node.council().me().id;
+        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.run_until("host 2 is elected", |cluster| {
+            cluster.hosts[1].node.council().role() == Role::Leader
+        });
+        (cluster.hosts[1].disk_hangs, cluster.hosts[1].write) = (true, None);
+        let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+        assert!((10_000..13_000).contains(&ms), "run {run}: {ms} ms");
+    }
+}

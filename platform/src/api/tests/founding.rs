@@ -38,6 +38,17 @@ fn founder_names_the_seeds_that_it_waits_for() {
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], why);
 }
 
+#[test]
+fn founder_that_knows_a_member_names_the_seeds_that_it_waits_for() {
+    let mut cluster = started(2);
+    cluster.nodes[0].join(START, address(5)).unwrap();
+    cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
+    let mut world = world(cluster);
+    world.run_ms(20_000);
+    let why = "no council: this node waits for up to a minute until most seeds answer, such as 10.0.0.6:6434";
+    assert_eq!(world.request_json("GET /v1/leader").1["trouble"], why);
+}
+
 /// The addresses through which a node joins come from host names, a file or a command. Only the log says which of these
 /// sources has failed.
 #[test]
