@@ -371,16 +371,15 @@ impl Council {
 
     /// Notes a heartbeat of the leader of this term, and restarts the election timeout.
     ///
-    /// Rule 1: in two cases, the leader may never get a lease, although other voters could. Then the election timeout
-    /// goes on. If a quorum still relies on this leader, pre-votes protect it.
+    /// Rule 1: a leader that takes too long to commit its first version may wait for its own disk, although other
+    /// voters could lead without it. Then the election timeout goes on.
     pub(super) fn follow(&mut self, now: &Now, leader: super::Voter, append: &Append) {
         let term = self.record.term;
         let known = self.election.last_leader().filter(|last| last.term == term);
         let since = known.map_or(now.mono, |last| last.since);
-        let is_stalled = append.committed.term != term
+        let is_in_doubt = append.committed.term != term
             && self.is_durable()
-            && now.mono.since(since) >= self.record.state.constants.change_timeout();
-        let is_in_doubt = (is_stalled || self.refuses_promise(now, append.promise))
+            && now.mono.since(since) >= self.record.state.constants.change_timeout()
             && self.follows(Rule::DoubtLeader);
         let heard_at = now.mono;
         self.election.follow(LastLeader { voter: leader, term, heard_at, since, is_in_doubt });

@@ -173,11 +173,6 @@ impl Council {
         self.record.get().ended()
     }
 
-    /// Until when a client may rely on this node as the leader, in monotonic time.
-    pub(crate) fn client_lease_end(&self) -> Instant {
-        self.promises.client_lease().until
-    }
-
     /// Whether a client may still rely on this node as the leader.
     pub(crate) fn has_client_lease(&self, now: &Now) -> bool {
         let lease = self.promises.client_lease();

@@ -85,7 +85,9 @@ impl Council {
         // The lease has an end in true time only if a quorum records promises in true time. Then the acknowledgements
         // of all voters extend this end, even those of voters without a bounded clock. If only voters with a bounded
         // clock counted, the lease could end although a quorum still answers.
-        let is_bounded = self.has_quorum(&|id| self.records_true_time(id));
+        // A leader that needs a bounded clock never relies on its monotonic clock alone.
+        let is_bounded =
+            self.settings.require_clock || self.has_quorum(&|id| self.records_true_time(id));
         let true_ns = self.quorum_value(|id| self.acknowledged_by(id).true_ns);
         LeaseEnd {
             true_ns: true_ns.filter(|_| is_bounded).unwrap_or(NO_TRUE_TIME),

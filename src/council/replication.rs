@@ -116,16 +116,15 @@ impl Council {
     /// Rules 8 and 9: stores the promise of a heartbeat, and acknowledges the heartbeat. Does neither if this node may
     /// not make the promise. An `early` acknowledgement need not wait for the disk.
     fn record_promise(&mut self, now: &Now, message: &Message, append: &Append, early: bool) {
-        let usable = self.usable(now);
-        let is_in_true_time = self.may_promise_in_true_time(&usable, append.promise);
-        if self.refuses_promise(now, append.promise) || !self.may_vote(now) {
+        if !self.may_promise(append.promise) || !self.may_vote(now) {
             // An earlier acknowledgement may still wait for the disk. It would name the newest version, but the promise
             // that came with this version is not stored.
             self.replies.drop_acknowledgement(message.from.id);
             return;
         }
         let mut promise = append.promise.counted_from(now.mono);
-        if !is_in_true_time {
+        let usable = self.usable(now);
+        if !self.may_promise_in_true_time(&usable, append.promise) {
             promise.true_ns = NO_TRUE_TIME;
         }
         let bounded = self.remembers_true_time(&usable) && promise.true_ns != NO_TRUE_TIME;
@@ -139,13 +138,9 @@ impl Council {
         self.reply(message, message.term, Answer::Ack { number: append.number, bounded, early });
     }
 
-    /// Rule 9: whether a promise lasts longer than `Pmax`: in monotonic time, apart from rounding, or on the bounded
-    /// clock that this node has and needs.
-    pub(super) fn refuses_promise(&self, now: &Now, promise: RemainingPromise) -> bool {
-        let usable = self.usable(now);
-        let needs_true_time = self.settings.require_clock && usable.window.is_some();
-        promise.hold > self.record.state.constants.promise() + ROUNDING
-            || needs_true_time && !self.may_promise_in_true_time(&usable, promise)
+    /// Rule 9: whether a promise lasts for at most `Pmax` in monotonic time, apart from rounding.
+    fn may_promise(&self, promise: RemainingPromise) -> bool {
+        promise.hold <= self.record.state.constants.promise() + ROUNDING
     }
 
     /// Rule 9: whether a promise in true time ends at most `Pmax` after the latest instant of the window; `false`

@@ -62,7 +62,7 @@ pub enum Rule {
     RecoveryCountsBothSets,
     /// The election timeout begins when the record is on the disk.
     TimeoutFromDurable,
-    /// Heartbeats that lead to no lease do not keep a voter from elections.
+    /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,
     /// A leader changes constants only if they are still those that the sender of the request has read.
     CompareConstants,

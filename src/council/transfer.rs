@@ -53,12 +53,22 @@ impl Council {
         Ok(())
     }
 
-    /// Ends the wait after [`give_way`](Self::give_way), because a voter with an older version finds no leader. This
-    /// node may be the only one that can be elected.
+    /// A node that starts with a version in which it has no vote leaves the voters time for an election. It could only
+    /// pass the leadership on, which costs another election.
+    pub(crate) fn let_voters_go_first(&mut self, now: &Now) {
+        if self.has_council() && !self.record.state.configuration.contains(self.settings.me.id) {
+            self.election.delay_until(now.mono + self.record.state.constants.change_timeout());
+            self.restart_election_timeout(now);
+        }
+    }
+
+    /// Ends the wait after [`give_way`](Self::give_way) or [`let_voters_go_first`](Self::let_voters_go_first), because
+    /// a voter with an older version finds no leader. This node may be the only one that can be elected.
     pub(super) fn stop_giving_way(&mut self, now: &Now) {
-        let has_released =
-            self.record.state.release.is_some_and(|it| it.holder == self.settings.me.id);
-        if has_released && self.role == Role::Follower && self.election.earliest_at() > now.mono {
+        let (state, me) = (&self.record.state, self.settings.me.id);
+        let gives_way =
+            state.release.is_some_and(|it| it.holder == me) || !state.configuration.contains(me);
+        if gives_way && self.role == Role::Follower && self.election.earliest_at() > now.mono {
             self.election.set_earliest(now.mono);
             self.restart_election_timeout(now);
         }
@@ -77,7 +87,7 @@ impl Council {
         let is_voter = self.record.state.configuration.contains(self.settings.me.id);
         let must_yield =
             !is_voter && self.role == Role::Leader && self.leadership.transfer().is_none();
-        if must_yield && self.has_committed_all() && self.transfer(now, NOBODY).is_err() {
+        if must_yield && self.has_committed_all() && self.give_way(now, NOBODY).is_err() {
             self.step_down(now);
         }
     }

@@ -87,13 +87,13 @@ impl<const N: usize> Node<N> {
         self.announcements.awaited_founder(&self.protocols, now).filter(|_| founds_alone)
     }
 
-    /// The seeds for which this node waits before it founds a council alone, although it knows other members. It waits
-    /// until most seeds have answered, but for a minute after its start at most.
-    pub fn awaited_seeds(&self, now: Instant) -> impl Iterator<Item = Address> {
-        let founds_alone =
-            matches!(self.tasks.founders, Founders::Alone(_)) || self.founders().len() == 1;
-        let waits = founds_alone && founding::awaits_seeds(&self.protocols, now);
-        self.protocols.swim.silent_seeds().filter(move |_| waits)
+    /// The seeds for which this founder waits, although it knows other members; `None` if it does not wait. It waits
+    /// until half of the seeds have answered, but for a minute at most. There may be no addresses while the driver
+    /// still [looks for them](Self::set_seeking).
+    pub fn awaited_seeds(&self, now: Instant) -> Option<impl Iterator<Item = Address>> {
+        let may_wait = matches!(self.tasks.founders, Founders::Alone(_) | Founders::Listed(..));
+        let waits = may_wait && founding::awaits_seeds(&self.protocols, now);
+        waits.then(|| self.protocols.swim.silent_seeds())
     }
 
     /// Two live members with the same id, this node first if it is one of them. Neither votes while they share the id.
@@ -342,14 +342,6 @@ impl<const N: usize> Node<N> {
     pub fn stop_leading(&mut self, now: Instant) {
         self.protocols.council.stop_leading(&self.protocols.clocks(now));
         self.follow_council(now);
-    }
-
-    /// Until when a client may rely on this node as the leader, in monotonic time: see
-    /// [`grant_client_lease`](Self::grant_client_lease). The next leader of this council waits for that, but the
-    /// founder of another council cannot. So the driver of the last node should not end earlier.
-    #[must_use]
-    pub fn client_lease_end(&self) -> Instant {
-        self.protocols.council.client_lease_end()
     }
 
     /// Whether the node has been told to leave or to stop.

@@ -20,7 +20,7 @@ use crate::time::{Duration, Instant};
 /// their cluster.
 pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
 
-/// A founder waits this long for most seeds, even if it knows other members. These may be as new as the founder, while
+/// A founder waits this long for its seeds after it has met another member. That may be as new as the founder, while
 /// the seeds still boot or are cut off. The wait has an end, because the addresses of the seeds may be out of date.
 const SEED_TIME: Duration = Duration::from_secs(60);
 
@@ -159,8 +159,7 @@ impl Founders {
                 let voters: Voters = list.iter().map(|at| find_founder(protocols, *at)).collect();
                 let is_complete = voters.iter().all(|voter| voter.id != NOBODY);
                 let has_waited = if protocols.swim.has_live_peers() {
-                    protocols.has_waited_for_councils(now)
-                        && (list.len() > 1 || !awaits_seeds(protocols, now))
+                    protocols.has_waited_for_councils(now) && !awaits_seeds(protocols, now)
                 } else {
                     has_waited_for_members(protocols, announcements, now)
                 };
@@ -186,12 +185,10 @@ pub(super) fn is_fit<const N: usize>(
     !council.lacks_clock_for(&protocols.clocks(now), constants) && council.poll_persist().is_none()
 }
 
-/// Whether this founder has met other members, but still waits for seeds: see [`SEED_TIME`]. It counts itself as a
-/// seed, because a node skips its own address in the list.
+/// Whether this founder has met other members, but still waits for seeds: see [`SEED_TIME`].
 pub(super) fn awaits_seeds<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    protocols.swim.has_live_peers()
-        && 2 * protocols.swim.silent_seeds().count() > protocols.swim.seeds().len()
-        && now.since(protocols.clock.awake_since) < SEED_TIME
+    protocols.time_with_members(now).is_some_and(|time| time < SEED_TIME)
+        && !protocols.swim.knows_enough_seeds()
         && protocols.council.follows(Rule::AwaitSeeds)
 }
 

@@ -151,6 +151,7 @@ impl<const N: usize> Node<N> {
         if self.protocols.council.is_founding() {
             self.protocols.council.leave_council(&self.protocols.clocks(now));
         }
+        self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
         let after = Duration::from_millis(config.eligible_after_ms.into());

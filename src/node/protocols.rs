@@ -139,11 +139,18 @@ impl<const N: usize> Protocols<N> {
     ///
     /// If the node knows no other live member, the answer is `true` only if the node has no seeds and looks for none.
     pub(super) fn has_waited_for_councils(&self, now: Instant) -> bool {
-        let others = |(member, _): &(Member<'_>, Instant)| !member.own && member.is_live();
-        match self.swim.members_with_last_change().filter(others).map(|(_, since)| since).min() {
-            Some(since) => now.since(since.max(self.clock.awake_since)) >= INTRODUCTION_TIME,
+        match self.time_with_members(now) {
+            Some(time) => time >= INTRODUCTION_TIME,
             None => self.swim.has_joined(),
         }
+    }
+
+    /// For how long this node has known another live member, since its last pause; `None` if it knows none.
+    pub(super) fn time_with_members(&self, now: Instant) -> Option<Duration> {
+        let others = |(member, _): &(Member<'_>, Instant)| !member.own && member.is_live();
+        let since =
+            self.swim.members_with_last_change().filter(others).map(|(_, since)| since).min()?;
+        Some(now.since(since.max(self.clock.awake_since)))
     }
 }
 

@@ -190,14 +190,6 @@ impl<E: Embedder> Driver<'_, E> {
             self.flush();
         }
         !(E::IS_PROCESS && self.children.stop(now, self.api.events))
-            && self.awaited_client_lease(now).is_none()
-    }
-
-    /// The end of the client lease for which this agent waits after it has left as the only voter. When the agent has
-    /// ended, an operator may start another cluster, whose leader knows nothing of this lease.
-    fn awaited_client_lease(&self, now: Instant) -> Option<Instant> {
-        let waits = E::IS_PROCESS && self.node.has_left() && self.node.council().is_only_voter();
-        Some(self.node.client_lease_end()).filter(|end| waits && now < *end)
     }
 
     fn wait(&mut self, events: &mut Events) -> Result<(), Halt> {
@@ -223,7 +215,6 @@ impl<E: Embedder> Driver<'_, E> {
         let next = if can_send { parts.min(next) } else { next };
         let next = self.keys.poll_timeout(os::now()).min(next);
         let next = self.node.poll_timeout().map_or(next, |due| due.min(next));
-        let next = self.awaited_client_lease(os::now()).map_or(next, |end| end.min(next));
         let next = self.api.server.poll_timeout().map_or(next, |due| due.min(next));
         let next =
             self.embedder.as_ref().map_or(next, |embedder| embedder.poll_timeout().min(next));

@@ -287,9 +287,15 @@ impl<const N: usize> Summary<'_, N> {
                  it is only cut off, that makes two clusters"
             );
         }
-        let mut seeds = self.node.awaited_seeds(self.now.mono).take(SHOWN_SEEDS).peekable();
-        if seeds.peek().is_some() {
-            f.write_str("this node waits for up to a minute until most seeds answer, such as ")?;
+        if let Some(seeds) = self.node.awaited_seeds(self.now.mono) {
+            f.write_str("this node waits for up to a minute until more seeds answer")?;
+            let mut seeds = seeds.take(SHOWN_SEEDS).peekable();
+            let has_addresses = seeds.peek().is_some();
+            f.write_str(if has_addresses {
+                ", such as "
+            } else {
+                "; the log says why it lacks their addresses"
+            })?;
             return self.write_names(f, &mut seeds);
         }
         let status = self.node.status();

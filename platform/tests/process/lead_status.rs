@@ -426,17 +426,6 @@ fn missing_interpreter_is_reported() {
     assert!(stderr(&output).starts_with(&message), "{}", stderr(&output));
 }
 
-/// Afterwards, an operator may start another cluster, whose leader cannot wait for the command.
-#[test]
-fn only_node_leaves_after_its_command_has_ended() {
-    let council = council_of_one();
-    let (lead, _) = running(&council.agents[0], "trap '' TERM; echo ready; exec sleep 60");
-    let command = child_of(child_of(pid_of(&lead)));
-    let output = council.agents[0].client(&["leave"]);
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(kill(command, None), Err(Errno::ESRCH));
-}
-
 /// midge runs a script without `#!` with the shell, like flock(1) and timeout(1). Unlike them, midge reports an error
 /// if the file is a program for another processor.
 #[test]

@@ -17,7 +17,7 @@ pub(crate) struct LastLeader {
     pub(crate) heard_at: Instant,
     /// When this node first heard the leader in this term.
     pub(crate) since: Instant,
-    /// The heartbeats of this leader lead to no lease, so they do not keep this node from elections.
+    /// This leader takes too long for its first commit, so its heartbeats do not keep this node from elections.
     pub(crate) is_in_doubt: bool,
 }
 

@@ -223,12 +223,13 @@ impl Peers {
             peer.is_leaving = ack.resigns;
             // `bounded` alone is not enough. A leader without a usable bounded clock repeats an earlier promise in true
             // time, and the peer reports `bounded` for that promise, too. In this case, `promised` has no true time.
-            peer.records_true_time =
-                ack.bounded && promised.is_some_and(|p| p.true_ns != NO_TRUE_TIME);
+            let true_ns = promised.map(|it| it.true_ns).filter(|it| *it != NO_TRUE_TIME);
+            peer.records_true_time = ack.bounded && true_ns.is_some();
+            // An earlier heartbeat may have a later end, if the leader's clock was ahead. No peer has promised that.
+            peer.lease_end.true_ns = true_ns.unwrap_or(peer.lease_end.true_ns);
         }
         if let Some(promised) = promised {
             peer.lease_end.mono = peer.lease_end.mono.max(promised.mono);
-            peer.lease_end.true_ns = peer.lease_end.true_ns.max(promised.true_ns);
         }
         true
     }

@@ -168,8 +168,8 @@ fn rule_9_voter_neither_records_nor_acknowledges_a_promise_that_is_too_long() {
     assert!(cluster.node(3).promises != before);
 }
 
-/// Only a voter that requires a bounded clock refuses a promise if its clock and that of the leader disagree. If all
-/// voters did so, one wrong clock could leave the council without a leader.
+/// No voter refuses a promise because its clock and that of the leader disagree. Otherwise one wrong clock could leave
+/// the council without a leader.
 #[test]
 fn rule_9_voter_stores_a_promise_in_monotonic_time_alone_if_the_clocks_disagree() {
     let mut cluster = Cluster::with_three_voters(3);
@@ -191,7 +191,7 @@ fn rule_9_voter_stores_a_promise_in_monotonic_time_alone_if_the_clocks_disagree(
     assert_eq!(records_true_time(&mut cluster, longest), Some(true));
     assert_eq!(until_ns(&mut cluster), furthest);
     cluster.node(3).settings.require_clock = true;
-    assert_eq!(records_true_time(&mut cluster, too_long), None);
+    assert_eq!(records_true_time(&mut cluster, too_long), Some(false));
 }
 
 #[test]

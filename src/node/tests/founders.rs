@@ -133,12 +133,12 @@ fn replacement_founder_that_lists_only_itself_founds_no_second_council() {
     }
 }
 
-/// Starts a founder at the address of host 1, and the new host 6. The seeds are the hosts 1, 2, 3 and 6.
+/// Starts a founder at the address of host 1, with the seeds 2 and 3. The new host 6 joins it.
 fn start_founder_and_new_node(cluster: &mut Cluster, found: fn(&mut Node<16>, Instant)) {
     let others = core::mem::take(&mut cluster.hosts);
     cluster.start(1, None);
     let node = &mut cluster.hosts[0].node;
-    [2, 3, 6].into_iter().for_each(|seed| node.join(cluster.now, address(seed)).unwrap());
+    [2, 3].into_iter().for_each(|seed| node.join(cluster.now, address(seed)).unwrap());
     found(node, cluster.now);
     cluster.start(6, None);
     cluster.hosts.extend(others);
@@ -162,6 +162,45 @@ fn replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds() {
     }
 }
 
+/// The founder has been alone for long, cannot resolve its seeds, or is on a list together with the new nodes.
+#[test]
+fn every_kind_of_founder_waits_a_minute_after_it_has_met_new_nodes() {
+    for (alone_ms, is_seeking, is_listed) in
+        [(70_000, false, false), (0, true, false), (0, false, true)]
+    {
+        let mut cluster = Cluster::new();
+        for (host, ms) in [(1, alone_ms), (2, 0), (3, 0)] {
+            let at = cluster.start(host, None);
+            let (node, now) = (&mut cluster.hosts[at].node, cluster.now);
+            node.set_seeking(now, is_seeking);
+            (4..9).filter(|_| !is_seeking).for_each(|seed| node.join(now, address(seed)).unwrap());
+            if is_listed {
+                node.found_with(now, &[1, 2, 3].map(address), Constants::DEFAULT).unwrap();
+            } else if host == 1 {
+                found_alone(node, now);
+            }
+            cluster.run(ms);
+        }
+        cluster.run(59_000);
+        let ms = 59_000 + cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+        assert!((60_000..70_000).contains(&ms), "{ms} ms: {alone_ms}, {is_seeking}, {is_listed}");
+    }
+}
+
+/// The names of the seeds also have IPv6 addresses, at which no node listens.
+#[test]
+fn founder_does_not_wait_for_seeds_of_the_other_address_family() {
+    let mut cluster = Cluster::new();
+    cluster.start_founder(1);
+    for host in 1..=3 {
+        let seed = std::format!("[fd00::{host}]:6434").parse::<std::net::SocketAddr>().unwrap();
+        cluster.hosts[0].node.join(cluster.now, seed.into()).unwrap();
+    }
+    cluster.start(2, None);
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
 #[test]
 fn waiting_for_seeds_is_needed() {
     let test = replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds;
@@ -174,7 +213,7 @@ fn founder_whose_seeds_are_gone_founds_a_council_with_other_members_after_a_minu
         let mut cluster = Cluster::new();
         start_founder_and_new_node(&mut cluster, found);
         cluster.run(59_000);
-        let awaited: List<_> = cluster.hosts[0].node.awaited_seeds(cluster.now).collect();
+        let awaited: List<_> = cluster.hosts[0].node.awaited_seeds(cluster.now).unwrap().collect();
         assert_eq!((awaited, cluster.leader()), ([2, 3].map(address).to_vec(), None));
         cluster.run(4_000);
         assert_eq!(cluster.leader(), Some(0));

@@ -186,3 +186,25 @@ fn node_without_its_vote_does_not_say_that_alive_voters_are_silent() {
     let answering = voters.iter().filter(|voter| voter.answers).map(|voter| voter.address);
     assert!(answering.eq([address(1), address(2)]), "{voters:?}");
 }
+
+/// After a power cut, one of three voters has its replicated state, but a new id. With writes of 8 s, the voters need
+/// longer for an election than that node waits.
+#[test]
+fn former_voter_does_not_keep_voters_with_slow_disks_from_leading() {
+    for (writes_ms, most_ms) in
+        [([2_000, 100], 10_000), ([100, 2_000], 10_000), ([8_000, 100], 59_000)]
+    {
+        for run in 0..4 {
+            let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 2);
+            cluster.run(6_000);
+            let mut disks: List<_> = cluster.hosts.drain(..).map(|it| it.disk.unwrap()).collect();
+            (disks[0].node, disks[0].voted_for) = (u64::MAX - run, 0);
+            for (host, (disk, ms)) in (1..).zip(disks.iter().zip([0, writes_ms[0], writes_ms[1]])) {
+                let at = cluster.start(host, Some(disk));
+                cluster.hosts[at].write_time = Duration::from_millis(ms);
+            }
+            let ms = cluster.run_until("a voter leads", |it| it.leader().is_some_and(|at| at != 0));
+            assert!(ms <= most_ms, "{writes_ms:?}, run {run}: {ms} ms");
+        }
+    }
+}

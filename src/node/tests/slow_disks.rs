@@ -254,3 +254,9 @@ fn new_leader_whose_disk_hangs_does_not_keep_the_other_voters_from_leading() {
         assert!((10_000..13_000).contains(&ms), "run {run}: {ms} ms");
     }
 }
+
+#[test]
+fn doubt_about_a_leader_without_a_commit_is_needed() {
+    let test = new_leader_whose_disk_hangs_does_not_keep_the_other_voters_from_leading;
+    assert_needed(Rule::DoubtLeader, test);
+}

@@ -11,16 +11,16 @@ struct Clocked {
 }
 
 impl Clocked {
-    /// Host 1 founds a council of three voters. Each value of `run` gives other random numbers.
-    fn new(run: u64, need_clocks: bool) -> Self {
+    /// Host 1 founds a council of three voters.
+    fn new(need_clocks: bool) -> Self {
         let need_clocks = (1..=3).filter(|_| need_clocks).collect();
-        let mut cluster = Cluster { nodes_started: 10 * run, need_clocks, ..Cluster::new() };
+        let mut cluster = Cluster { need_clocks, ..Cluster::new() };
         (1..=3).for_each(|host| _ = cluster.start(host, None));
         let mut clocked = Self { cluster, ahead_ms: [Some(0); 4] };
         clocked.run(20);
         let Cluster { hosts, now, .. } = &mut clocked.cluster;
         hosts[0].node.found_by_claim(*now, Constants::of_lease(1_000)).unwrap();
-        clocked.run(6_000 + 20 * run);
+        clocked.run(6_000);
         assert_eq!((clocked.leaders(), clocked.cluster.voters(0)), (1, [1, 2, 3].to_vec()));
         clocked
     }
@@ -40,9 +40,9 @@ impl Clocked {
             .count()
     }
 
-    fn transfer_to_host_2(&mut self) {
+    fn transfer_to(&mut self, at: usize) {
         let Cluster { hosts, now, .. } = &mut self.cluster;
-        let to = hosts[1].node.council().me().id;
+        let to = hosts[at].node.council().me().id;
         hosts[0].node.ask(*now, LeaderRequest::Transfer { to }).unwrap();
     }
 
@@ -63,53 +63,49 @@ impl Clocked {
     }
 }
 
-/// The other voters refuse the promises of host 2, so it gets no lease if it is elected.
+/// Hosts 2 and 3 each lead once, and need the acknowledgements of the other one.
 #[test]
-fn voter_whose_window_is_ahead_does_not_keep_others_from_leading() {
-    for run in 0..4 {
-        let mut clocked = Clocked::new(run, true);
-        clocked.ahead_ms[2] = Some(5_000);
-        assert_eq!(clocked.run(1_000), 0);
-        clocked.transfer_to_host_2();
-        let leaderless_ms = clocked.run(8_000);
-        assert!((20..3_000).contains(&leaderless_ms), "run {run}: {leaderless_ms} ms");
+fn voters_that_need_clocks_have_a_leader_although_their_windows_contradict_each_other() {
+    for ahead_ms in [-5_000, -700, 700, 5_000] {
+        let mut clocked = Clocked::new(true);
+        clocked.ahead_ms[2] = Some(ahead_ms);
+        clocked.run(1_000);
+        clocked.cluster.remove(0);
+        clocked.run(4_000);
+        for at in 0..2 {
+            clocked.transfer_to(at);
+            clocked.run(2_000);
+            assert_eq!(clocked.run(2_000), 0, "{ahead_ms} ms");
+            // The machine of the leader is paused, and only its bounded clock notices this.
+            let host = &clocked.cluster.hosts[at];
+            let later_ns = clocked.window(host).unwrap().latest_ns() + 1_000_000_000;
+            let valid = |window| host.node.leader(clocked.cluster.now, window).valid;
+            assert!(matches!(valid(clocked.window(host)), Validity::Yes(_)), "{ahead_ms} ms");
+            assert_eq!(valid(TimeWindow::new(later_ns, later_ns)), Validity::No, "{ahead_ms} ms");
+        }
     }
 }
 
 #[test]
-fn doubt_about_a_leader_without_a_lease_is_needed() {
-    assert_needed(Rule::DoubtLeader, voter_whose_window_is_ahead_does_not_keep_others_from_leading);
-}
-
-/// Host 2 refuses the promises of the leader, and asks for pre-votes all the time.
-#[test]
-fn voter_whose_window_is_behind_does_not_disturb_the_leader() {
-    let mut clocked = Clocked::new(0, true);
-    clocked.ahead_ms[2] = Some(-5_000);
-    assert_eq!(clocked.run(15_000), 0);
-    let Cluster { hosts, now, .. } = &clocked.cluster;
-    assert_eq!(hosts[1].node.leader(*now, None).leader, Some(address(1)));
-}
-
-#[test]
 fn leader_whose_window_was_ahead_soon_has_a_lease_in_true_time_again() {
-    let mut clocked = Clocked::new(0, false);
+    let mut clocked = Clocked::new(false);
     clocked.ahead_ms[2] = Some(3_600_000);
-    clocked.transfer_to_host_2();
+    clocked.transfer_to(1);
     clocked.run(3_000);
     assert_eq!(clocked.cluster.hosts[1].node.council().role(), Role::Leader);
     clocked.ahead_ms[2] = Some(0);
     clocked.run(5_000);
-    let is_safe = |host: &Host| {
-        let now = Now { mono: clocked.cluster.now, window: clocked.window(host) };
-        host.node.council().claim(&now).is_ok() && host.node.council().is_safe_on_either(&now)
-    };
-    assert!(clocked.cluster.hosts.iter().any(is_safe));
+    let leader = &clocked.cluster.hosts[1];
+    let window = clocked.window(leader);
+    let (council, now) = (leader.node.council(), Now { mono: clocked.cluster.now, window });
+    assert!(council.is_safe_on_either(&now));
+    let left_ns = council.claim(&now).unwrap().true_ns - window.unwrap().earliest_ns();
+    assert!((1..=1_000_000_000).contains(&left_ns), "{left_ns} ns");
 }
 
 #[test]
 fn window_that_returns_while_a_voter_is_down_does_not_interrupt_the_lease() {
-    let mut clocked = Clocked::new(0, false);
+    let mut clocked = Clocked::new(false);
     clocked.cluster.distant = [(2, Duration::from_millis(70))].to_vec();
     clocked.cluster.remove(2);
     for away_ms in [800, 1_000, 1_500, 3_000] {

@@ -45,7 +45,7 @@ fn founder_that_knows_a_member_names_the_seeds_that_it_waits_for() {
     cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
     let mut world = world(cluster);
     world.run_ms(20_000);
-    let why = "no council: this node waits for up to a minute until most seeds answer, such as 10.0.0.6:6434";
+    let why = "no council: this node waits for up to a minute until more seeds answer, such as 10.0.0.6:6434";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], why);
 }
 
