@@ -147,6 +147,7 @@ impl Council {
         self.election.limit_earlier_leases(longest);
         self.leadership.lease.drop_expired(&usable);
         self.leadership.lease.limit(longest);
+        self.peers.limit_true_time(longest.true_ns);
     }
 }
 

@@ -76,7 +76,15 @@ impl Council {
             self.stop_giving_way(now);
         }
         let granted = self.would_vote(now, message, version, false) && self.is_durable();
-        let term = if granted { message.term } else { self.record.term };
+        let own_term = self.record.term;
+        let may_have_missed_vote = self.record.voted_for == message.from.id
+            && message.term == own_term.next()
+            && self.election.last_leader().is_none_or(|leader| leader.term < own_term);
+        if granted && may_have_missed_vote {
+            // If this vote elects the candidate, no disk has to store another term.
+            return self.reply(message, own_term, Answer::VoteAndPreVote);
+        }
+        let term = if granted { message.term } else { own_term };
         self.reply(message, term, Answer::PreVote(granted));
     }
 

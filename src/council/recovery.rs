@@ -6,6 +6,7 @@ use super::{
     Configuration, Constants, Council, LostCouncil, NOBODY, NoClaim, Now, PROMISE_MS_MAX, Record,
     Term, Version,
 };
+use crate::time::Instant;
 
 /// After a recovery, the longest [promise](super::promise) of the council is at least this many milliseconds. The new
 /// leader waits for that time before it leads. So old voters that come back have time to learn of the recovery.
@@ -86,6 +87,7 @@ impl Council {
         self.founds_alone = false;
         self.recovers_from = Some(last.term);
         self.participation.is_replaced = false;
+        self.election.set_earliest(Instant::ZERO);
         self.step_down(now);
         self.assume_longest_promise(now);
         self.start_election(now);

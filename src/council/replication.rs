@@ -7,7 +7,7 @@ use super::promise::{NO_TRUE_TIME, Promise, ROUNDING};
 use super::{
     Ack, Append, Body, Council, Message, Now, Refused, RemainingPromise, Role, Rule, State,
 };
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 
 impl Council {
     /// Changes the replicated state, and sends the new version to the voters.
@@ -99,6 +99,11 @@ impl Council {
     fn accept_state(&mut self, cluster: u64, state: &State) -> bool {
         if state.id <= self.record.state.id && self.follows(Rule::AcceptNewer) {
             return false;
+        }
+        let me = self.settings.me.id;
+        if state.configuration.contains(me) && !self.record.state.configuration.contains(me) {
+            // Without a vote, this node has left elections to the voters. Now they may need it.
+            self.election.set_earliest(Instant::ZERO);
         }
         self.record.change(|record| {
             record.cluster = cluster;

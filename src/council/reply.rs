@@ -20,8 +20,9 @@ impl Council {
         let reply = self.replies.take(self.is_durable(), durable.is_some())?;
         let body = match reply.answer {
             Answer::PreVote(granted) => Body::PreVoted { granted, id: self.record.state.id },
-            Answer::Vote(granted) => {
-                Body::Voted { report: granted.then(|| self.promises.report(now.mono)) }
+            Answer::Vote(false) => Body::Voted { report: None },
+            Answer::Vote(true) | Answer::VoteAndPreVote => {
+                Body::Voted { report: Some(self.promises.report(now.mono)) }
             }
             Answer::Ack { number, bounded, .. } => {
                 let (id, resigns) =

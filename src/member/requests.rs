@@ -29,6 +29,7 @@ impl<const N: usize> Swim<N> {
             return Err(JoinError::Leaving);
         }
         if seed == self.own_row().address {
+            self.joining.lists_own = true;
             return Ok(());
         }
         self.joining.add_seed(seed)?;
@@ -46,6 +47,16 @@ impl<const N: usize> Swim<N> {
     /// See [`Node::drop_seed`](crate::Node::drop_seed).
     pub fn drop_seed(&mut self, seed: Address) {
         self.joining.remove_seed(seed);
+    }
+
+    /// See [`Node::describe_seeds`](crate::Node::describe_seeds).
+    pub(crate) fn describe_seeds(
+        &mut self,
+        is_remembered: &dyn Fn(&Address) -> bool,
+        lists_own: bool,
+    ) {
+        self.joining.mark_remembered(is_remembered);
+        self.joining.lists_own = lists_own;
     }
 
     /// See [`Node::set_seeking`](crate::Node::set_seeking).

@@ -107,6 +107,9 @@ impl Founders {
         if matches!(self, Self::None) {
             return false;
         }
+        if protocols.swim.has_live_peers() {
+            protocols.founder_met_at.get_or_insert(now);
+        }
         announcements.note_member_with_memory(protocols, now);
         let clocks = protocols.clocks(now);
         protocols.update_least_term(now);
@@ -187,7 +190,8 @@ pub(super) fn is_fit<const N: usize>(
 
 /// Whether this founder has met other members, but still waits for seeds: see [`SEED_TIME`].
 pub(super) fn awaits_seeds<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    protocols.time_with_members(now).is_some_and(|time| time < SEED_TIME)
+    protocols.swim.has_live_peers()
+        && protocols.founder_met_at.is_some_and(|at| now.since(at) < SEED_TIME)
         && !protocols.swim.knows_enough_seeds()
         && protocols.council.follows(Rule::AwaitSeeds)
 }

@@ -8,7 +8,7 @@ use crate::time::Instant;
 
 impl<const N: usize> Node<N> {
     /// Adds a seed: an address through which this node joins the cluster. If the node already has this seed, it
-    /// contacts the seed again. If `seed` is the node's own address, nothing happens.
+    /// contacts the seed again. The node skips its own address.
     ///
     /// # Errors
     /// A [`JoinError`]; nothing has changed.
@@ -19,6 +19,13 @@ impl<const N: usize> Node<N> {
     /// Removes a seed. If a member has this address, it stays a member.
     pub fn drop_seed(&mut self, seed: Address) {
         self.protocols.swim.drop_seed(seed);
+    }
+
+    /// Says which of the present seeds are not on the operator's list, because the driver only remembers them as
+    /// members, and whether that list has this node. A founder [waits for](Self::awaited_seeds) half of the list.
+    /// Without this call, the list has all addresses that [`join`](Self::join) has got.
+    pub fn describe_seeds(&mut self, is_remembered: &dyn Fn(&Address) -> bool, lists_own: bool) {
+        self.protocols.swim.describe_seeds(is_remembered, lists_own);
     }
 
     /// The addresses through which this node joins the cluster.

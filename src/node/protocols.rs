@@ -17,11 +17,17 @@ pub(super) struct Protocols<const N: usize> {
     pub(super) clock: Clock,
     pub(super) council: Council,
     pub(super) swim: Swim<N>,
+    /// When this node first knew a live member while it was to found a council; `None` = not yet.
+    pub(super) founder_met_at: Option<Instant>,
 }
 
 impl<const N: usize> Protocols<N> {
-    pub(super) const EMPTY: Self =
-        Self { clock: Clock::EMPTY, council: Council::EMPTY, swim: Swim::EMPTY };
+    pub(super) const EMPTY: Self = Self {
+        clock: Clock::EMPTY,
+        council: Council::EMPTY,
+        swim: Swim::EMPTY,
+        founder_met_at: None,
+    };
 
     /// Starts the membership and the council. The node belongs to a council only if `config` has a record with the
     /// node's id.
@@ -34,6 +40,7 @@ impl<const N: usize> Protocols<N> {
     ) -> Result<(), ConfigError> {
         self.swim.init(config, entropy, seed, now)?;
         self.clock = Clock::new(now, config.epoch);
+        self.founder_met_at = None;
         let settings = Settings {
             me: Voter { id: config.id, address: config.advertise },
             require_clock: config.require_clock,
@@ -139,18 +146,11 @@ impl<const N: usize> Protocols<N> {
     ///
     /// If the node knows no other live member, the answer is `true` only if the node has no seeds and looks for none.
     pub(super) fn has_waited_for_councils(&self, now: Instant) -> bool {
-        match self.time_with_members(now) {
-            Some(time) => time >= INTRODUCTION_TIME,
+        let others = |(member, _): &(Member<'_>, Instant)| !member.own && member.is_live();
+        match self.swim.members_with_last_change().filter(others).map(|(_, since)| since).min() {
+            Some(since) => now.since(since.max(self.clock.awake_since)) >= INTRODUCTION_TIME,
             None => self.swim.has_joined(),
         }
-    }
-
-    /// For how long this node has known another live member, since its last pause; `None` if it knows none.
-    pub(super) fn time_with_members(&self, now: Instant) -> Option<Duration> {
-        let others = |(member, _): &(Member<'_>, Instant)| !member.own && member.is_live();
-        let since =
-            self.swim.members_with_last_change().filter(others).map(|(_, since)| since).min()?;
-        Some(now.since(since.max(self.clock.awake_since)))
     }
 }
 

@@ -281,6 +281,9 @@ impl Seeds {
                 }
             }
         }
+        let lists_own =
+            self.found.iter().any(|found| found.source != Source::Peers && is_own(found));
+        node.describe_seeds(&is_peer, lists_own);
     }
 
     /// Makes the next [`sync`](Self::sync) give all seeds to the node again. Call this after the node has started with

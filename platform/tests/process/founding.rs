@@ -62,6 +62,27 @@ fn only_one_of_three_founders_founds() {
     }
 }
 
+/// The agent stores the new member in the file `peers`, and then uses it as a seed.
+#[test]
+fn founder_does_not_take_new_members_for_its_silent_seeds() {
+    let hosts = hosts(4);
+    let join = format!("--join={}", hosts[..3].join(","));
+    let mut options = voters_at(&hosts[..1], &["--bootstrap", &join, "--state-dir=STATE"]);
+    options.extend(voters_at(&hosts[3..], &[&join, "--state-dir=STATE"]));
+    let council = Council::start(options);
+    let founder = &council.agents[0];
+    eventually("the new member is a seed", || {
+        let seeds = founder.get("/v1/status")?["seeds"].to_string();
+        if seeds.contains(&hosts[3]) { Ok(()) } else { Err(seeds) }
+    });
+    wait_for_probes(founder, 25);
+    let trouble = founder.get("/v1/leader").unwrap()["trouble"].to_string();
+    assert!(
+        trouble.contains("until more seeds answer") && trouble.contains(&hosts[1]),
+        "{trouble}"
+    );
+}
+
 #[test]
 fn listed_founders_found_one_council() {
     let council = Council::listed(3, &["--state-dir=STATE"]);

@@ -234,6 +234,14 @@ impl Peers {
         true
     }
 
+    /// Shortens the acknowledged leases to `most_ns` in true time. They are longer if the leader's clock was ahead, and
+    /// no peer has promised that.
+    pub(crate) fn limit_true_time(&mut self, most_ns: i64) {
+        for peer in &mut self.peers {
+            peer.lease_end.true_ns = peer.lease_end.true_ns.min(most_ns);
+        }
+    }
+
     /// Notes that no peer records the newest promise in true time, because it has none. A peer that has failed would
     /// otherwise still count when the leader has true time again.
     pub(crate) fn forget_true_time(&mut self) {

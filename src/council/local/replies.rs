@@ -23,6 +23,8 @@ pub(crate) enum Answer {
     PreVote(bool),
     /// Whether this node grants the vote.
     Vote(bool),
+    /// This node repeats the vote that it has granted in this term, and then grants a pre-vote for the next term.
+    VoteAndPreVote,
     Ack {
         /// The number of the heartbeat.
         number: u64,
@@ -79,7 +81,9 @@ impl Replies {
     /// than `voted_for`.
     pub(crate) fn drop_stale(&mut self, term: Term, voted_for: u64) {
         self.replies.retain(|reply| match reply.answer {
-            Answer::Vote(true) => reply.term == term && voted_for == reply.to.id,
+            Answer::Vote(true) | Answer::VoteAndPreVote => {
+                reply.term == term && voted_for == reply.to.id
+            }
             Answer::Ack { .. } => reply.term == term,
             _ => true,
         });
@@ -90,19 +94,23 @@ impl Replies {
     /// name (`has_version`).
     pub(crate) fn take(&mut self, is_durable: bool, has_version: bool) -> Option<Reply> {
         let is_ready = |reply: &Reply| match reply.answer {
-            Answer::Vote(true) => is_durable,
+            Answer::Vote(true) | Answer::VoteAndPreVote => is_durable,
             Answer::Ack { early, .. } => is_durable || early && has_version,
             _ => true,
         };
         let at = self.replies.iter().position(is_ready)?;
         let reply = self.replies.swap_remove(at);
-        if let Answer::Ack { number, bounded, early: true } = reply.answer
-            && !is_durable
-        {
-            let answer = Answer::Ack { number, bounded, early: false };
-            // There is room after `swap_remove`.
-            let _ = self.replies.push(Reply { answer, ..reply });
-        }
+        let next = match reply.answer {
+            Answer::Ack { number, bounded, early: true } if !is_durable => {
+                Reply { answer: Answer::Ack { number, bounded, early: false }, ..reply }
+            }
+            Answer::VoteAndPreVote => {
+                Reply { term: reply.term.next(), answer: Answer::PreVote(true), ..reply }
+            }
+            _ => return Some(reply),
+        };
+        // There is room after `swap_remove`.
+        let _ = self.replies.push(next);
         Some(reply)
     }
 }

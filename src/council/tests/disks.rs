@@ -93,7 +93,13 @@ fn voter_refuses_pre_votes_while_it_writes_its_vote() {
     cluster.node(3).handle_persisted(&now, change);
     let voted = cluster.node(3).poll_message(&now).unwrap();
     assert!(matches!(voted.body, Body::Voted { report: Some(_) }));
-    assert_eq!(votes(&cluster.deliver(3, &pre_vote).unwrap()), [true]);
+    // The vote may have been lost, so node 3 repeats it before it grants the pre-vote.
+    let [again, granted] = &cluster.deliver(3, &pre_vote).unwrap()[..] else {
+        panic!("two answers")
+    };
+    assert!(matches!(again.body, Body::Voted { report: Some(_) }));
+    assert!(matches!(granted.body, Body::PreVoted { granted: true, .. }));
+    assert_eq!((again.term, granted.term), (vote.term, pre_vote.term));
 }
 
 #[test]

@@ -28,6 +28,10 @@ pub(crate) struct Joining {
     /// The seeds that have answered a hello, one bit each. Such a seed may advertise another address, as a node behind
     /// a load balancer does.
     replied: u32,
+    /// The seeds that are not on the operator's list, one bit each. The application only remembers them as members.
+    remembered: u32,
+    /// The operator's list also has this node, which is not among `seeds`.
+    pub(crate) lists_own: bool,
     /// Whether the application still looks for seeds, for example by resolving names.
     pub(crate) is_seeking: bool,
     /// The pause before the next attempt to join, on average.
@@ -50,6 +54,8 @@ impl Joining {
         wanted: 0,
         refused: 0,
         replied: 0,
+        remembered: 0,
+        lists_own: false,
         is_seeking: false,
         delay: Duration::ZERO,
         last_turn: None,
@@ -70,13 +76,13 @@ impl Joining {
         Ok(())
     }
 
-    /// Removes a seed. The others keep their turns and their bits in `wanted` and `replied`.
+    /// Removes a seed. The others keep their turns and their bits.
     pub(crate) fn remove_seed(&mut self, seed: Address) {
         let Some(at) = self.seeds.iter().position(|known| *known == seed) else { return };
         self.seeds.remove(at);
         self.next_seed -= u8::from(usize::from(self.next_seed) > at);
         let before = (1 << at) - 1;
-        for bits in [&mut self.wanted, &mut self.replied] {
+        for bits in [&mut self.wanted, &mut self.replied, &mut self.remembered] {
             *bits = *bits & before | *bits >> 1 & !before;
         }
         self.refused = 0;
@@ -91,6 +97,16 @@ impl Joining {
 
     pub(crate) const fn is_wanted(&self, at: usize) -> bool {
         self.wanted >> at & 1 != 0
+    }
+
+    pub(crate) fn mark_remembered(&mut self, is_remembered: &dyn Fn(&Address) -> bool) {
+        let bits =
+            self.seeds.iter().enumerate().map(|(at, seed)| u32::from(is_remembered(seed)) << at);
+        self.remembered = bits.sum();
+    }
+
+    pub(crate) const fn is_remembered(&self, at: usize) -> bool {
+        self.remembered >> at & 1 != 0
     }
 
     pub(crate) const fn record_reply(&mut self, at: usize) {

@@ -201,6 +201,33 @@ fn founder_does_not_wait_for_seeds_of_the_other_address_family() {
     assert_eq!(cluster.leader(), Some(0));
 }
 
+/// Host 2 is one of three seeds. With the founder itself, half of a list of four would be there.
+#[test]
+fn founder_counts_itself_only_if_it_is_a_seed() {
+    for (seeds, waits) in [(2..=4, true), (1..=4, false)] {
+        let mut cluster = Cluster::new();
+        cluster.start_founder(1);
+        seeds.for_each(|seed| cluster.hosts[0].node.join(cluster.now, address(seed)).unwrap());
+        cluster.start(2, None);
+        cluster.run(5_000);
+        assert_eq!(cluster.leader().is_none(), waits);
+    }
+}
+
+#[test]
+fn minute_for_seeds_does_not_begin_again_after_short_outages() {
+    let mut cluster = Cluster::new();
+    start_founder_and_new_node(&mut cluster, found_alone);
+    for _ in 0..3 {
+        cluster.run(15_000);
+        cluster.hosts[0].cut = true;
+        cluster.run(3_000);
+        cluster.hosts[0].cut = false;
+    }
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
 #[test]
 fn waiting_for_seeds_is_needed() {
     let test = replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds;

@@ -208,3 +208,20 @@ fn former_voter_does_not_keep_voters_with_slow_disks_from_leading() {
         }
     }
 }
+
+#[test]
+fn former_voters_that_have_votes_again_elect_a_leader_at_once() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(6_000);
+    for host in [2, 3] {
+        let at = cluster.position(host);
+        let mut disk = cluster.remove(at).disk.unwrap();
+        (disk.node, disk.voted_for) = (u64::MAX - u64::from(host), 0);
+        let at = cluster.start(host, Some(&disk));
+        cluster.run_until("it has a vote again", |it| it.hosts[at].node.council().has_vote());
+        cluster.run(1_000);
+    }
+    cluster.remove(0);
+    let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!(ms < 3_000, "{ms} ms");
+}

@@ -260,3 +260,26 @@ fn doubt_about_a_leader_without_a_commit_is_needed() {
     let test = new_leader_whose_disk_hangs_does_not_keep_the_other_voters_from_leading;
     assert_needed(Rule::DoubtLeader, test);
 }
+
+/// The candidate asks for pre-votes again, because it has missed the votes. Another term would cost another write.
+#[test]
+fn voter_with_a_slow_disk_repeats_a_vote_that_was_lost() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(6_000);
+    cluster.remove(0);
+    cluster.hosts[1].write_time = Duration::from_secs(2);
+    let candidate = cluster.hosts[0].node.council().me().id;
+    cluster.run_until("host 3 is about to send its vote to host 2", |cluster| {
+        let host = &cluster.hosts[1];
+        let ends_soon = |(end, _, record): &(Instant, u64, Record)| {
+            record.voted_for == candidate && end.since(cluster.now) < Duration::from_millis(5)
+        };
+        host.write.as_ref().is_some_and(ends_soon)
+    });
+    let term = cluster.hosts[0].node.council().record().term;
+    cluster.deaf.push(2);
+    cluster.run(200);
+    cluster.deaf.clear();
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert_eq!(cluster.hosts[0].node.council().record().term, term);
+}

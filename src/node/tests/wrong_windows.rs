@@ -115,3 +115,21 @@ fn window_that_returns_while_a_voter_is_down_does_not_interrupt_the_lease() {
         assert_eq!(clocked.run(2_000), 0, "after {away_ms} ms without a window");
     }
 }
+
+/// Host 3 fails while the window of the leader is an hour ahead.
+#[test]
+fn failed_voter_does_not_extend_the_lease_in_true_time() {
+    let mut clocked = Clocked::new(true);
+    clocked.ahead_ms[2] = Some(3_600_000);
+    clocked.transfer_to(1);
+    clocked.run(3_000);
+    clocked.cluster.remove(2);
+    clocked.ahead_ms[2] = Some(0);
+    clocked.run(5_000);
+    let acknowledged_ns = clocked.window(&clocked.cluster.hosts[1]).unwrap().earliest_ns();
+    clocked.cluster.hosts[1].cut = true;
+    clocked.run(500);
+    let leader = &clocked.cluster.hosts[1];
+    let now = Now { mono: clocked.cluster.now, window: clocked.window(leader) };
+    assert!(leader.node.council().claim(&now).unwrap().true_ns <= acknowledged_ns + 1_000_000_000);
+}
