@@ -58,7 +58,7 @@ impl Council {
         let shortest = self.record.state.constants.election_timeout();
         let is_another = |leader: LastLeader| {
             leader.voter.id != candidate
-                && !leader.is_in_doubt
+                && !self.election.doubts_leader()
                 && now.mono.since(leader.heard_at) < shortest
         };
         self.role == Role::Leader || self.election.last_leader().is_some_and(is_another)
@@ -390,7 +390,7 @@ impl Council {
             && now.mono.since(since) >= self.record.state.constants.change_timeout()
             && self.follows(Rule::DoubtLeader);
         let heard_at = now.mono;
-        self.election.follow(LastLeader { voter: leader, term, heard_at, since, is_in_doubt });
+        self.election.follow(LastLeader { voter: leader, term, heard_at, since }, is_in_doubt);
         self.election.give_up();
         let goes_on = is_in_doubt
             && self.role != Role::Candidate

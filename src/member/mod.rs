@@ -19,6 +19,7 @@
 //! - `introduce`: how a new node proves that it receives datagrams at its address
 //! - `sealing`: sealed datagrams, and the sessions of members
 //! - `join`: joins through seeds, and reconnects to failed members
+//! - `known_seeds`: tells a founder which seeds have answered
 //! - `probe`: the probe cycle; `relay`: pings that this node sends for another member
 //! - `reconcile`: exchanges the rows in which the member tables of two nodes differ
 //! - `timers`: the timers; `timeout`: what happens when one is due
@@ -29,6 +30,7 @@ mod heap;
 pub mod incarnation;
 mod introduce;
 mod join;
+mod known_seeds;
 mod list;
 mod news;
 mod notify;

@@ -196,31 +196,6 @@ impl<const N: usize> Swim<N> {
         !seeds.is_empty() && !self.joining.is_seeking && seeds.iter().all(has_left)
     }
 
-    /// The seeds on the operator's list, with their indexes. Only those of this node's address family count: a name may
-    /// also have addresses of the other family, at which no node answers.
-    fn listed_seeds(&self) -> impl Iterator<Item = (usize, Address)> {
-        let is_v4 = self.own_row().address.is_v4();
-        let seeds = self.joining.seeds.iter().copied().enumerate();
-        seeds.filter(move |(at, seed)| seed.is_v4() == is_v4 && !self.joining.is_remembered(*at))
-    }
-
-    /// The seeds from which this node has heard nothing, and of which no member has told it.
-    pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = Address> {
-        self.listed_seeds()
-            .filter(|(at, seed)| !self.joining.has_replied(*at) && self.find(seed).is_none())
-            .map(|(_, seed)| seed)
-    }
-
-    /// Whether this node's application has found all seeds, and at most half of them are
-    /// [silent](Self::silent_seeds). Half is allowed, because each machine may be a seed with two addresses. If this
-    /// node is on the list, it counts as soon as another seed is not silent.
-    pub(crate) fn knows_enough_seeds(&self) -> bool {
-        let silent = self.silent_seeds().count();
-        let known = self.listed_seeds().count() - silent;
-        !self.joining.is_seeking
-            && silent <= known + usize::from(known > 0 && self.joining.lists_own)
-    }
-
     /// Whether the member table is too small for the cluster.
     pub(super) fn is_partial(&self) -> bool {
         self.reconciliation.partial_until.is_some()

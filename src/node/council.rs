@@ -90,9 +90,9 @@ impl<const N: usize> Node<N> {
     /// The seeds for which this founder waits, although it knows other members; `None` if it does not wait. It waits
     /// until half of the seeds have answered, but for a minute at most. There may be no addresses while the driver
     /// still [looks for them](Self::set_seeking).
-    pub fn awaited_seeds(&self, now: Instant) -> Option<impl Iterator<Item = Address>> {
+    pub fn awaited_seeds(&self) -> Option<impl Iterator<Item = Address>> {
         let may_wait = matches!(self.tasks.founders, Founders::Alone(_) | Founders::Listed(..));
-        let waits = may_wait && founding::awaits_seeds(&self.protocols, now);
+        let waits = may_wait && self.protocols.awaits_seeds();
         waits.then(|| self.protocols.swim.silent_seeds())
     }
 

@@ -8,7 +8,7 @@ use super::announcements::Announcements;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
 use crate::address::Address;
 use crate::council::{
-    Constants, NOBODY, OF_CLAIMANT, Rule, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
+    Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
 };
 use crate::limits::VOTERS;
 use crate::member::Member;
@@ -19,10 +19,6 @@ use crate::time::{Duration, Instant};
 /// a failed member of an existing cluster. Then the live members send a hello to this address, and the founder joins
 /// their cluster.
 pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
-
-/// A founder waits this long for its seeds after it has met another member. That may be as new as the founder, while
-/// the seeds still boot or are cut off. The wait has an end, because the addresses of the seeds may be out of date.
-const SEED_TIME: Duration = Duration::from_secs(60);
 
 /// A node that founds a council alone waits one turn for each live member with a lesser node id. So the founder with
 /// the least id goes first.
@@ -107,9 +103,7 @@ impl Founders {
         if matches!(self, Self::None) {
             return false;
         }
-        if protocols.swim.has_live_peers() {
-            protocols.founder_met_at.get_or_insert(now);
-        }
+        protocols.count_seed_wait(now);
         announcements.note_member_with_memory(protocols, now);
         let clocks = protocols.clocks(now);
         protocols.update_least_term(now);
@@ -150,7 +144,7 @@ impl Founders {
                 }
                 if matches!(self, Self::Claimant(_))
                     || is_fit(protocols, now, &constants)
-                        && !awaits_seeds(protocols, now)
+                        && !protocols.awaits_seeds()
                         && is_next_founder(protocols, announcements, now)
                         && announcements.announce_founding(protocols, now, cluster)
                 {
@@ -162,7 +156,7 @@ impl Founders {
                 let voters: Voters = list.iter().map(|at| find_founder(protocols, *at)).collect();
                 let is_complete = voters.iter().all(|voter| voter.id != NOBODY);
                 let has_waited = if protocols.swim.has_live_peers() {
-                    protocols.has_waited_for_councils(now) && !awaits_seeds(protocols, now)
+                    protocols.has_waited_for_councils(now) && !protocols.awaits_seeds()
                 } else {
                     has_waited_for_members(protocols, announcements, now)
                 };
@@ -186,14 +180,6 @@ pub(super) fn is_fit<const N: usize>(
 ) -> bool {
     let council = &protocols.council;
     !council.lacks_clock_for(&protocols.clocks(now), constants) && council.poll_persist().is_none()
-}
-
-/// Whether this founder has met other members, but still waits for seeds: see [`SEED_TIME`].
-pub(super) fn awaits_seeds<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    protocols.swim.has_live_peers()
-        && protocols.founder_met_at.is_some_and(|at| now.since(at) < SEED_TIME)
-        && !protocols.swim.knows_enough_seeds()
-        && protocols.council.follows(Rule::AwaitSeeds)
 }
 
 /// The listed founder at this address. Its id is [`NOBODY`] if no live member with a known id is there.

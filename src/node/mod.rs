@@ -8,7 +8,7 @@
 //! - `announcements`: how all members learn of the leader
 //! - [`requests`]: requests to the leader
 //! - `parts`: what a driver can add to a node: `locks` and `messages`
-//! - `tasks`: periodic work for the council, in `founding`, `voters` and `shutdown`
+//! - `tasks`: periodic work for the council, in `founding`, `seed_wait`, `voters` and `shutdown`
 //! - `moved_voters`: voters that have other addresses than before
 //! - `ending`: how the last node ends the council
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
@@ -36,6 +36,7 @@ mod protocols;
 mod recovery;
 mod reports;
 pub mod requests;
+mod seed_wait;
 mod shutdown;
 mod tasks;
 #[cfg(test)]

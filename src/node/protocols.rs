@@ -1,6 +1,7 @@
 //! The membership, the council and the clocks of a node. All other parts of the node use them.
 
 use super::clock::Clock;
+use super::seed_wait::SeedWait;
 use crate::address::Address;
 use crate::config::{Config, ConfigError, node_id};
 use crate::council::{Constants, Council, Now, Relation, Rules, Settings, Term, Voter};
@@ -17,8 +18,7 @@ pub(super) struct Protocols<const N: usize> {
     pub(super) clock: Clock,
     pub(super) council: Council,
     pub(super) swim: Swim<N>,
-    /// When this node first knew a live member while it was to found a council; `None` = not yet.
-    pub(super) founder_met_at: Option<Instant>,
+    pub(super) seed_wait: SeedWait,
 }
 
 impl<const N: usize> Protocols<N> {
@@ -26,7 +26,7 @@ impl<const N: usize> Protocols<N> {
         clock: Clock::EMPTY,
         council: Council::EMPTY,
         swim: Swim::EMPTY,
-        founder_met_at: None,
+        seed_wait: SeedWait::NONE,
     };
 
     /// Starts the membership and the council. The node belongs to a council only if `config` has a record with the
@@ -40,7 +40,7 @@ impl<const N: usize> Protocols<N> {
     ) -> Result<(), ConfigError> {
         self.swim.init(config, entropy, seed, now)?;
         self.clock = Clock::new(now, config.epoch);
-        self.founder_met_at = None;
+        self.seed_wait = SeedWait::NONE;
         let settings = Settings {
             me: Voter { id: config.id, address: config.advertise },
             require_clock: config.require_clock,

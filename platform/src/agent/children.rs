@@ -55,6 +55,10 @@ type JitterBits = u32;
 /// The pause between two runs of `--join-cmd` or `--bootstrap-cmd`, and its jitter of up to 16.8 s.
 const ASK_PAUSE: (Duration, JitterBits) = (Duration::from_secs(60), 24);
 
+/// The pause between two runs of `--join-cmd` on a founder, and its jitter of up to 2.1 s. A founder waits only a
+/// minute for its seeds.
+const FOUNDER_SEEDS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 21);
+
 /// A node without a council asks again sooner: the store may have failed once, or the last node of a cluster may be
 /// about to give the founding claim back. The first pause is about 2 s, and doubles until it would exceed
 /// [`ASK_PAUSE`].
@@ -404,8 +408,13 @@ impl<'m> Children<'m> {
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds if voting.claim.is_urgent() => (false, "", (RETRY_PAUSE, 0)),
                     Job::Seeds => {
-                        let needs_seeds = is_alone(&node.status()) && !node.is_shutting_down();
-                        (needs_seeds, "seeds", ASK_PAUSE)
+                        // The members that a founder knows may be as new as the founder itself.
+                        let needs_seeds =
+                            is_alone(&node.status()) || node.awaited_seeds().is_some();
+                        // A founder on a list begins only when the names there have resolved.
+                        let may_found = node.is_founding() || !needs_seeds && !node.knows_council();
+                        let pause = if may_found { FOUNDER_SEEDS_PAUSE } else { ASK_PAUSE };
+                        (needs_seeds && !node.is_shutting_down(), "seeds", pause)
                     }
                     Job::FoundingClaim => match voting.claim_due(now, node) {
                         Due::No => (false, "", ASK_PAUSE),

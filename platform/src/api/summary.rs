@@ -287,7 +287,7 @@ impl<const N: usize> Summary<'_, N> {
                  it is only cut off, that makes two clusters"
             );
         }
-        if let Some(seeds) = self.node.awaited_seeds(self.now.mono) {
+        if let Some(seeds) = self.node.awaited_seeds() {
             f.write_str("this node waits for up to a minute until more seeds answer")?;
             let mut seeds = seeds.take(SHOWN_SEEDS).peekable();
             let has_addresses = seeds.peek().is_some();

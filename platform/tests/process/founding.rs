@@ -5,7 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
-use crate::harness::{Agent, Directory, Options, eventually, midge, request, stderr};
+use crate::harness::{
+    Agent, Directory, Options, eventually, midge, request, stderr, write_program,
+};
 use crate::nameserver::{Manner, Nameserver};
 
 #[test]
@@ -81,6 +83,21 @@ fn founder_does_not_take_new_members_for_its_silent_seeds() {
         trouble.contains("until more seeds answer") && trouble.contains(&hosts[1]),
         "{trouble}"
     );
+}
+
+/// The first run of the command fails, and a new node finds the founder before the second one.
+#[test]
+fn founder_runs_its_join_cmd_although_it_knows_a_member() {
+    let old = Council::found(1, &["--state-dir=STATE"]);
+    old.leader_after(0);
+    let (directory, hosts, seed) = (Directory::new(), hosts(2), old.agents[0].addr().to_string());
+    let program = directory.path("seeds");
+    write_program(&program, &format!("#!/bin/sh\n! mkdir \"$0.ran\" 2>/dev/null && echo {seed}\n"));
+    let command = format!("--join-cmd={}", program.display());
+    let mut options = voters_at(&hosts[..1], &["--bootstrap", &command, "--state-dir=STATE"]);
+    options.extend(voters_at(&hosts[1..], &[&format!("--join={}", hosts[0]), "--state-dir=STATE"]));
+    let new = Council::start(options);
+    new.agents[0].wait_for_log(&["event=leader ", &seed, "self=false"]);
 }
 
 #[test]

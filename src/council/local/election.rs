@@ -17,14 +17,14 @@ pub(crate) struct LastLeader {
     pub(crate) heard_at: Instant,
     /// When this node first heard the leader in this term.
     pub(crate) since: Instant,
-    /// This leader takes too long for its first commit, so its heartbeats do not keep this node from elections.
-    pub(crate) is_in_doubt: bool,
 }
 
 /// The state of a node in elections. The votes for this node are stored elsewhere, in `Peer::has_voted`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Election {
     last_leader: Option<LastLeader>,
+    /// The last leader takes too long for its first commit, so its heartbeats do not keep this node from elections.
+    doubts_leader: bool,
     /// The end of the election timeout. The node then asks for pre-votes. Each message of a leader restarts the
     /// timeout.
     timeout_at: Instant,
@@ -56,6 +56,7 @@ pub(crate) struct Election {
 impl Election {
     pub(crate) const EMPTY: Self = Self {
         last_leader: None,
+        doubts_leader: false,
         timeout_at: Instant::ZERO,
         earliest_at: Instant::ZERO,
         resend_at: Instant::ZERO,
@@ -77,8 +78,13 @@ impl Election {
         self.last_leader
     }
 
-    pub(crate) const fn follow(&mut self, leader: LastLeader) {
+    pub(crate) const fn follow(&mut self, leader: LastLeader, is_in_doubt: bool) {
         self.last_leader = Some(leader);
+        self.doubts_leader = is_in_doubt;
+    }
+
+    pub(crate) const fn doubts_leader(&self) -> bool {
+        self.doubts_leader
     }
 
     pub(crate) const fn timeout_at(&self) -> Instant {

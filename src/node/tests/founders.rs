@@ -192,6 +192,7 @@ fn every_kind_of_founder_waits_a_minute_after_it_has_met_new_nodes() {
 fn founder_does_not_wait_for_seeds_of_the_other_address_family() {
     let mut cluster = Cluster::new();
     cluster.start_founder(1);
+    cluster.hosts[0].node.join(cluster.now, address(1)).unwrap();
     for host in 1..=3 {
         let seed = std::format!("[fd00::{host}]:6434").parse::<std::net::SocketAddr>().unwrap();
         cluster.hosts[0].node.join(cluster.now, seed.into()).unwrap();
@@ -228,6 +229,49 @@ fn minute_for_seeds_does_not_begin_again_after_short_outages() {
     assert_eq!(cluster.leader(), Some(0));
 }
 
+/// The founder only remembers hosts 2 and 3, or has only IPv6 addresses for them. It also remembers three new members.
+#[test]
+fn founder_without_listed_seeds_of_its_family_waits_for_those_that_it_has() {
+    let of_other_family =
+        |host| std::format!("[fd00::{host}]:6434").parse::<std::net::SocketAddr>();
+    for is_remembered in [true, false] {
+        let mut cluster = Cluster::new();
+        cluster.start_founder(1);
+        (4..7).for_each(|host| _ = cluster.start(host, None));
+        let node = &mut cluster.hosts[0].node;
+        for host in 2..7 {
+            let seed = if is_remembered || host > 3 {
+                address(host)
+            } else {
+                of_other_family(host).unwrap().into()
+            };
+            node.join(cluster.now, seed).unwrap();
+        }
+        node.describe_seeds(&Address::is_v4, false);
+        cluster.run(55_000);
+        assert_eq!(cluster.leader(), None, "{is_remembered}");
+    }
+}
+
+#[test]
+fn minute_for_seeds_does_not_run_while_the_founder_is_alone_or_paused() {
+    for is_paused in [false, true] {
+        let mut cluster = Cluster::new();
+        start_founder_and_new_node(&mut cluster, found_alone);
+        cluster.run(1_000);
+        if is_paused {
+            cluster.now += Duration::from_secs(70);
+        } else {
+            cluster.hosts[1].node.leave(cluster.now);
+            cluster.run(70_000);
+            cluster.start(7, None);
+        }
+        cluster.run(55_000);
+        assert_eq!(cluster.leader(), None, "{is_paused}");
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    }
+}
+
 #[test]
 fn waiting_for_seeds_is_needed() {
     let test = replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds;
@@ -240,7 +284,7 @@ fn founder_whose_seeds_are_gone_founds_a_council_with_other_members_after_a_minu
         let mut cluster = Cluster::new();
         start_founder_and_new_node(&mut cluster, found);
         cluster.run(59_000);
-        let awaited: List<_> = cluster.hosts[0].node.awaited_seeds(cluster.now).unwrap().collect();
+        let awaited: List<_> = cluster.hosts[0].node.awaited_seeds().unwrap().collect();
         assert_eq!((awaited, cluster.leader()), ([2, 3].map(address).to_vec(), None));
         cluster.run(4_000);
         assert_eq!(cluster.leader(), Some(0));
