@@ -18,6 +18,8 @@ impl<const N: usize> Node<N> {
 
     /// Removes a seed. If a member has this address, it stays a member.
     pub fn drop_seed(&mut self, seed: Address) {
+        let is_awaited = self.awaited_seeds().is_some_and(|mut seeds| seeds.any(|it| it == seed));
+        self.protocols.seed_wait.has_lost_seed |= is_awaited;
         self.protocols.swim.drop_seed(seed);
     }
 

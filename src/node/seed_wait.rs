@@ -13,10 +13,14 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 pub(super) struct SeedWait {
     waited: Duration,
     counted_until: Instant,
+    /// The driver has dropped a seed for which the founder waited. That does not end the wait: the source of the seeds
+    /// may have failed, or new members may have taken the seed's place.
+    pub(super) has_lost_seed: bool,
 }
 
 impl SeedWait {
-    pub(super) const NONE: Self = Self { waited: Duration::ZERO, counted_until: Instant::ZERO };
+    pub(super) const NONE: Self =
+        Self { waited: Duration::ZERO, counted_until: Instant::ZERO, has_lost_seed: false };
 }
 
 impl<const N: usize> Protocols<N> {
@@ -33,7 +37,7 @@ impl<const N: usize> Protocols<N> {
     pub(super) fn awaits_seeds(&self) -> bool {
         self.swim.has_live_peers()
             && self.seed_wait.waited < LONGEST_WAIT
-            && !self.swim.knows_enough_seeds()
+            && (self.seed_wait.has_lost_seed || !self.swim.knows_enough_seeds())
             && self.council.follows(Rule::AwaitSeeds)
     }
 }

@@ -179,6 +179,8 @@ pub(super) struct Children<'m> {
     log: CommandLog,
     /// How often `--bootstrap-cmd` has run since this node last knew a council.
     runs_without_council: u32,
+    /// `--join-cmd` has succeeded at least once.
+    has_listed_seeds: bool,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
 }
@@ -202,6 +204,7 @@ impl<'m> Children<'m> {
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
             runs_without_council: 0,
+            has_listed_seeds: false,
             ends_at: None,
         };
         // Reports missing programs before they are needed.
@@ -248,6 +251,7 @@ impl<'m> Children<'m> {
             } else if self.ends_at.is_some() {
                 // The node has left or stopped, so it does not need the output.
             } else if job == Job::Seeds {
+                self.has_listed_seeds = true;
                 seeds.set_lines(Source::Command, &self.output[..outcome.written]);
             } else if job == Job::FoundingClaim {
                 self.read_founding_claim(now, outcome.written, voting);
@@ -408,12 +412,12 @@ impl<'m> Children<'m> {
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds if voting.claim.is_urgent() => (false, "", (RETRY_PAUSE, 0)),
                     Job::Seeds => {
-                        // The members that a founder knows may be as new as the founder itself.
-                        let needs_seeds =
-                            is_alone(&node.status()) || node.awaited_seeds().is_some();
-                        // A founder on a list begins only when the names there have resolved.
-                        let may_found = node.is_founding() || !needs_seeds && !node.knows_council();
-                        let pause = if may_found { FOUNDER_SEEDS_PAUSE } else { ASK_PAUSE };
+                        // Without a council, the members that this node knows may be as new as itself.
+                        let needs_seeds = is_alone(&node.status())
+                            || node.awaited_seeds().is_some()
+                            || !node.knows_council() && !self.has_listed_seeds;
+                        let is_founder = node.is_founding() || voting.awaits_founders();
+                        let pause = if is_founder { FOUNDER_SEEDS_PAUSE } else { ASK_PAUSE };
                         (needs_seeds && !node.is_shutting_down(), "seeds", pause)
                     }
                     Job::FoundingClaim => match voting.claim_due(now, node) {

@@ -92,12 +92,22 @@ fn founder_runs_its_join_cmd_although_it_knows_a_member() {
     old.leader_after(0);
     let (directory, hosts, seed) = (Directory::new(), hosts(2), old.agents[0].addr().to_string());
     let program = directory.path("seeds");
-    write_program(&program, &format!("#!/bin/sh\n! mkdir \"$0.ran\" 2>/dev/null && echo {seed}\n"));
+    write_program(&program, format!("#!/bin/sh\n! mkdir \"$0.ran\" 2>/dev/null && echo {seed}\n"));
     let command = format!("--join-cmd={}", program.display());
     let mut options = voters_at(&hosts[..1], &["--bootstrap", &command, "--state-dir=STATE"]);
     options.extend(voters_at(&hosts[1..], &[&format!("--join={}", hosts[0]), "--state-dir=STATE"]));
     let new = Council::start(options);
     new.agents[0].wait_for_log(&["event=leader ", &seed, "self=false"]);
+}
+
+#[test]
+fn node_without_a_council_runs_its_join_cmd_although_it_knows_a_member() {
+    let old = Council::found(1, &["--state-dir=STATE"]);
+    let (hosts, seed) = (hosts(2), old.agents[0].addr().to_string());
+    let (join, command) = (format!("--join={}", hosts[0]), format!("--join-cmd=echo {seed}"));
+    let mut options = voters_at(&hosts[..1], &[]);
+    options.extend(voters_at(&hosts[1..], &[&join, &command]));
+    Council::start(options).agents[1].wait_for_log(&["event=leader ", &seed]);
 }
 
 #[test]

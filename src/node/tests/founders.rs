@@ -273,6 +273,16 @@ fn minute_for_seeds_does_not_run_while_the_founder_is_alone_or_paused() {
 }
 
 #[test]
+fn founder_goes_on_waiting_if_its_driver_drops_the_silent_seeds() {
+    let mut cluster = Cluster::new();
+    start_founder_and_new_node(&mut cluster, found_alone);
+    cluster.run(10_000);
+    [2, 3].into_iter().for_each(|seed| cluster.hosts[0].node.drop_seed(address(seed)));
+    let ms = 10_000 + cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert!((60_000..65_000).contains(&ms), "{ms} ms");
+}
+
+#[test]
 fn waiting_for_seeds_is_needed() {
     let test = replacement_founder_that_meets_only_a_new_node_waits_for_its_seeds;
     assert_needed(Rule::AwaitSeeds, test);
