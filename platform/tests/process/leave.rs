@@ -106,8 +106,10 @@ fn next_agent_waits_until_port_directory_and_socket_are_free() {
             let mut agent = Running::start(&mut agent);
             thread::sleep(Duration::from_millis(100));
             drop(taken);
-            let mut line = String::new();
-            BufReader::new(agent.stderr.take().unwrap()).read_line(&mut line).unwrap();
+            // Until an agent has stored its id in the directory, a note about the new id comes first.
+            let mut lines =
+                BufReader::new(agent.stderr.take().unwrap()).lines().map(Result::unwrap);
+            let line = lines.find(|line| !line.contains("a new node id")).unwrap_or_default();
             if line.contains("info midge=") { Ok(()) } else { Err(line) }
         });
     }
