@@ -321,6 +321,12 @@ impl Cluster {
         }
     }
 
+    /// The first node asks for a transfer of the leadership to the node `at`. No time passes.
+    fn transfer_to(&mut self, at: usize) {
+        let to = self.hosts[at].node.council().me().id;
+        self.hosts[0].node.ask(self.now, LeaderRequest::Transfer { to }).unwrap();
+    }
+
     fn ask(&mut self, at: usize, request: LeaderRequest) -> Reply {
         let token = self.hosts[at].node.ask(self.now, request).unwrap();
         loop {

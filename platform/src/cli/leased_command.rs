@@ -97,16 +97,16 @@ impl LeasedCommand {
     /// status. If the lease is lost, `midge lead` waits for it again, and `midge lock` fails.
     pub(super) fn run(&self, lease: &mut dyn Lease, purpose: Purpose) -> Result<(), Failure> {
         let api = Variable::<{ PATH_BYTES + 16 }>::new(format_args!("MIDGE_API={}", self.path));
-        let (mut has_held, mut has_run, mut has_been_late) = (false, false, false);
+        let (mut has_run, mut has_been_late) = (false, false);
         // Since when the command has not run.
         let mut start = os::now();
         // The newest fencing token, and when the command may start with it.
-        let (mut delayed_token, mut start_at) = (0, Instant::ZERO);
+        let (mut delayed_token, mut start_at) = (None, Instant::ZERO);
         loop {
+            let has_held = delayed_token.is_some();
             let held = self.wait_for_lease(lease, purpose, start, has_held, has_run)?;
-            has_held = true;
-            if held.0 != delayed_token {
-                (delayed_token, start_at) = (held.0, os::now() + self.start_delay());
+            if delayed_token.replace(held.0) != Some(held.0) {
+                start_at = os::now() + self.start_delay();
             }
             let Some(held) = self.renew_until(start_at, lease, held) else {
                 if !core::mem::replace(&mut has_been_late, true) {

@@ -20,6 +20,7 @@ use nix::unistd::{Gid, chown, unlink};
 use super::listener::Listener;
 use crate::files::{FileId, read_metadata};
 use crate::os::Reason;
+use crate::poll::errno;
 use crate::socket::{CPath, PATH_BYTES, Socket};
 
 /// A listening Unix socket. Dropping it removes its file, unless another socket has replaced this file.
@@ -112,15 +113,14 @@ impl UnixSocket {
             return Ok(None);
         }
         let is_locked = read_metadata(self.lock.as_raw_fd(), c"").is_ok_and(|it| !it.is_removed);
-        let lock =
-            if is_locked { duplicate(&self.lock).map_err(BindError::Lock)? } else { lock(path)? };
+        let lock = if is_locked {
+            // The copy shares the lock of the original (flock(2)).
+            self.lock.try_clone().map_err(errno).map_err(BindError::Lock)?
+        } else {
+            lock(path)?
+        };
         bind_free(path, self.access, lock).map(Some)
     }
-}
-
-/// The copy shares the lock of the original (flock(2)).
-fn duplicate(file: &OwnedFd) -> Result<OwnedFd, Errno> {
-    file.try_clone().map_err(|error| Errno::from_raw(error.raw_os_error().unwrap_or(libc::EIO)))
 }
 
 /// Creates and locks the lock file of this path. The lock ends when the returned descriptor is closed.

@@ -111,7 +111,7 @@ impl Cgroup<'_> {
     fn read_periods(&self) -> Option<u64> {
         let mut space = [0; 1_024];
         let mut lines = parts(self.read("cpu.stat", &mut space), b'\n');
-        parse_number(lines.find_map(|line| line.strip_prefix("nr_throttled "))?.as_bytes())
+        number(lines.find_map(|line| line.strip_prefix("nr_throttled "))?)
     }
 
     fn read<'a>(&self, name: &str, space: &'a mut [u8]) -> &'a str {

@@ -88,8 +88,7 @@ fn distant_new_leader_without_a_lease_soon_lets_the_near_voters_elect_another() 
         cluster.distant = [(2, Duration::from_millis(510))].to_vec();
         cluster.run(3_000);
         cluster.remove(2);
-        let to = cluster.hosts[1].node.council().me().id;
-        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.transfer_to(1);
         for _ in 0..100 {
             cluster.run(100);
             let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());
@@ -178,8 +177,7 @@ fn distant_new_leader_does_not_wait_for_a_voter_that_it_cannot_reach() {
         // In the last runs, host 2 still receives the datagrams of host 3.
         if run < 4 { &mut cluster.walls } else { &mut cluster.broken_ways }.push([2, 3]);
         cluster.run(3_000);
-        let to = cluster.hosts[1].node.council().me().id;
-        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.transfer_to(1);
         cluster.run(15_000);
         assert!(cluster.leader().is_some_and(|at| at != 1), "run {run}");
     }
@@ -195,8 +193,7 @@ fn distant_new_leader_stops_waiting_for_a_voter_that_has_answered_once() {
         cluster.hosts[2].write_time = Duration::from_secs(write_secs);
         cluster.distant.push((2, Duration::from_millis(520)));
         cluster.run(3_000);
-        let to = cluster.hosts[1].node.council().me().id;
-        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.transfer_to(1);
         cluster.run_until("host 2 is elected", |cluster| {
             cluster.hosts[1].node.council().role() == Role::Leader
         });

@@ -9,8 +9,7 @@ use crate::{Incarnation, State as MemberState};
 impl Cluster {
     fn start_founder(&mut self, host: u8) -> usize {
         let at = self.start(host, None);
-        let now = self.now;
-        self.hosts[at].node.found(now, Constants::DEFAULT).unwrap();
+        found_alone(&mut self.hosts[at].node, self.now);
         at
     }
 }
@@ -144,6 +143,10 @@ fn start_founder_and_new_node(cluster: &mut Cluster, found: fn(&mut Node<16>, In
     cluster.hosts.extend(others);
 }
 
+fn address_v6(host: u8) -> Address {
+    Address::v6([0xfd, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, host], 6434)
+}
+
 fn found_alone(node: &mut Node<16>, now: Instant) {
     node.found(now, Constants::DEFAULT).unwrap();
 }
@@ -194,8 +197,7 @@ fn founder_does_not_wait_for_seeds_of_the_other_address_family() {
     cluster.start_founder(1);
     cluster.hosts[0].node.join(cluster.now, address(1)).unwrap();
     for host in 1..=3 {
-        let seed = std::format!("[fd00::{host}]:6434").parse::<std::net::SocketAddr>().unwrap();
-        cluster.hosts[0].node.join(cluster.now, seed.into()).unwrap();
+        cluster.hosts[0].node.join(cluster.now, address_v6(host)).unwrap();
     }
     cluster.start(2, None);
     cluster.run(5_000);
@@ -232,19 +234,13 @@ fn minute_for_seeds_does_not_begin_again_after_short_outages() {
 /// The founder only remembers hosts 2 and 3, or has only IPv6 addresses for them. It also remembers three new members.
 #[test]
 fn founder_without_listed_seeds_of_its_family_waits_for_those_that_it_has() {
-    let of_other_family =
-        |host| std::format!("[fd00::{host}]:6434").parse::<std::net::SocketAddr>();
     for is_remembered in [true, false] {
         let mut cluster = Cluster::new();
         cluster.start_founder(1);
         (4..7).for_each(|host| _ = cluster.start(host, None));
         let node = &mut cluster.hosts[0].node;
         for host in 2..7 {
-            let seed = if is_remembered || host > 3 {
-                address(host)
-            } else {
-                of_other_family(host).unwrap().into()
-            };
+            let seed = if is_remembered || host > 3 { address(host) } else { address_v6(host) };
             node.join(cluster.now, seed).unwrap();
         }
         node.describe_seeds(&Address::is_v4, false);

@@ -244,8 +244,7 @@ fn new_leader_whose_disk_hangs_does_not_keep_the_other_voters_from_leading() {
         cluster.run(6_000);
         cluster.walls.push([2, 3]);
         cluster.hosts[1].write_time = Duration::from_millis(5);
-        let to = cluster.hosts[1].node.council().me().id;
-        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+        cluster.transfer_to(1);
         cluster.run_until("host 2 is elected", |cluster| {
             cluster.hosts[1].node.council().role() == Role::Leader
         });

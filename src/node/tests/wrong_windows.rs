@@ -40,12 +40,6 @@ impl Clocked {
             .count()
     }
 
-    fn transfer_to(&mut self, at: usize) {
-        let Cluster { hosts, now, .. } = &mut self.cluster;
-        let to = hosts[at].node.council().me().id;
-        hosts[0].node.ask(*now, LeaderRequest::Transfer { to }).unwrap();
-    }
-
     /// Returns for how many milliseconds nobody has led.
     fn run(&mut self, ms: u64) -> u64 {
         let mut leaderless_ms = 0;
@@ -73,7 +67,7 @@ fn voters_that_need_clocks_have_a_leader_although_their_windows_contradict_each_
         clocked.cluster.remove(0);
         clocked.run(4_000);
         for at in 0..2 {
-            clocked.transfer_to(at);
+            clocked.cluster.transfer_to(at);
             clocked.run(2_000);
             assert_eq!(clocked.run(2_000), 0, "{ahead_ms} ms");
             // The machine of the leader is paused, and only its bounded clock notices this.
@@ -90,7 +84,7 @@ fn voters_that_need_clocks_have_a_leader_although_their_windows_contradict_each_
 fn leader_whose_window_was_ahead_soon_has_a_lease_in_true_time_again() {
     let mut clocked = Clocked::new(false);
     clocked.ahead_ms[2] = Some(3_600_000);
-    clocked.transfer_to(1);
+    clocked.cluster.transfer_to(1);
     clocked.run(3_000);
     assert_eq!(clocked.cluster.hosts[1].node.council().role(), Role::Leader);
     clocked.ahead_ms[2] = Some(0);
@@ -121,7 +115,7 @@ fn window_that_returns_while_a_voter_is_down_does_not_interrupt_the_lease() {
 fn failed_voter_does_not_extend_the_lease_in_true_time() {
     let mut clocked = Clocked::new(true);
     clocked.ahead_ms[2] = Some(3_600_000);
-    clocked.transfer_to(1);
+    clocked.cluster.transfer_to(1);
     clocked.run(3_000);
     clocked.cluster.remove(2);
     clocked.ahead_ms[2] = Some(0);
