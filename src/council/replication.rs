@@ -81,9 +81,7 @@ impl Council {
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.attendance.note_leader(now.mono, &self.record.state.constants);
         }
-        // A heartbeat with a new version is acknowledged when that version is on disk. An additional `early`
-        // acknowledgement, with the old version, would gain little, because most disks are fast.
-        self.record_promise(now, message, append, !is_new);
+        self.record_promise(now, message, append, is_new);
         let is_unfit = self.participation.has_stalled_disk || !self.may_vote(now);
         if is_unfit && !self.record.state.configuration.contains(self.settings.me.id) {
             self.reply(message, message.term, Answer::Decline);
@@ -119,9 +117,10 @@ impl Council {
     }
 
     /// Rules 8 and 9: stores the promise of a heartbeat, and acknowledges the heartbeat. Does neither if this node may
-    /// not make the promise. An `early` acknowledgement need not wait for the disk.
-    fn record_promise(&mut self, now: &Now, message: &Message, append: &Append, early: bool) {
-        if !self.may_promise(append.promise) || !self.may_vote(now) {
+    /// not make the promise. `is_new` = the heartbeat has brought a new version.
+    fn record_promise(&mut self, now: &Now, message: &Message, append: &Append, is_new: bool) {
+        let promise_ms = self.record.state.constants.promise_ms;
+        if !fits_in_monotonic_time(append.promise, promise_ms) || !self.may_vote(now) {
             // An earlier acknowledgement may still wait for the disk. It would name the newest version, but the promise
             // that came with this version is not stored.
             self.replies.drop_acknowledgement(message.from.id);
@@ -129,7 +128,7 @@ impl Council {
         }
         let mut promise = append.promise.counted_from(now.mono);
         let usable = self.usable(now);
-        if !self.may_promise_in_true_time(&usable, append.promise) {
+        if !fits_in_true_time(&usable, append.promise, promise_ms) {
             promise.true_ns = NO_TRUE_TIME;
         }
         let bounded = self.remembers_true_time(&usable) && promise.true_ns != NO_TRUE_TIME;
@@ -140,20 +139,24 @@ impl Council {
         }
         let released = self.release_lookup(now);
         self.promises.record((message.from.id, message.term), promise, earlier, released);
+        // A heartbeat with a new version is acknowledged when that version is on disk. An additional `early`
+        // acknowledgement, with the old version, would gain little, because most disks are fast.
+        let early = !is_new && self.would_assume_after_restart(&usable, append.promise, bounded);
         self.reply(message, message.term, Answer::Ack { number: append.number, bounded, early });
     }
 
-    /// Rule 9: whether a promise lasts for at most `Pmax` in monotonic time, apart from rounding.
-    fn may_promise(&self, promise: RemainingPromise) -> bool {
-        promise.hold <= self.record.state.constants.promise() + ROUNDING
-    }
-
-    /// Rule 9: whether a promise in true time ends at most `Pmax` after the latest instant of the window; `false`
-    /// without a window. After a restart, this node assumes that it has made a promise of this length. So it must never
-    /// make a longer one.
-    fn may_promise_in_true_time(&self, now: &Now, promise: RemainingPromise) -> bool {
-        let promise_ms = self.record.state.constants.promise_ms;
-        now.window.is_some_and(|window| promise.true_ns <= later(window.latest_ns(), promise_ms))
+    /// Rule 9: whether a restart would make this node assume the promise, whichever version it finds on its disk.
+    /// `bounded` = the promise counts in true time, too.
+    fn would_assume_after_restart(
+        &self,
+        now: &Now,
+        promise: RemainingPromise,
+        bounded: bool,
+    ) -> bool {
+        let least_ms = self.record.least_promise_ms();
+        fits_in_monotonic_time(promise, least_ms)
+            && (!bounded || fits_in_true_time(now, promise, least_ms))
+            || !self.follows(Rule::DurableBound)
     }
 
     /// Handles an acknowledgement. By rule 10, it counts only for the heartbeat and the term that it names.
@@ -228,6 +231,17 @@ impl Council {
         };
         Some(self.message(to, term, body))
     }
+}
+
+/// Rule 9: whether a promise lasts for at most `promise_ms` in monotonic time, apart from rounding.
+fn fits_in_monotonic_time(promise: RemainingPromise, promise_ms: u32) -> bool {
+    promise.hold <= Duration::from_millis(promise_ms.into()) + ROUNDING
+}
+
+/// Rule 9: whether a promise in true time ends at most `promise_ms` after the latest instant of the window; `false`
+/// without a window.
+fn fits_in_true_time(now: &Now, promise: RemainingPromise, promise_ms: u32) -> bool {
+    now.window.is_some_and(|window| promise.true_ns <= later(window.latest_ns(), promise_ms))
 }
 
 /// Whether a leader that follows the protocol can have sent this heartbeat.

@@ -2,7 +2,7 @@
 //! change in the meantime. So they are filled in when the answer is sent, not when it is queued.
 
 use super::local::{Answer, Reply};
-use super::{Ack, Body, Council, Message, Now, Rule, Term, Version};
+use super::{Ack, Body, Council, Message, Now, Term, Version};
 
 impl Council {
     /// Queues an answer. [`next_reply`](Self::next_reply) returns it when it can be sent.
@@ -42,6 +42,6 @@ impl Council {
         if self.is_durable() {
             return Some(self.record.state.id);
         }
-        self.record.version_to_acknowledge(self.follows(Rule::DurableBound))
+        self.record.version_to_acknowledge()
     }
 }

@@ -32,7 +32,7 @@ pub enum Rule {
     /// 9: a node that restarts assumes that it has made the longest possible promise.
     RestartAtMost,
     /// 9: while a voter writes a new version, a crash can leave the old one on its disk. Until the write has ended, the
-    /// voter acknowledges heartbeats only if the old version allows promises as long as the new one does.
+    /// voter acknowledges heartbeats only if the old version allows their promises, too.
     DurableBound,
     /// 9: a large change of constants takes several steps.
     ConstantsInSteps,

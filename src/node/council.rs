@@ -290,9 +290,9 @@ impl<const N: usize> Node<N> {
     /// A [`RecoverError`]; nothing has changed.
     pub fn recover_with(&mut self, now: Instant, constants: Constants) -> Result<(), RecoverError> {
         self.check_recovery(now)?;
-        recovery::recover(&mut self.protocols, &self.announcements, now, constants);
+        let has_begun = recovery::recover(&mut self.protocols, &self.announcements, now, constants);
         self.follow_council(now);
-        Ok(())
+        if has_begun { Ok(()) } else { Err(RecoverError::Unknown) }
     }
 }
 

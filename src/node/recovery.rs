@@ -22,7 +22,8 @@ const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter
 /// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoverError {
-    /// This node knows of no council. Or [`init`](crate::Node::init) has not been called.
+    /// This node knows of no council that it can recover, or [`init`](crate::Node::init) has not been called. A council
+    /// in the last generation cannot be recovered, because fencing tokens could not rise.
     Unknown,
     /// A majority of the voters answers, so they can elect a leader.
     Majority,
@@ -200,13 +201,13 @@ pub(super) fn check<const N: usize>(
     }
 }
 
-/// Starts the council over with this node as the only voter.
+/// Starts the council over with this node as the only voter. Returns `false` in the last generation.
 pub(super) fn recover<const N: usize>(
     protocols: &mut Protocols<N>,
     announcements: &Announcements,
     now: Instant,
     constants: Constants,
-) {
+) -> bool {
     let clocks = protocols.clocks(now);
     let random = protocols.draw_random();
     // Other members may know of a longer promise, or of a term in a later generation.
@@ -228,5 +229,5 @@ pub(super) fn recover<const N: usize>(
     lost.promise_ms = lost.promise_ms.max(told_ms);
     protocols.update_least_term(now);
     protocols.council.set_unknown_constants(constants);
-    protocols.council.recover(&clocks, &lost, random);
+    protocols.council.recover(&clocks, &lost, random)
 }

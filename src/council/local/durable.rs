@@ -126,19 +126,17 @@ impl DurableRecord {
     }
 
     /// The version that a voter can acknowledge while it writes a newer one; `None` = it has to wait for the disk.
-    ///
-    /// With an acknowledgement, the voter makes a promise of up to the newest `promise_ms`. After a restart, the voter
-    /// may find any of `versions` on its disk, and assumes that its promise was as long as the `promise_ms` of that
-    /// version. So none of `versions` may have a smaller `promise_ms` than the newest one ("Slow disks" in
-    /// `docs/council.md`). Only a test that breaks this rule sets `checks_promise` to `false`.
-    pub(crate) fn version_to_acknowledge(&self, checks_promise: bool) -> Option<Version> {
-        let promise_ms = self.record.state.constants.promise_ms;
-        let covers = |version: &StoredVersion| version.promise_ms >= promise_ms || !checks_promise;
+    pub(crate) fn version_to_acknowledge(&self) -> Option<Version> {
         let durable = self.versions.first().filter(|version| version.change <= self.confirmed)?;
-        let holds = durable.term == self.record.term
-            && durable.id.term > Term::ZERO
-            && self.versions.iter().all(covers);
+        let holds = durable.term == self.record.term && durable.id.term > Term::ZERO;
         holds.then_some(durable.id)
+    }
+
+    /// The least `promise_ms` that a restart could find on the disk, once there is a
+    /// [version to acknowledge](Self::version_to_acknowledge). After the restart, the voter would assume a promise of
+    /// this length only.
+    pub(crate) fn least_promise_ms(&self) -> u32 {
+        self.versions.iter().map(|version| version.promise_ms).min().unwrap_or(0)
     }
 }
 
@@ -172,29 +170,36 @@ mod tests {
     fn stored_version_is_acknowledged_until_the_next_one_is_stored() {
         let mut record = writing(&[1_000, 1_000]);
         assert_eq!(record.poll_persist().map(|(change, _)| change), Some(3));
-        assert_eq!(record.version_to_acknowledge(true), Some(version(1)));
+        assert_eq!(record.version_to_acknowledge(), Some(version(1)));
         record.confirm(2);
-        assert_eq!(record.version_to_acknowledge(true), Some(version(2)));
+        assert_eq!(record.version_to_acknowledge(), Some(version(2)));
         record.confirm(3);
         assert!(record.poll_persist().is_none() && record.is_durable());
     }
 
     #[test]
-    fn version_is_not_acknowledged_if_a_restart_would_find_a_shorter_promise_or_an_older_term() {
-        assert_eq!(writing(&[2_000]).version_to_acknowledge(true), None);
-        // The disk may already have version 2, which has a shorter promise than version 3.
-        assert_eq!(writing(&[500, 1_000]).version_to_acknowledge(true), None);
+    fn least_promise_is_that_of_any_version_that_a_restart_could_find() {
+        let mut rising = writing(&[2_000]);
+        assert_eq!(rising.least_promise_ms(), 1_000);
+        rising.confirm(2);
+        assert_eq!(rising.least_promise_ms(), 2_000);
+        // The disk may already have version 2, which has a shorter promise than the versions 1 and 3.
+        assert_eq!(writing(&[500, 1_000]).least_promise_ms(), 500);
+    }
+
+    #[test]
+    fn version_is_not_acknowledged_if_a_restart_would_find_an_older_term() {
         let mut later_term = writing(&[1_000]);
         later_term.change(|record| record.term = record.term.next());
-        assert_eq!(later_term.version_to_acknowledge(true), None);
+        assert_eq!(later_term.version_to_acknowledge(), None);
     }
 
     #[test]
     fn voter_with_too_many_versions_waits_until_the_last_one_is_durable() {
         let mut record = writing(&[1_000; 4]);
-        assert_eq!(record.version_to_acknowledge(true), None);
+        assert_eq!(record.version_to_acknowledge(), None);
         record.confirm(4);
-        assert_eq!(record.version_to_acknowledge(true), None);
+        assert_eq!(record.version_to_acknowledge(), None);
         record.confirm(5);
         assert!(record.is_durable());
     }

@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// The leader raises the longest promise from 3 s to 4 s. A voter that restarts reads this time from its disk, and
-/// votes only after it has passed. If node 3 acknowledged a promise of 4 s while its disk still has 3 s, it could vote
-/// too early after a restart.
+/// The leader raises the longest promise from 3 s to 4 s, and then the lease. A voter that restarts reads the longest
+/// promise from its disk. If node 3 acknowledged a promise of 4 s while its disk still has 3 s, the next leader could
+/// begin too early after a restart of node 3.
 #[test]
 fn acknowledgements_of_a_longer_promise_wait_for_the_disk() {
     let mut cluster = Cluster::with_three_voters(3);
@@ -12,6 +12,12 @@ fn acknowledgements_of_a_longer_promise_wait_for_the_disk() {
     let now = cluster.now();
     let longer = Constants { promise_ms: 4_000, ..Constants::DEFAULT };
     cluster.node(1).change_constants(&now, longer).unwrap();
+    cluster.sent.clear();
+    cluster.run(5_000);
+    assert!(cluster.sent.iter().any(|m| m.from.id == 3), "the old limit allows the lease of 2 s");
+    let now = cluster.now();
+    cluster.node(1).change_constants(&now, Constants { lease_ms: 4_000, ..longer }).unwrap();
+    cluster.run(1_000);
     cluster.sent.clear();
     cluster.run(5_000);
     assert!(cluster.sent.iter().all(|m| m.from.id != 3), "the disk of node 3 has the old limit");

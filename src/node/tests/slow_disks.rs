@@ -282,3 +282,18 @@ fn voter_with_a_slow_disk_repeats_a_vote_that_was_lost() {
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     assert_eq!(cluster.hosts[0].node.council().record().term, term);
 }
+
+#[test]
+fn leader_keeps_its_lease_while_slow_disks_store_a_longer_promise() {
+    let mut cluster = five_nodes();
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    let longer = Constants { promise_ms: 7_500, ..Constants::of_lease(1_000) };
+    cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Change(longer)).unwrap();
+    for _ in 0..1_000 {
+        cluster.run(10);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+    for host in &cluster.hosts[..3] {
+        assert_eq!(host.disk.as_ref().unwrap().state.constants.promise_ms, 7_500);
+    }
+}

@@ -407,3 +407,16 @@ fn restarted_voter_takes_its_term_from_the_time_of_the_election() {
     cluster.run_until("it leads", |cluster| cluster.leader().is_some());
     assert!(cluster.hosts[0].node.council().committed().term.number() >= 1_800_000_000);
 }
+
+#[test]
+fn recovery_is_refused_if_tokens_cannot_rise_any_more() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let mut record = cluster.remove(1).disk.unwrap();
+    while let Some(later) = record.term.next_generation() {
+        record.term = later;
+    }
+    cluster.hosts.clear();
+    cluster.start(2, Some(&record));
+    cluster.run(5_000);
+    assert_eq!(cluster.hosts[0].node.recover(cluster.now), Err(RecoverError::Unknown));
+}
