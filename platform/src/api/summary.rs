@@ -392,6 +392,13 @@ impl<const N: usize> Summary<'_, N> {
                 )?;
             }
             Ok(())
+        } else if self.node.council().ended().is_some()
+            && self.node.ended_council(self.now.mono).is_none()
+        {
+            f.write_str(
+                "the last one has ended; this node waits until that is on its disk, and until earlier leases have \
+                 expired",
+            )
         } else if !self.voting.founding_awaits.is_empty() {
             f.write_str(self.voting.founding_awaits)
         } else if self.node.status().failed > 0 {

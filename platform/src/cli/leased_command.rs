@@ -106,7 +106,7 @@ impl LeasedCommand {
             let has_held = delayed_token.is_some();
             let held = self.wait_for_lease(lease, purpose, start, has_held, has_run)?;
             if delayed_token.replace(held.0) != Some(held.0) {
-                start_at = os::now() + self.start_delay();
+                start_at = self.earliest_start(lease) + self.start_delay();
             }
             let Some(held) = self.renew_until(start_at, lease, held) else {
                 if !core::mem::replace(&mut has_been_late, true) {
@@ -256,6 +256,21 @@ impl LeasedCommand {
             let sources = [Some(wrapper.signals.as_fd()), lease.source(), None];
             wait(&wrapper.alarm, until, lease.poll_timeout(), sources);
         }
+    }
+
+    /// When the command may start, apart from the start delay. Reports a long wait.
+    fn earliest_start(&self, lease: &dyn Lease) -> Instant {
+        let now = os::now();
+        let wait = lease.earliest_start().since(now);
+        if wait > ELECTION_TIME {
+            complain(format_args!(
+                "{} starts in {} s: the agent has just started, and a node of an earlier cluster may need this long \
+                 to end it",
+                self.command,
+                wait.as_millis() / 1_000
+            ));
+        }
+        now + wait
     }
 
     /// How long the command waits for the previous holder of the lease to end its own.

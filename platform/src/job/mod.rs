@@ -142,6 +142,12 @@ pub(crate) trait Lease {
     /// Why the last request has no answer; empty if it has one.
     fn silence(&self) -> &str;
 
+    /// The command must not start before this instant, even if this node holds the lease. Call this after
+    /// [`Answer::Held`].
+    fn earliest_start(&self) -> Instant {
+        Instant::ZERO
+    }
+
     /// Checks whether another node certainly holds the lease, while the command ends. Then the last [`Certificate`] was
     /// wrong: for example, the whole machine was paused, and its clocks stood still. Returns the answer, and when to
     /// call this again, unless `source` is readable earlier.

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 
-use crate::harness::{Running, eventually, skip, stderr, stdout};
+use crate::electing::Council;
+use crate::harness::{Directory, Running, eventually, skip, stderr, stdout};
 use crate::lead::{child_of, with_cgroups};
-use crate::lead_status::{council_of_one, pid_of, running, shell};
+use crate::lead_status::{council_of_one, lead, pid_of, running, shell};
 
 /// The test hides the real cgroups behind a directory of its own, in which the command counts a throttled period.
 #[test]
@@ -110,4 +111,20 @@ fn lead_asks_again_after_a_missed_renewal_during_the_start_delay() {
     let mut output = String::new();
     lead.stdout.take().unwrap().read_to_string(&mut output).unwrap();
     assert_eq!(output, "started\n");
+}
+
+/// The only node of a cluster hangs, and a new node founds another cluster, in which it leads after 5 s. The old command
+/// ignores SIGTERM, and holds a file lock until it is killed, about 8 s later.
+#[test]
+fn command_of_a_new_cluster_waits_until_that_of_a_lost_cluster_has_ended() {
+    let found = || Council::found(1, &["--state-dir=STATE", "--lease=16000"]);
+    let directory = Directory::new();
+    let file = directory.path("lock").display().to_string();
+    let lost = found();
+    let stubborn = format!("trap '' TERM; exec 9>{file}; flock 9; echo ready; exec sleep 60");
+    let _old = running(&lost.agents[0], &stubborn);
+    lost.agents[0].signal(Signal::SIGSTOP);
+    let new = found();
+    let output = lead(&new.agents[0], &["--", "flock", "--nonblock", &file, "true"]).output();
+    assert_eq!(output.unwrap().status.code(), Some(0), "the old command still holds the lock");
 }

@@ -287,7 +287,21 @@ fn last_node_killed_while_it_gives_the_claim_back_founds_the_next_cluster() {
     council.check_claims();
 }
 
-/// As above, but the last node leaves again before it has founded the next cluster.
+/// After its restart, the last node waits for the longest promise, which is 90 s here.
+#[test]
+fn last_node_that_restarts_after_the_end_of_its_council_says_what_it_waits_for() {
+    let store = Store::that_hangs_at_the_end();
+    let mut options = store.options(&hosts(1));
+    options[0].more.push("--lease=60000".into());
+    let mut council = Council::start(options);
+    council.leader_after(0);
+    begin_to_give_back(&store, &council);
+    council.restart(&[0]);
+    let trouble = council.agents[0].get("/v1/leader").unwrap()["trouble"].to_string();
+    assert!(trouble.contains("the last one has ended; this node waits"), "{trouble}");
+}
+
+/// The last node is killed before it has given the claim back. It leaves again before it has founded the next cluster.
 #[test]
 fn last_node_killed_while_it_gives_the_claim_back_does_so_when_it_leaves_again() {
     let store = Store::that_hangs_at_the_end();
