@@ -313,6 +313,9 @@ impl Council {
     /// Rule 4: this node is elected, and proposes its replicated state again, as a version of the new term. The node
     /// claims to lead only when this version is committed.
     fn become_leader(&mut self, now: &Now) {
+        if self.attendance.may_have_missed_the_end(now.mono, &self.record.state.constants) {
+            self.wait_for_news(now);
+        }
         self.role = Role::Leader;
         // This node is one of the voters that have elected it. So it also waits for the end of the promises that it has
         // itself made to other leaders.

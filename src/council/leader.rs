@@ -9,6 +9,9 @@ use crate::time::{Duration, Instant};
 /// configuration. A disk that takes longer counts as failed, and other voters may be able to do without it.
 pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
+/// A leader whose lease is about to end does not repeat a version sooner than this.
+const SHORTEST_RESEND_INTERVAL: Duration = Duration::from_millis(50);
+
 impl Council {
     pub(super) fn send_heartbeat(&mut self, now: &Now) {
         self.note_own_leadership(now);
@@ -55,8 +58,19 @@ impl Council {
             self.leadership.lease.number_heartbeat(&usable, constants, rules);
             self.record_own_promise(now);
         }
+        self.leadership.set_resend(now.mono + self.resend_interval(now));
+    }
+
+    /// How soon this leader repeats a version that is not committed. If the version has a longer lease, the present
+    /// lease may end before the interval of the new constants does. Voters that still write the version renew the
+    /// lease only when it is repeated.
+    fn resend_interval(&self, now: &Now) -> Duration {
         let interval = self.record.state.constants.resend_interval();
-        self.leadership.set_resend(now.mono + interval);
+        let left = self.lease_end().mono.since(now.mono);
+        if left < SHORTEST_RESEND_INTERVAL.times(2) {
+            return interval;
+        }
+        interval.min(left.scale(1, 2))
     }
 
     /// The leader is a voter, too. So it records the promise that its heartbeats ask of all voters.

@@ -11,6 +11,9 @@ use crate::time::{Duration, Instant};
 /// How long the leader passes over a learner that has failed to become a voter, in multiples of a step's timeout.
 const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 
+/// While a voter leaves, a learner that has the state but seems too distant has this long for a faster answer.
+const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
 /// another election before the present one has ended.
 const ROUND_TRIPS_A_LEASE: u32 = 4;
@@ -190,6 +193,10 @@ impl Council {
         if self.is_change_urgent() {
             // A node that leaves or stops gives up after a while, however long the lease is.
             self.change.limit_step(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
+            let is_distant = |it: &Voter| self.has_newest(it.id) && !self.is_near(now, it.id);
+            if self.awaits_learners() && self.learners().any(is_distant) {
+                self.change.limit_step(now.mono + DISTANT_LEARNER_TIMEOUT);
+            }
         }
         let is_overdue = self.change.is_overdue(now.mono);
         let is_joint = self.record.state.configuration.is_joint();
@@ -206,8 +213,17 @@ impl Council {
             }
             Stage::Learning if is_overdue => {
                 let timeout = self.record.state.constants.change_timeout();
+                // A learner that has declined is among the failed ones already.
+                let is_silent = |learner: &Voter| {
+                    !self.is_answering(now.mono, learner.id)
+                        && !self.has_failed_to_join(now.mono, learner.id)
+                };
+                let has_silent = self.learners().any(is_silent);
                 self.end_learning(now, timeout, &|council, id| !council.can_join(now, id));
                 self.failed_learners.note_timeout(now.mono);
+                if has_silent {
+                    self.failed_learners.note_silent();
+                }
             }
             Stage::Learning if self.has_committed_all() && self.can_learners_join(now) => {
                 self.propose_joint_configuration(now);
@@ -341,6 +357,12 @@ impl Council {
     /// Whether a node has taken too long to become a voter, after `since`.
     pub(crate) fn has_slow_learners(&self, now: Instant, since: Instant) -> bool {
         self.failed_learners.have_timed_out(now, since)
+    }
+
+    /// Whether learners have lately failed, although all of them have answered. For example, they are too distant, or
+    /// their disks are slow. Another leader would do no better.
+    pub(crate) fn have_failed_learners_answered(&self, now: Instant) -> bool {
+        self.has_failed_learners(now) && !self.failed_learners.include_silent(now)
     }
 
     /// Whether a node has failed to become a voter after `since`, but may succeed later.

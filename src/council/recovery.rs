@@ -1,12 +1,12 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::promise::NO_TRUE_TIME;
+use super::promise::{NO_TRUE_TIME, Promise};
 use super::relation::origin;
 use super::{
     Configuration, Constants, Council, LostCouncil, NOBODY, NoClaim, Now, PROMISE_MS_MAX, Record,
-    Term, Version,
+    Rule, Term, Version,
 };
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 
 /// After a recovery, the longest [promise](super::promise) of the council is at least this many milliseconds. The new
 /// leader waits for that time before it leads. So old voters that come back have time to learn of the recovery.
@@ -134,6 +134,21 @@ impl Council {
         let was_disrupted = self.attendance.end_disruption();
         if (is_first_commit || was_disrupted) && !self.is_at_first_version() {
             self.wait_for_longest_promise(now);
+        }
+    }
+
+    /// This node may be about to hear that its council was recovered by force while it was away. So no leader that it
+    /// helps to elect leads within [`PROMISE_MS_MIN`], or within the longest promise if that is shorter. This includes
+    /// the node itself if it is elected, but does not lead yet.
+    pub(crate) fn wait_for_news(&mut self, now: &Now) {
+        if !self.has_council() || !self.follows(Rule::AwaitNews) {
+            return;
+        }
+        let span = Duration::from_millis(PROMISE_MS_MIN.min(self.limits().promise_ms).into());
+        let promise = Promise { true_ns: NO_TRUE_TIME, until: now.mono + span };
+        self.promises.add_earlier(promise);
+        if matches!(self.claim(now), Err(NoClaim::NotCommitted | NoClaim::Waiting)) {
+            self.leadership.lease.wait_for(promise);
         }
     }
 

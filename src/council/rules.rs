@@ -70,6 +70,8 @@ pub enum Rule {
     RetractLeadership,
     /// A node does not vote while another live member has its id.
     SharedIdAbstains,
+    /// Voters that have been away leave time for the news of a forced recovery, before one of them leads.
+    AwaitNews,
 }
 
 impl From<Rule> for u32 {

@@ -87,9 +87,9 @@ impl<const N: usize> Node<N> {
         self.announcements.awaited_founder(&self.protocols, now).filter(|_| founds_alone)
     }
 
-    /// The seeds for which this founder waits, although it knows other members; `None` if it does not wait. It waits
-    /// until half of the seeds have answered, but for a minute at most. There may be no addresses while the driver
-    /// still [looks for them](Self::set_seeking).
+    /// The seeds for which this founder waits; `None` if it does not wait, or is alone and has to wait for an answer in
+    /// any case. It waits until half of the seeds have answered, but for a minute at most. There may be no addresses
+    /// while the driver still [looks for them](Self::set_seeking), or after it has dropped them.
     pub fn awaited_seeds(&self) -> Option<impl Iterator<Item = Address>> {
         let may_wait = matches!(self.tasks.founders, Founders::Alone(_) | Founders::Listed(..));
         let waits = may_wait && self.protocols.awaits_seeds();

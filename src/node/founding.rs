@@ -156,11 +156,11 @@ impl Founders {
                 let voters: Voters = list.iter().map(|at| find_founder(protocols, *at)).collect();
                 let is_complete = voters.iter().all(|voter| voter.id != NOBODY);
                 let has_waited = if protocols.swim.has_live_peers() {
-                    protocols.has_waited_for_councils(now) && !protocols.awaits_seeds()
+                    protocols.has_waited_for_councils(now)
                 } else {
                     has_waited_for_members(protocols, announcements, now)
                 };
-                if is_complete && has_waited {
+                if is_complete && has_waited && !protocols.awaits_seeds() {
                     let (hash, cluster) = (hash_list(list), draw_cluster(protocols));
                     protocols.council.found_with(&clocks, cluster, &voters, hash, *constants);
                 }

@@ -18,9 +18,20 @@ impl<const N: usize> Node<N> {
 
     /// Removes a seed. If a member has this address, it stays a member.
     pub fn drop_seed(&mut self, seed: Address) {
-        let is_awaited = self.awaited_seeds().is_some_and(|mut seeds| seeds.any(|it| it == seed));
-        self.protocols.seed_wait.has_lost_seed |= is_awaited;
+        if self.protocols.swim.silent_seeds().any(|silent| silent == seed) {
+            self.note_lost_seed();
+        }
         self.protocols.swim.drop_seed(seed);
+    }
+
+    /// Says that the driver gives up a seed without an address, such as a name that has never resolved. Call this
+    /// before [`set_seeking`](Self::set_seeking). The seed may belong to a council, so a founder that
+    /// [waits for it](Self::awaited_seeds) goes on waiting for the rest of its minute, as after
+    /// [`drop_seed`](Self::drop_seed).
+    pub fn note_lost_seed(&mut self) {
+        if self.is_founding() {
+            self.protocols.note_lost_seed();
+        }
     }
 
     /// Says which of the present seeds are not on the operator's list, because the driver only remembers them as

@@ -38,7 +38,7 @@ impl fmt::Display for RecoverError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unknown => {
-                f.write_str("this node knows of no council. If it has just started, wait 5 s")
+                f.write_str("this node knows of no council that it can recover. If it has just started, wait 5 s")
             }
             Self::Majority => write!(f, "a majority of the voters answers{WAY_OUT}"),
             Self::Suspected => write!(
@@ -136,6 +136,9 @@ pub(super) fn check<const N: usize>(
     now: Instant,
 ) -> Result<(), RecoverError> {
     let council = &protocols.council;
+    if council.record().term.next_generation().is_none() {
+        return Err(RecoverError::Unknown);
+    }
     let mut voters = find_voters(protocols, announcements, now);
     for seen in &mut voters {
         // A voter that this node reaches only through others is not lost.

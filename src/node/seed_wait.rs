@@ -1,6 +1,7 @@
 //! A founder waits for its seeds, even if it has met other members. These may be as new as the founder, while the seeds
-//! have a council, and still boot or are cut off.
+//! have a council, and still boot or are cut off. A leader that has just started waits for its driver's seeds, too.
 
+use super::founding::DISCOVERY_TIME;
 use super::protocols::Protocols;
 use crate::council::Rule;
 use crate::time::{Duration, Instant};
@@ -8,7 +9,8 @@ use crate::time::{Duration, Instant};
 /// The wait has an end, because the addresses of the seeds may be out of date.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// For how long a founder has waited. Only time counts in which it was awake and knew a live member.
+/// For how long a founder has waited. Only time counts in which it was awake, and did not
+/// [wait without end](Protocols::needs_an_answer).
 #[derive(Debug)]
 pub(super) struct SeedWait {
     waited: Duration,
@@ -26,16 +28,34 @@ impl SeedWait {
 impl<const N: usize> Protocols<N> {
     /// A founder calls this at short intervals.
     pub(super) fn count_seed_wait(&mut self, now: Instant) {
+        let counts = !self.needs_an_answer();
         let wait = &mut self.seed_wait;
         let last = core::mem::replace(&mut wait.counted_until, now);
-        if last != Instant::ZERO && self.swim.has_live_peers() {
+        if last != Instant::ZERO && counts {
             wait.waited = wait.waited + now.since(last.max(self.clock.awake_since));
         }
     }
 
-    /// Whether this founder knows other members, but still waits for seeds.
+    /// Whether this node is alone, and has seeds or looks for some. It founds nothing until one of them answers.
+    fn needs_an_answer(&self) -> bool {
+        !self.swim.has_joined() && !self.swim.have_seeds_left()
+    }
+
+    /// Whether this node has just started with a council, and its driver still looks for seeds.
+    pub(super) fn expects_seeds(&self, now: Instant) -> bool {
+        self.swim.is_seeking()
+            && !self.council.has_founded_alone()
+            && now.since(self.clock.awake_since) < DISCOVERY_TIME
+    }
+
+    /// Notes that the driver has given up a seed that has never answered.
+    pub(super) fn note_lost_seed(&mut self) {
+        self.seed_wait.has_lost_seed |= !self.swim.knows_enough_seeds();
+    }
+
+    /// Whether this founder could go on, but still leaves its seeds time.
     pub(super) fn awaits_seeds(&self) -> bool {
-        self.swim.has_live_peers()
+        !self.needs_an_answer()
             && self.seed_wait.waited < LONGEST_WAIT
             && (self.seed_wait.has_lost_seed || !self.swim.knows_enough_seeds())
             && self.council.follows(Rule::AwaitSeeds)

@@ -7,7 +7,7 @@ use super::id_conflicts::IdConflicts;
 use super::protocols::Protocols;
 use super::voter_watch::VoterWatch;
 use super::voters::possible_voter;
-use crate::council::{NOBODY, Role, Term, Voter};
+use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -23,12 +23,57 @@ const EXTRA_TIMEOUT: Duration = Duration::from_secs(25);
 /// extra time lasts at least this much longer.
 const TIMEOUT_AFTER_LEASE: Duration = Duration::from_secs(20);
 
+/// Between two steps of the council, the leader may wait for this many writes of one learner after another.
+const WRITES_A_STEP: u32 = 4;
+
+/// A node that leaves, and that the council still needs, goes on waiting while the council makes [`Progress`]. But it
+/// waits at most this long in all, because the steps may lead nowhere.
+const LONGEST_LEAVE: Duration = Duration::from_secs(180);
+
 /// A member that has failed less than this long ago may be restarting, together with its machine.
 const RESTART_TIME: Duration = Duration::from_secs(300);
 
 /// A node without a vote leaves when the leader's last heartbeat is this long ago. Until then, the leader may be about
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
 const LEARNER_WINDOW: Duration = Duration::from_secs(1);
+
+/// The steps of the council: new terms and new versions. With slow disks, each step takes seconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Progress {
+    step: (Term, Version),
+    stepped_at: Instant,
+    /// Since when this node's disk has been writing.
+    writing_since: Option<Instant>,
+    /// How long the last write has taken.
+    write_time: Duration,
+}
+
+impl Progress {
+    pub(super) const NONE: Self = Self {
+        step: (Term::ZERO, Version::ZERO),
+        stepped_at: Instant::ZERO,
+        writing_since: None,
+        write_time: Duration::ZERO,
+    };
+
+    fn observe(&mut self, council: &Council, now: Instant) {
+        let step = (council.record().term, council.record().state.id);
+        if step != self.step {
+            (self.step, self.stepped_at) = (step, now);
+        }
+        if council.poll_persist().is_some() {
+            self.writing_since.get_or_insert(now);
+        } else if let Some(since) = self.writing_since.take() {
+            self.write_time = now.since(since);
+        }
+    }
+
+    /// When the council counts as stuck, unless it takes another step. The disks of other nodes may be as slow as this
+    /// node's own.
+    fn ends_at(&self) -> Instant {
+        self.stepped_at + EXTRA_TIMEOUT + self.write_time.times(WRITES_A_STEP)
+    }
+}
 
 /// How far this node has got with its shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +104,7 @@ impl Shutdown {
         announcements: &Announcements,
         id_conflicts: &IdConflicts,
         ending: Ending,
+        progress: &mut Progress,
         now: Instant,
     ) -> bool {
         let (until, is_leaving) = match *self {
@@ -67,10 +113,17 @@ impl Shutdown {
             Self::Stopping(until) => (until, false),
         };
         let council = &protocols.council;
+        progress.observe(council, now);
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
-        let departure = Departure { protocols, is_leaving, begun_at: until - TIMEOUT, now };
-        let deadline = if departure.is_needed() { until + extra } else { until };
+        let begun_at = until - TIMEOUT;
+        let departure = Departure { protocols, is_leaving, begun_at, now };
+        let after_step = progress.ends_at().min(begun_at + LONGEST_LEAVE);
+        let deadline = match (departure.is_needed(), is_leaving) {
+            (true, true) => (until + extra).max(after_step),
+            (true, false) => until + extra,
+            (false, _) => until,
+        };
         if now < deadline
             && departure.needs_successor()
             && departure.may_get_successor(id_conflicts)

@@ -5,7 +5,7 @@ use super::ending::Ending;
 use super::founding::{DISCOVERY_TIME, Founders};
 use super::id_conflicts::IdConflicts;
 use super::protocols::Protocols;
-use super::shutdown::Shutdown;
+use super::shutdown::{Progress, Shutdown};
 use super::voter_watch::VoterWatch;
 use super::voters::{probe_writing_voters, update_voters};
 use crate::council::{Eligible, Role};
@@ -29,6 +29,7 @@ pub(super) struct Tasks {
     pub(super) ending: Ending,
     /// How long a member has to be alive without a break before it can become a voter.
     pub(super) eligible: Eligible,
+    progress: Progress,
     watch: VoterWatch,
     next_run: Instant,
     last_run: Instant,
@@ -41,6 +42,7 @@ impl Tasks {
         shutdown: Shutdown::None,
         ending: Ending::No,
         eligible: Eligible::AT_ONCE,
+        progress: Progress::NONE,
         watch: VoterWatch::NONE,
         next_run: Instant::ZERO,
         last_run: Instant::ZERO,
@@ -93,13 +95,20 @@ impl Tasks {
                 protocols.swim.contact_first_seeds(now);
             }
             next_run = next_run.min(now + VOTER_CHECK_INTERVAL).min(self.contact_seeds_at);
+            if protocols.expects_seeds(now) {
+                // These seeds may belong to a recovered council.
+                let clocks = protocols.clocks(now);
+                protocols.council.wait_for_news(&clocks);
+                next_run = next_run.min(now + RETRY_INTERVAL);
+            }
         }
         // If this node has taken over the address of a lost voter, it tells the other voters that it is not that voter.
         if announcements.has_taken_over_address(protocols) {
             announcements.start_telling_voters(protocols, now);
             next_run = next_run.min(now + VOTER_CHECK_INTERVAL);
         }
-        if self.shutdown.run(protocols, announcements, id_conflicts, self.ending, now) {
+        let Self { shutdown, ending, progress, .. } = self;
+        if shutdown.run(protocols, announcements, id_conflicts, *ending, progress, now) {
             next_run = now + RETRY_INTERVAL;
         }
         self.next_run = next_run;

@@ -219,10 +219,13 @@ impl<const N: usize> Review<'_, N> {
             let resigns = council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
             member.is_live() && !resigns && !must_not_vote(member)
         };
+        let is_reached = |member: &Member<'_>| {
+            member.state == State::Alive && council.have_failed_learners_answered(self.now)
+        };
         let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
         would_be_alone
             && !self.watch.has_passed_on()
-            && others().any(|(member, _)| may_stay(&member))
+            && others().any(|(member, _)| may_stay(&member) && !is_reached(&member))
             && others().map(|row| self.describe(row)).any(can_lead)
     }
 

@@ -1,7 +1,8 @@
 //! Runs the programs of the options below, while the agent's loop goes on. At most two run at the same time: the
 //! program of `--on-leader`, and one of the others.
 //!
-//! - `--join-cmd` prints members through which this node can join. It runs about once a minute while the node is alone.
+//! - `--join-cmd` prints members through which this node can join. It runs until it has succeeded, and again while the
+//!   node is alone, or its council has no leader.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
 //!   leader, more often at first if there is no council, and when `founding_claim.rs` needs the claim before this node
 //!   leads or leaves.
@@ -59,10 +60,10 @@ const ASK_PAUSE: (Duration, JitterBits) = (Duration::from_secs(60), 24);
 /// minute for its seeds.
 const FOUNDER_SEEDS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 21);
 
-/// A node without a council asks again sooner: the store may have failed once, or the last node of a cluster may be
-/// about to give the founding claim back. The first pause is about 2 s, and doubles until it would exceed
-/// [`ASK_PAUSE`].
-fn founding_pause(earlier_runs: u32) -> (Duration, JitterBits) {
+/// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
+/// last node of a cluster may be about to give the founding claim back. The first pause is about 2 s, and doubles until
+/// it would exceed [`ASK_PAUSE`].
+fn doubling_pause(earlier_runs: u32) -> (Duration, JitterBits) {
     match earlier_runs {
         0..5 => (Duration::from_secs(2 << earlier_runs), 19 + earlier_runs),
         _ => ASK_PAUSE,
@@ -179,7 +180,9 @@ pub(super) struct Children<'m> {
     log: CommandLog,
     /// How often `--bootstrap-cmd` has run since this node last knew a council.
     runs_without_council: u32,
-    /// `--join-cmd` has succeeded at least once.
+    /// How often `--join-cmd` has run in a row while this node had no list from it, or knew no leader.
+    runs_in_doubt: u32,
+    /// `--join-cmd` has printed a valid list at least once.
     has_listed_seeds: bool,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
@@ -190,11 +193,14 @@ impl<'m> Children<'m> {
         settings: &Settings,
         api: SocketPath,
         output: &'m mut [u8; OUTPUT_BYTES],
+        has_vote: bool,
     ) -> Self {
         let soon = with_jitter(os::now(), FIRST_JITTER);
+        // There are few voters, and a leader among them waits for its seeds.
+        let seeds_at = if has_vote { os::now() } else { soon };
         let mut children = Self {
             commands: settings.commands,
-            not_before: [soon, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
+            not_before: [seeds_at, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
             places: [Place::new(Job::Leader), Place::new(Job::Event)],
@@ -204,6 +210,7 @@ impl<'m> Children<'m> {
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
             runs_without_council: 0,
+            runs_in_doubt: 0,
             has_listed_seeds: false,
             ends_at: None,
         };
@@ -251,8 +258,8 @@ impl<'m> Children<'m> {
             } else if self.ends_at.is_some() {
                 // The node has left or stopped, so it does not need the output.
             } else if job == Job::Seeds {
-                self.has_listed_seeds = true;
                 seeds.set_lines(Source::Command, &self.output[..outcome.written]);
+                self.has_listed_seeds = !seeds.awaits(Source::Command);
             } else if job == Job::FoundingClaim {
                 self.read_founding_claim(now, outcome.written, voting);
             }
@@ -412,13 +419,8 @@ impl<'m> Children<'m> {
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds if voting.claim.is_urgent() => (false, "", (RETRY_PAUSE, 0)),
                     Job::Seeds => {
-                        // Without a council, the members that this node knows may be as new as itself.
-                        let needs_seeds = is_alone(&node.status())
-                            || node.awaited_seeds().is_some()
-                            || !node.knows_council() && !self.has_listed_seeds;
-                        let is_founder = node.is_founding() || voting.awaits_founders();
-                        let pause = if is_founder { FOUNDER_SEEDS_PAUSE } else { ASK_PAUSE };
-                        (needs_seeds && !node.is_shutting_down(), "seeds", pause)
+                        let (is_needed, pause) = self.plan_join_cmd(now, node, voting);
+                        (is_needed, "seeds", pause)
                     }
                     Job::FoundingClaim => match voting.claim_due(now, node) {
                         Due::No => (false, "", ASK_PAUSE),
@@ -432,7 +434,7 @@ impl<'m> Children<'m> {
                             } else if node.knows_council() {
                                 ASK_PAUSE
                             } else {
-                                founding_pause(self.runs_without_council)
+                                doubling_pause(self.runs_without_council)
                             };
                             self.runs_without_council = self.runs_without_council.saturating_add(1);
                             (true, run.kind, pause)
@@ -470,6 +472,28 @@ impl<'m> Children<'m> {
         events.json(record, input);
         input.push(b"\n");
         Some(record.kind.name())
+    }
+
+    /// Whether `--join-cmd` has to run now, and the pause until the next check. The members that this node knows may be
+    /// only a part of the cluster: all of them may be new, or have moved, or have missed a forced recovery.
+    fn plan_join_cmd<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &Node<N>,
+        voting: &Voting,
+    ) -> (bool, (Duration, JitterBits)) {
+        let is_in_doubt = !self.has_listed_seeds
+            || node.knows_council() && node.leader(now, None).leader.is_none();
+        let is_needed = is_in_doubt || is_alone(&node.status()) || node.awaited_seeds().is_some();
+        let pause = if node.is_founding() || voting.awaits_founders() {
+            FOUNDER_SEEDS_PAUSE
+        } else if is_in_doubt && node.knows_council() {
+            doubling_pause(self.runs_in_doubt)
+        } else {
+            ASK_PAUSE
+        };
+        self.runs_in_doubt = if is_in_doubt { self.runs_in_doubt.saturating_add(1) } else { 0 };
+        (is_needed && !node.is_shutting_down(), pause)
     }
 
     /// When [`advance`](Self::advance) is due. Hooks need no timer, because each event starts a round of the loop.

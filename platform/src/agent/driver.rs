@@ -306,6 +306,7 @@ impl<E: Embedder> Driver<'_, E> {
             return;
         }
         self.update_counters();
+        let voting = self.voting.status(now, self.node);
         let ApiServer { server, has_work, about, events, counters, is_ready, .. } = &mut self.api;
         let mut api = Api {
             node: self.node,
@@ -317,7 +318,7 @@ impl<E: Embedder> Driver<'_, E> {
             events,
             true_time: &mut self.clock.time,
             counters,
-            voting: &self.voting.status(),
+            voting: &voting,
             ready: *is_ready,
             now,
         };
@@ -361,7 +362,8 @@ impl<E: Embedder> Driver<'_, E> {
             self.restart_node(address, "the addresses or the routes of the machine have changed")?;
             return self.join();
         }
-        if E::IS_PROCESS && self.voting.run_claim(now, self.node) {
+        let council_since = self.voting.note_council(now, self.node);
+        if E::IS_PROCESS && self.voting.run_claim(now, self.node, council_since) {
             self.children.run_claim_soon(now, self.voting.claim.is_urgent());
         }
         self.voting.found(now, &self.joining, &self.settings.council.founders, self.node);

@@ -105,8 +105,6 @@ pub(super) struct FoundingClaim {
     leaves_as_founder: bool,
     /// Since when this node has known a council, or has heard of one from a member that remembers it, but no leader.
     leaderless_since: Option<Instant>,
-    /// The cluster id of this node's council, and when this node learned it.
-    council_since: Option<(u64, Instant)>,
     /// This node is elected, and has to read the claim before it leads.
     is_elected: bool,
     doubts: Doubts,
@@ -133,7 +131,6 @@ impl FoundingClaim {
             has_begun: false,
             leaves_as_founder: false,
             leaderless_since: None,
-            council_since: None,
             is_elected: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
         }
@@ -214,25 +211,26 @@ impl FoundingClaim {
     }
 
     /// Handles the result of the last run, and takes the next [`Step`]. Returns whether the program has to run again at
-    /// once.
-    pub(super) fn advance<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) -> bool {
+    /// once. `council_since` is when this node learned of its present council.
+    pub(super) fn advance<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        council_since: Instant,
+    ) -> bool {
         if !self.is_used {
             return false;
         }
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
-        let cluster = node.council().record().cluster;
-        if self.council_since.is_none_or(|(known, _)| known != cluster) {
-            self.council_since = Some((cluster, now));
-        }
         let before = (self.step, self.entry);
         let result = self.result.take();
         match &result {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, .. }) => {
                 (self.failures, self.has_begun) = (0, false);
-                self.note_claim(now, node, answer, *started_at);
+                self.note_claim(now, node, answer, *started_at, council_since);
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
@@ -319,11 +317,12 @@ impl FoundingClaim {
         node: &mut Node<N>,
         answer: &Answer,
         read_at: Instant,
+        council_since: Instant,
     ) {
         self.set_entry(answer.entry);
         let Entry { founder, ended } = answer.entry;
         // A program that started before this node learned of its council may have read an older claim.
-        let is_new = self.council_since.is_none_or(|(_, since)| read_at >= since);
+        let is_new = read_at >= council_since;
         let is_of_council = match ended {
             _ if !is_new || answer.entry == NO_ENTRY => true,
             None => node.handle_claimed_founder(now, founder),

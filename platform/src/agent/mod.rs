@@ -158,7 +158,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     }
     log_lines::tcp_listeners(&listeners);
     log_lines::warn_address(&choice, voting.is_durable());
-    let children = Children::new(settings, api, output);
+    let children = Children::new(settings, api, output, node.council().has_vote());
     let clock = ClockWatch::new(&settings.clock);
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(!voting.is_durable());
     Ok(Driver {

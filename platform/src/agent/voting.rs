@@ -53,6 +53,8 @@ pub(super) struct Voting {
     pub(super) claim: FoundingClaim,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
+    /// The cluster id of this node's council, and when this node learned it.
+    known_council: Option<(u64, Instant)>,
 }
 
 impl Voting {
@@ -83,6 +85,7 @@ impl Voting {
             constants: settings.council.constants,
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
+            known_council: None,
         };
         let Some((path, directory, machine)) = state_dir else {
             return Ok((voting, new_id(settings.council.bootstrap)?, None));
@@ -298,8 +301,16 @@ impl Voting {
         !node.council().has_vote() || self.has_vote_at(former, node.council().record())
     }
 
+    /// When this node learned of its present council. The agent calls this in each round of its loop.
+    pub(super) fn note_council<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> Instant {
+        let cluster = node.council().record().cluster;
+        let known = self.known_council.filter(|(known, _)| *known == cluster);
+        self.known_council.insert(known.unwrap_or((cluster, now))).1
+    }
+
     /// What the API shows.
-    pub(super) fn status(&self) -> VotingStatus {
+    pub(super) fn status<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> VotingStatus {
+        let council_since = self.note_council(now, node);
         let Self { new_id, not_founding, constants, .. } = *self;
         let founding_claim = self.claim.entry.founder;
         let founding_awaits = match self.bootstrap {
@@ -312,7 +323,15 @@ impl Voting {
             _ => "",
         };
         let disk = self.trouble();
-        VotingStatus { disk, new_id, founding_claim, not_founding, founding_awaits, constants }
+        VotingStatus {
+            disk,
+            new_id,
+            founding_claim,
+            not_founding,
+            founding_awaits,
+            constants,
+            council_since,
+        }
     }
 
     /// The number of failed writes of the record.
@@ -415,9 +434,14 @@ impl Voting {
     }
 
     /// Handles the last result of `--bootstrap-cmd`. Returns whether the command has to run again at once.
-    pub(super) fn run_claim<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) -> bool {
+    pub(super) fn run_claim<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        council_since: Instant,
+    ) -> bool {
         let had_council = node.knows_council();
-        let is_due = self.claim.advance(now, node);
+        let is_due = self.claim.advance(now, node, council_since);
         if had_council && !node.knows_council() {
             // The founding claim says that the council has ended. So this node may found the next one.
             self.bootstrap = Bootstrap::FoundingClaim;

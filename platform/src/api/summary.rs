@@ -6,7 +6,7 @@ use midge::config::short_name;
 use midge::council::{Constants, NoClaim, Now, Role};
 use midge::limits::VOTERS;
 use midge::node::{FoundError, VoterCounts, VoterStatus};
-use midge::{Address, Leadership, Node, State, TimeWindow, Validity};
+use midge::{Address, Instant, Leadership, Node, State, TimeWindow, Validity};
 
 use super::Api;
 use crate::council_file::{NewId, Trouble};
@@ -76,6 +76,8 @@ pub struct VotingStatus {
     pub founding_awaits: &'static str,
     /// A council that this node founds gets these constants.
     pub constants: Constants,
+    /// When this node learned of its present council.
+    pub council_since: Instant,
 }
 
 impl<const N: usize> Api<'_, N> {
@@ -294,7 +296,7 @@ impl<const N: usize> Summary<'_, N> {
             f.write_str(if has_addresses {
                 ", such as "
             } else {
-                "; the log says why it lacks their addresses"
+                "; the log names those that it could not find, or that are no seeds any more"
             })?;
             return self.write_names(f, &mut seeds);
         }
@@ -312,7 +314,7 @@ impl<const N: usize> Summary<'_, N> {
         write!(
             f,
             "{more}. If the cluster runs at other addresses, join it: midge join HOST. If all its nodes are gone for \
-             good, remove them from --join, and the file `peers` from the state directory"
+             good, remove them from the seeds, and the file `peers` from the state directory"
         )
     }
 

@@ -26,8 +26,8 @@ const CERTIFICATES_PER_CONFIG: u32 = 16;
 enum Topic {
     /// Whether this node leads now.
     Leader,
-    /// For how long the agent has run. The next question is `LeaseLength`.
-    Uptime,
+    /// For how long the agent has known its council. The next question is `LeaseLength`.
+    CouncilAge,
     /// How long a lease is. The next question is `LeadsFor` with a part of this time.
     LeaseLength,
     /// Whether this node leads for this many more milliseconds.
@@ -42,8 +42,8 @@ pub(super) struct Leadership {
     requests: Requests,
     topic: Topic,
     lease_ms: u32,
-    /// The agent has started at this instant, or earlier.
-    agent_started_at: Instant,
+    /// The agent has learned of its council at this instant, or earlier.
+    council_known_since: Instant,
     /// The number of certificates since `lease_ms` was read.
     certificates: u32,
     /// Why no node leads, or an error of the agent; empty if a node leads.
@@ -56,7 +56,7 @@ impl Leadership {
             requests: Requests::new(path),
             topic: Topic::Leader,
             lease_ms: 0,
-            agent_started_at: Instant::ZERO,
+            council_known_since: Instant::ZERO,
             certificates: 0,
             trouble: heapless::String::new(),
         }
@@ -67,7 +67,7 @@ impl Leadership {
         let mut space = [0; REQUEST_BYTES];
         let mut request = start_request(&mut space, "GET /v1/");
         match self.topic {
-            Topic::Uptime => request.push(b"status"),
+            Topic::CouncilAge => request.push(b"status"),
             Topic::LeaseLength => request.push(b"config"),
             Topic::Leader => request.push(b"leader"),
             Topic::Successor => request.push(b"leader?confirm=1"),
@@ -98,7 +98,7 @@ impl Leadership {
     /// node leads. Without any [`Answer`], `midge lead` would give up after 10 s.
     fn handle_refusal(&mut self, body: &mut [u8]) {
         set_trouble(&mut self.trouble, error_text(body));
-        if matches!(self.topic, Topic::Uptime | Topic::LeaseLength) {
+        if matches!(self.topic, Topic::CouncilAge | Topic::LeaseLength) {
             self.topic = Topic::Leader;
         }
     }
@@ -109,9 +109,9 @@ impl Leadership {
             let is_other = is_valid(body) && contains(body, b"\"self\":false,");
             return is_other.then_some(Answer::Lost);
         }
-        if self.topic == Topic::Uptime {
-            if let Some(uptime_ms) = number_after(body, b"\"uptime_ms\":") {
-                self.agent_started_at = now - Duration::from_millis(uptime_ms);
+        if self.topic == Topic::CouncilAge {
+            if let Some(known_ms) = number_after(body, b"\"known_ms\":") {
+                self.council_known_since = now - Duration::from_millis(known_ms);
             }
             self.topic = Topic::LeaseLength;
             self.requests.next = now;
@@ -143,7 +143,7 @@ impl Leadership {
                 return Some(Answer::Held(token, certificate));
             }
             _ if leads => {
-                self.topic = Topic::Uptime;
+                self.topic = Topic::CouncilAge;
                 self.requests.next = now;
                 return None;
             }
@@ -221,10 +221,10 @@ impl Lease for Leadership {
         self.requests.why_no_answer
     }
 
-    /// The agent may belong to a new cluster, which replaces one that ended just before the agent started. No voter
-    /// knows the client leases of that cluster, so its last command may still be ending.
+    /// The council may be new, and replace one that was lost just before its founding. No voter knows the client
+    /// leases of that council, so its last command may still be ending.
     fn earliest_start(&self) -> Instant {
-        self.agent_started_at + Duration::from_millis(self.longest_span_ms().into())
+        self.council_known_since + Duration::from_millis(self.longest_span_ms().into())
     }
 
     fn find_successor(&mut self, now: Instant) -> (bool, Instant) {
@@ -265,7 +265,7 @@ mod tests {
     fn request_asks_for_five_eighths_of_the_lease() {
         let mut leadership = new_leadership();
         assert!(handle_answer(&mut leadership, YES).is_none());
-        assert!(handle_answer(&mut leadership, r#""uptime_ms":1000"#).is_none());
+        assert!(handle_answer(&mut leadership, r#""known_ms":1000"#).is_none());
         assert_eq!(leadership.topic, Topic::LeaseLength);
         assert!(handle_answer(&mut leadership, r#""lease_ms":2000,"promise_ms":3000"#).is_none());
         assert_eq!(leadership.topic, Topic::LeadsFor(1_250));
@@ -278,7 +278,7 @@ mod tests {
     fn agent_that_cannot_tell_the_lease_length_is_asked_who_leads() {
         let mut leadership = new_leadership();
         assert!(handle_answer(&mut leadership, YES).is_none());
-        assert!(handle_answer(&mut leadership, r#""uptime_ms":1000"#).is_none());
+        assert!(handle_answer(&mut leadership, r#""known_ms":1000"#).is_none());
         assert_eq!(leadership.topic, Topic::LeaseLength);
         leadership.handle_refusal(&mut br#"{"error":"no leader","code":"no_leader"}"#.to_vec());
         assert_eq!((leadership.topic, leadership.trouble()), (Topic::Leader, "no leader"));

@@ -264,7 +264,7 @@ impl LeasedCommand {
         let wait = lease.earliest_start().since(now);
         if wait > ELECTION_TIME {
             complain(format_args!(
-                "{} starts in {} s: the agent has just started, and a node of an earlier cluster may need this long \
+                "{} starts in {} s: this cluster may be new, and a node of an earlier one may need this long \
                  to end it",
                 self.command,
                 wait.as_millis() / 1_000

@@ -132,6 +132,8 @@ pub struct Seeds {
     changed: bool,
     /// A source other than [`Source::Peers`] has removed an address since the last [`sync`](Seeds::sync).
     user_removed_some: bool,
+    /// A source has removed a name that had never resolved, since the last [`sync`](Seeds::sync).
+    has_lost_name: bool,
 }
 
 impl Seeds {
@@ -144,6 +146,7 @@ impl Seeds {
         left_out: [0; 2],
         changed: false,
         user_removed_some: false,
+        has_lost_name: false,
     };
 
     /// Adds an address or a name to the list of a source, unless it is there already.
@@ -191,6 +194,11 @@ impl Seeds {
     /// Whether the list of a source is still missing.
     pub fn is_waiting(&self) -> bool {
         self.awaited != 0
+    }
+
+    /// Whether the list of this source is still missing.
+    pub(crate) const fn awaits(&self, source: Source) -> bool {
+        self.awaited & bit(source) != 0
     }
 
     /// Replaces the list of a source. The text has the format of `--join-file`, see `docs/operations.md`. If all lines
@@ -246,6 +254,9 @@ impl Seeds {
         if !core::mem::take(&mut self.changed) {
             return;
         }
+        if core::mem::take(&mut self.has_lost_name) {
+            node.note_lost_seed();
+        }
         node.set_seeking(now, self.awaited != 0 || self.has_unresolved());
         let is_found = |seed: &Address| self.found.iter().any(|found| found.address == *seed);
         // If only remembered members are dropped, the user has changed nothing. So the log reports them at `debug`.
@@ -255,24 +266,13 @@ impl Seeds {
             node.drop_seed(seed);
             say(level, format_args!("seed={seed} note=\"no longer a seed\""));
         }
-        // The node contacts its first seeds most often, so remembered members (`is_peer`) have to come last. If a seed
-        // from another source would stand behind a remembered member, all remembered members are dropped here, and
-        // added again below.
         let is_peer = |seed: &Address| {
             let mut sources = self.found.iter().filter(|found| found.address == *seed);
             sources.all(|found| found.source == Source::Peers)
         };
-        let is_behind_peers = |seed: &Address| {
-            let mut others = node.seeds().iter().take_while(|other| *other != seed);
-            others.any(is_peer)
-        };
-        let is_late = |found: &Found| !is_peer(&found.address) && is_behind_peers(&found.address);
-        if self.found.iter().any(|found| is_late(found) && !is_own(found)) {
-            while let Some(peer) = node.seeds().iter().find(|seed| is_peer(seed)).copied() {
-                node.drop_seed(peer);
-            }
-        }
-        for are_peers in [false, true] {
+        let lists_own =
+            self.found.iter().any(|found| found.source != Source::Peers && is_own(found));
+        let add_seeds = |node: &mut Node<N>, are_peers: bool| {
             for found @ Found { address, .. } in &self.found {
                 let is_new = !node.seeds().contains(address) && !is_own(found);
                 if is_new && is_peer(address) == are_peers {
@@ -280,10 +280,18 @@ impl Seeds {
                     let _ = node.join(now, *address);
                 }
             }
+            node.describe_seeds(&is_peer, lists_own);
+        };
+        add_seeds(node, false);
+        // The node contacts its first seeds most often, so remembered members (`is_peer`) have to come last. If a seed
+        // from another source stands behind one of them, all of them are dropped and added again. The node knows the
+        // other seeds by now, so a founder does not count these members as lost seeds.
+        if node.seeds().iter().skip_while(|seed| !is_peer(seed)).any(|seed| !is_peer(seed)) {
+            while let Some(peer) = node.seeds().iter().find(|seed| is_peer(seed)).copied() {
+                node.drop_seed(peer);
+            }
         }
-        let lists_own =
-            self.found.iter().any(|found| found.source != Source::Peers && is_own(found));
-        node.describe_seeds(&is_peer, lists_own);
+        add_seeds(node, true);
     }
 
     /// Makes the next [`sync`](Self::sync) give all seeds to the node again. Call this after the node has started with
@@ -451,8 +459,8 @@ impl Seeds {
     }
 
     fn remove_name(&mut self, at: usize) {
-        let Name { source, number, .. } = self.names[at];
-        self.names.swap_remove(at);
+        let Name { source, number, resolved, .. } = self.names.swap_remove(at);
+        self.has_lost_name |= !resolved;
         self.mark_unseen(source, number);
         self.remove_unseen(source, number);
     }

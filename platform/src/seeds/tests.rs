@@ -5,6 +5,7 @@ use std::boxed::Box;
 use std::collections::BTreeSet;
 use std::string::ToString;
 
+use midge::council::Constants;
 use midge::{Address, Config, Instant, Node};
 
 use super::*;
@@ -463,4 +464,15 @@ fn name_that_leads_to_a_member_makes_room_for_another_one() {
     agent.seeds.make_room(another, &|seed| seed == address(3));
     assert_eq!(agent.add(Source::Request, "another.example"), Ok(()));
     assert!(agent.sync().is_empty());
+}
+
+#[test]
+fn founder_waits_for_a_name_that_is_removed_before_it_has_resolved() {
+    let mut agent = Agent::new();
+    agent.node.found(Instant::ZERO, Constants::DEFAULT).unwrap();
+    for list in ["seed.example.com", ""] {
+        agent.seeds.set_lines(Source::File, list.as_bytes());
+        agent.sync();
+    }
+    assert!(agent.node.status().joined && agent.node.awaited_seeds().is_some());
 }

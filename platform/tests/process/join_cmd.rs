@@ -144,3 +144,46 @@ fn agents_run_the_command_at_different_times() {
     let delays: Vec<_> = delays.collect();
     assert!(delays.iter().any(|ms| *ms > 200), "{delays:?}");
 }
+
+/// All voters restart at other addresses. At first, the command still prints the old ones.
+#[test]
+fn voters_without_a_leader_run_the_command_again_soon() {
+    let directory = Directory::new();
+    let (list, runs) = (directory.path("list"), directory.path("runs"));
+    let join = format!("--join-cmd=sh -c 'cat {}; echo >>{}'", list.display(), runs.display());
+    let list_agents = |council: &Council| {
+        let addresses: Vec<_> = council.agents.iter().map(Agent::addr).collect();
+        fs::write(&list, addresses.join("\n")).unwrap();
+    };
+    fs::write(&list, "").unwrap();
+    let mut council = Council::found(3, &["--state-dir=STATE", "--keep-vote", &join]);
+    list_agents(&council);
+    let first = council.leader_after(0);
+    council.agents.iter_mut().for_each(Agent::crash);
+    fs::write(&runs, "").unwrap();
+    council.move_all();
+    eventually("the agents have run the command", || {
+        let count = fs::read(&runs).unwrap().len();
+        if count >= 3 { Ok(()) } else { Err(format!("{count} runs")) }
+    });
+    list_agents(&council);
+    eventually("the voters elect a leader", || {
+        let answer = council.agents[0].get("/v1/leader?confirm=1")?;
+        let is_new = answer["valid"] == "yes" && answer["token"].as_u64() > Some(first.token);
+        if is_new { Ok(()) } else { Err(answer.to_string()) }
+    });
+}
+
+/// The members that a node finds without the command may have missed a forced recovery.
+#[test]
+fn restarted_voter_runs_the_command_although_it_finds_its_council() {
+    let directory = Directory::new();
+    let ran = directory.path("ran");
+    let join = format!("--join-cmd=sh -c 'touch {}-$MIDGE_EVENT_ID'", ran.display());
+    let mut council = Council::found(3, &["--state-dir=STATE", &join]);
+    let id = council.agents[1].get("/v1/status").unwrap()["id"].take();
+    let marker = directory.path(&format!("ran-{}", id.as_str().unwrap()));
+    eventually("the command has run", || fs::remove_file(&marker).map_err(|it| it.to_string()));
+    council.restart(&[1]);
+    eventually("it runs again", || fs::remove_file(&marker).map_err(|it| it.to_string()));
+}

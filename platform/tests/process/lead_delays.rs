@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 
-use crate::electing::Council;
+use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Directory, Running, eventually, skip, stderr, stdout};
 use crate::lead::{child_of, with_cgroups};
 use crate::lead_status::{council_of_one, lead, pid_of, running, shell};
@@ -113,18 +113,21 @@ fn lead_asks_again_after_a_missed_renewal_during_the_start_delay() {
     assert_eq!(output, "started\n");
 }
 
-/// The only node of a cluster hangs, and a new node founds another cluster, in which it leads after 5 s. The old command
-/// ignores SIGTERM, and holds a file lock until it is killed, about 8 s later.
+/// The only node of a cluster hangs. Then a node that has long waited for its seed founds another cluster. The old
+/// command ignores SIGTERM, and holds a file lock until it is killed, about 8 s later.
 #[test]
 fn command_of_a_new_cluster_waits_until_that_of_a_lost_cluster_has_ended() {
-    let found = || Council::found(1, &["--state-dir=STATE", "--lease=16000"]);
+    let (options, hosts) = (["--state-dir=STATE", "--lease=16000"], hosts(2));
+    let join = format!("--join={}", hosts[1]);
+    let founder = [&options[..], &["--bootstrap", &join]].concat();
+    let mut new = Council::start(voters_at(&hosts[..1], &founder));
     let directory = Directory::new();
     let file = directory.path("lock").display().to_string();
-    let lost = found();
+    let lost = Council::found(1, &options);
     let stubborn = format!("trap '' TERM; exec 9>{file}; flock 9; echo ready; exec sleep 60");
     let _old = running(&lost.agents[0], &stubborn);
     lost.agents[0].signal(Signal::SIGSTOP);
-    let new = found();
+    new.join(voters_at(&hosts[1..], &options));
     let output = lead(&new.agents[0], &["--", "flock", "--nonblock", &file, "true"]).output();
     assert_eq!(output.unwrap().status.code(), Some(0), "the old command still holds the lock");
 }

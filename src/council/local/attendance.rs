@@ -37,6 +37,11 @@ impl Attendance {
 
     /// Whether the council may have ended since this node last knew a leader.
     pub(crate) fn may_have_missed_the_end(&self, now: Instant, constants: &Constants) -> bool {
-        self.led_at.is_none_or(|at| now.since(at) >= constants.promise() + SHORT_ABSENCE)
+        self.led_at.is_none() || self.has_been_away(now, constants)
+    }
+
+    /// Whether this node has known a leader, but so long ago that a recovered council may have another one by now.
+    pub(crate) fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
+        self.led_at.is_some_and(|at| now.since(at) >= constants.promise() + SHORT_ABSENCE)
     }
 }

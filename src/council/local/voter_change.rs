@@ -135,6 +135,8 @@ pub(crate) struct FailedLearners {
     timed_out_at: Instant,
     /// When one of them last said that it could not vote now. Zero if none did.
     declined_at: Instant,
+    /// One of them has not answered at all, so it may be cut off from this leader.
+    has_silent: bool,
 }
 
 impl FailedLearners {
@@ -145,6 +147,7 @@ impl FailedLearners {
         until: Instant::ZERO,
         timed_out_at: Instant::ZERO,
         declined_at: Instant::ZERO,
+        has_silent: false,
     };
 
     /// Adds learners that have failed. They and all earlier ones are remembered until `until` at least.
@@ -180,6 +183,15 @@ impl FailedLearners {
     /// Whether any of them took too long, after `since`.
     pub(crate) fn have_timed_out(&self, now: Instant, since: Instant) -> bool {
         !self.is_empty(now) && self.timed_out_at > since
+    }
+
+    /// Notes that a learner has failed without any answer. Call this after [`add`](Self::add).
+    pub(crate) const fn note_silent(&mut self) {
+        self.has_silent = true;
+    }
+
+    pub(crate) fn include_silent(&self, now: Instant) -> bool {
+        !self.is_empty(now) && self.has_silent
     }
 
     /// Notes that a learner has failed because it could not vote now. Call this after [`add`](Self::add).

@@ -27,7 +27,10 @@ fn candidate_begins_to_wait_for_votes_when_its_own_vote_is_durable() {
     cluster.run(9_000);
     assert_eq!((cluster.role(2), cluster.node(2).record().term), (Role::Candidate, term));
     cluster.slow_disks.clear();
-    assert!(cluster.run_until_led_by(&[2]) < 10);
+    cluster.run(9);
+    assert_eq!((cluster.role(2), cluster.node(2).committed().term), (Role::Leader, term));
+    // After so long a time without a leader, the node leaves 1.5 s for the news of a forced recovery.
+    assert!(cluster.run_until_led_by(&[2]) <= 1_500);
     assert_eq!(cluster.node(2).record().term, term);
 }
 

@@ -203,3 +203,18 @@ fn distant_new_leader_stops_waiting_for_a_voter_that_has_answered_once() {
         assert!(cluster.leader().is_some(), "{write_secs} s, {after_ms} ms");
     }
 }
+
+/// The members that stay are too distant to vote together with the present voters.
+#[test]
+fn voters_that_leave_hand_their_votes_to_a_distant_member_in_time() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(6_000);
+    for host in 4..=6 {
+        cluster.distant.push((host, Duration::from_millis(200)));
+        cluster.start(host, None);
+    }
+    cluster.run(5_000);
+    cluster.hosts[..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run_and_exit(25_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader().is_some()), (3, true));
+}

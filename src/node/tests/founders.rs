@@ -552,3 +552,32 @@ fn listed_founders_with_slow_disks_elect_a_leader_soon_after_an_outage() {
         }
     }
 }
+
+/// The founder has met nobody yet. Its driver drops its seeds, or gives up their names.
+#[test]
+fn lone_founder_waits_a_minute_after_it_has_lost_its_seeds() {
+    for found in [found_alone, found_with_list_of_itself] {
+        for has_address in [true, false] {
+            let mut cluster = Cluster::new();
+            cluster.start(1, None);
+            let node = &mut cluster.hosts[0].node;
+            node.set_seeking(cluster.now, !has_address);
+            if has_address {
+                node.join(cluster.now, address(2)).unwrap();
+            }
+            found(node, cluster.now);
+            cluster.run(100_000);
+            let node = &mut cluster.hosts[0].node;
+            if has_address {
+                node.drop_seed(address(2));
+            } else {
+                node.note_lost_seed();
+                node.set_seeking(cluster.now, false);
+            }
+            cluster.run(59_000);
+            assert_eq!(cluster.leader(), None);
+            cluster.run(4_000);
+            assert_eq!(cluster.leader(), Some(0));
+        }
+    }
+}

@@ -507,3 +507,61 @@ fn tokens_do_not_fall_when_the_lost_voters_meet_a_member_of_the_recovered_counci
     }
     cluster.expect_greater_terms(last);
 }
+
+/// Two of three voters are cut off, or their processes are stopped, for long enough for a recovery. They return without
+/// a restart. They reach each other at once, and the recovered council a little later.
+#[test]
+fn voters_that_were_away_leave_time_for_the_news_of_a_recovery() {
+    for (run, is_stopped) in (0..6).flat_map(|run| [(run, false), (run, true)]) {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 2);
+        cluster.run(10_000);
+        let mut stopped = List::new();
+        if is_stopped {
+            // The last heartbeat waits in the socket of the stopped follower.
+            cluster.distant = [(2, Duration::from_millis(300))].to_vec();
+            cluster.run(1_000);
+            stopped.extend(cluster.hosts.drain(..2));
+        } else {
+            cluster.hosts[..2].iter_mut().for_each(|host| host.cut = true);
+        }
+        let waiting = core::mem::take(&mut cluster.travelling);
+        cluster.distant.clear();
+        cluster.run(30_000);
+        let (recovered, now) = (cluster.position(3), cluster.now);
+        cluster.hosts[recovered].node.recover(now).unwrap();
+        cluster.run(30_000);
+        cluster.hosts.extend(stopped);
+        cluster.travelling.extend(waiting);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.distant = [(3, Duration::from_millis(100))].to_vec();
+        for _ in 0..500 {
+            cluster.run(10);
+            assert_eq!(cluster.leader(), Some(recovered), "run {run}, {is_stopped}");
+        }
+    }
+}
+
+/// The restarted voters know only each other, until their drivers have found the present members after nearly 5 s.
+#[test]
+fn restarted_voters_leave_their_drivers_time_to_find_a_recovered_council() {
+    let (mut cluster, lost) = recovered_without_two_voters(2);
+    cluster.walls = [[1, 3], [2, 3]].to_vec();
+    for (host, lost) in (1..).zip(lost) {
+        let at = cluster.start(host, lost.disk.as_ref());
+        cluster.hosts[at].node.set_seeking(cluster.now, true);
+    }
+    for ms in (0..12_000).step_by(100) {
+        if ms == 4_900 {
+            cluster.walls.clear();
+        }
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+#[test]
+fn waiting_for_the_news_of_a_recovery_is_needed() {
+    assert_needed(Rule::AwaitNews, voters_that_were_away_leave_time_for_the_news_of_a_recovery);
+    let test = restarted_voters_leave_their_drivers_time_to_find_a_recovered_council;
+    assert_needed(Rule::AwaitNews, test);
+}

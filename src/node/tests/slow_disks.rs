@@ -297,3 +297,38 @@ fn leader_keeps_its_lease_while_slow_disks_store_a_longer_promise() {
         assert_eq!(host.disk.as_ref().unwrap().state.constants.promise_ms, 7_500);
     }
 }
+
+/// The new lease has longer intervals than the old one lasts.
+#[test]
+fn leader_keeps_its_lease_while_slow_disks_store_a_much_longer_one() {
+    let mut cluster = five_nodes();
+    let longer = Constants::of_lease(60_000);
+    let promise = Constants { promise_ms: longer.promise_ms, ..Constants::of_lease(1_000) };
+    cluster.ask(0, LeaderRequest::Change(promise));
+    cluster.run(70_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Change(longer)).unwrap();
+    for _ in 0..500 {
+        cluster.run(10);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+    assert_eq!(cluster.hosts[0].disk.as_ref().unwrap().state.constants, longer);
+}
+
+#[test]
+fn voters_that_leave_wait_as_long_as_slow_disks_make_progress() {
+    for write_secs in [4, 7, 9] {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 5);
+        cluster.run(10_000);
+        let voters = cluster.voters(0);
+        for host in &mut cluster.hosts {
+            host.write_time = Duration::from_secs(write_secs);
+            if voters.contains(&host.address.octets()[15]) {
+                host.node.leave(cluster.now);
+            }
+        }
+        cluster.run_and_exit(240_000);
+        assert_eq!(cluster.hosts.len(), 3);
+        assert!(cluster.leader().is_some(), "{write_secs} s");
+    }
+}

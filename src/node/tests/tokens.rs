@@ -418,5 +418,6 @@ fn recovery_is_refused_if_tokens_cannot_rise_any_more() {
     cluster.hosts.clear();
     cluster.start(2, Some(&record));
     cluster.run(5_000);
+    assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Err(RecoverError::Unknown));
     assert_eq!(cluster.hosts[0].node.recover(cluster.now), Err(RecoverError::Unknown));
 }

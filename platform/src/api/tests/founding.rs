@@ -34,7 +34,7 @@ fn founder_names_the_seeds_that_it_waits_for() {
     world.run_ms(20_000);
     let why = "no council: it is founded when a seed answers: 10.0.0.6:6434, 10.0.0.7:6434, 10.0.0.8:6434, .... If \
                the cluster runs at other addresses, join it: midge join HOST. If all its nodes are gone for good, \
-               remove them from --join, and the file `peers` from the state directory";
+               remove them from the seeds, and the file `peers` from the state directory";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], why);
 }
 
