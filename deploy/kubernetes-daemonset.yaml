@@ -51,7 +51,7 @@ spec:
       labels: {app: midge}
     spec:
       serviceAccountName: midge
-      terminationGracePeriodSeconds: 45 # a voter that leaves waits up to 30 s until another one has replaced it
+      terminationGracePeriodSeconds: 200 # with slow disks, a voter that leaves waits up to 3 minutes for its replacement
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       securityContext:

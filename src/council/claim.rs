@@ -26,7 +26,8 @@ impl Council {
         }
         let has_to_wait =
             self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        if has_to_wait || self.leadership.end_check_until().is_some() {
+        if has_to_wait || self.awaits_news(now.mono) || self.leadership.end_check_until().is_some()
+        {
             return Err(NoClaim::Waiting);
         }
         let end = self.lease_end();
@@ -42,7 +43,8 @@ impl Council {
     pub fn claim_starts_at(&self, now: &Now) -> Option<Instant> {
         let waits = self.claim(now) == Err(NoClaim::Waiting);
         let leases_end_at = self.leadership.lease.earlier_end_at(&self.usable(now));
-        waits.then(|| leases_end_at.max(self.leadership.end_check_until().unwrap_or(Instant::ZERO)))
+        let checked_at = self.leadership.end_check_until().unwrap_or(Instant::ZERO);
+        waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
     }
 
     /// Grants a client lease: a client may rely on this leader for `for_ms` milliseconds, and a successor waits until

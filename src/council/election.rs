@@ -76,6 +76,9 @@ impl Council {
             self.stop_giving_way(now);
         }
         let granted = self.would_vote(now, message, version, false) && self.is_durable();
+        if granted {
+            self.avoid_split_vote(now, message.from.id);
+        }
         let own_term = self.record.term;
         let may_have_missed_vote = self.record.voted_for == message.from.id
             && message.term == own_term.next()
@@ -86,6 +89,18 @@ impl Council {
         }
         let term = if granted { message.term } else { own_term };
         self.reply(message, term, Answer::PreVote(granted));
+    }
+
+    /// If two nodes begin to ask for pre-votes at the same time, both would become candidates, and each disk would have
+    /// to store another term. So the one with the lesser id skips this round. It skips no later one, because the `other`
+    /// node may be unable to win.
+    fn avoid_split_vote(&mut self, now: &Now, other: u64) {
+        let interval = self.record.state.constants.resend_interval();
+        let has_just_begun = self.role == Role::PreCandidate
+            && now.mono.since(self.election.asking_since()) < interval;
+        if has_just_begun && self.settings.me.id < other && !self.is_founding() {
+            self.election.delay_until(now.mono + interval);
+        }
     }
 
     /// Handles a voter's answer to a request for a pre-vote. If the voter refuses, the message contains the voter's own

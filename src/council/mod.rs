@@ -119,7 +119,8 @@ pub enum NoClaim {
     Released,
     /// The first version of its term is not committed yet.
     NotCommitted,
-    /// The leases of earlier leaders may not be over yet, or its driver may still find out that the council has ended.
+    /// The leases of earlier leaders may not be over yet, or it may still find out that the council has ended, or was
+    /// recovered by force.
     Waiting,
     /// It has no valid lease, because no quorum has acknowledged its latest heartbeats.
     NotAcknowledged,

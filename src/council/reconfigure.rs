@@ -44,7 +44,13 @@ impl Council {
         if are_same_voters(configuration.old_set(), target) {
             return Ok(());
         }
-        let until = now.mono + self.record.state.constants.change_timeout();
+        // Gossip may change the target again and again. A learner that stays in it must still time out.
+        let keeps_learner = self.awaits_learners() && self.learners().any(|it| target.contains(it));
+        let until = if keeps_learner && self.is_change_urgent() {
+            self.change.poll_timeout()
+        } else {
+            now.mono + self.record.state.constants.change_timeout()
+        };
         self.change = VoterChange::learning(target.clone(), until);
         self.update_peers();
         self.repeat_heartbeat(now);
@@ -289,7 +295,7 @@ impl Council {
     }
 
     /// The nodes that are about to become voters.
-    fn learners(&self) -> impl Iterator<Item = &Voter> {
+    pub(crate) fn learners(&self) -> impl Iterator<Item = &Voter> {
         let configuration = &self.record.state.configuration;
         self.change.target().iter().filter(|voter| !configuration.contains(voter.id))
     }

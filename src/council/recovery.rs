@@ -1,10 +1,10 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::promise::{NO_TRUE_TIME, Promise};
+use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
     Configuration, Constants, Council, LostCouncil, NOBODY, NoClaim, Now, PROMISE_MS_MAX, Record,
-    Rule, Term, Version,
+    Role, Rule, Term, Version,
 };
 use crate::time::{Duration, Instant};
 
@@ -16,6 +16,9 @@ const PROMISE_MS_MIN: u32 = 1_500;
 /// lease may be as long as the longest promise. So the leader of this council waits for that promise and this many
 /// milliseconds more.
 const NEWS_MS: u32 = 500;
+
+/// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
+const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
 
 /// How long a leader waits for another council whose longest promise is `promise_ms`, in milliseconds.
 fn wait_ms(promise_ms: u32) -> u32 {
@@ -137,19 +140,36 @@ impl Council {
         }
     }
 
-    /// This node may be about to hear that its council was recovered by force while it was away. So no leader that it
-    /// helps to elect leads within [`PROMISE_MS_MIN`], or within the longest promise if that is shorter. This includes
-    /// the node itself if it is elected, but does not lead yet.
+    /// Call this when the leader has learned what gossip says of the voters. An elected node that is cut off before its first commit stays
+    /// elected for a while, which may be long enough for a recovery.
+    pub(super) fn wait_for_news_if_cut_off(&mut self, now: &Now) {
+        let is_there = |id| self.peers.get(id).is_none_or(|peer| !peer.gossip.seems_dead);
+        if !self.has_committed_in_term() && !self.has_quorum(&is_there) {
+            self.wait_for_news(now);
+        }
+    }
+
+    /// This node may be about to hear that its council was recovered by force while it was away. So it does not begin
+    /// to lead within [`NEWS_TIME`]. A node that already leads goes on.
     pub(crate) fn wait_for_news(&mut self, now: &Now) {
-        if !self.has_council() || !self.follows(Rule::AwaitNews) {
-            return;
+        let has_begun = self.role == Role::Leader && !self.is_about_to_lead(now);
+        if self.has_council() && !has_begun && self.follows(Rule::AwaitNews) {
+            self.attendance.await_news(now.mono + NEWS_TIME);
         }
-        let span = Duration::from_millis(PROMISE_MS_MIN.min(self.limits().promise_ms).into());
-        let promise = Promise { true_ns: NO_TRUE_TIME, until: now.mono + span };
-        self.promises.add_earlier(promise);
-        if matches!(self.claim(now), Err(NoClaim::NotCommitted | NoClaim::Waiting)) {
-            self.leadership.lease.wait_for(promise);
-        }
+    }
+
+    pub(crate) fn awaits_news(&self, now: Instant) -> bool {
+        now < self.attendance.news_until()
+    }
+
+    fn is_about_to_lead(&self, now: &Now) -> bool {
+        matches!(self.claim(now), Err(NoClaim::NotCommitted | NoClaim::Waiting))
+    }
+
+    /// When this node was elected, if it has been away before, and does not lead yet.
+    pub(crate) fn returned_at(&self, now: &Now) -> Option<Instant> {
+        self.elected_at()
+            .filter(|at| self.attendance.news_until() > *at && self.is_about_to_lead(now))
     }
 
     /// This leader does not claim to lead before the longest promise from now has ended.

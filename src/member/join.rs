@@ -95,16 +95,8 @@ impl<const N: usize> Swim<N> {
         let failed = self.table.next_failed(self.joining.last_turn);
         let seed_first = self.random.rng.below(2) == 0 || failed.is_none();
         // Call `next_lost_seed` only to send a hello to its result, because the next call returns another seed.
-        let mut to = if seed_first { self.next_lost_seed() } else { None };
-        if to.is_none()
-            && let Some(slot) = failed
-        {
-            // Failed members take turns, from the newest failure to the oldest, and then from the newest again.
-            let address = self.row(slot).address;
-            (self.joining.last_turn, self.joining.last_contacted) = (failed, address);
-            to = Some(address);
-        }
-        let Some(to) = to else { return };
+        let seed = if seed_first { self.next_lost_seed() } else { None };
+        let Some(to) = seed.or_else(|| self.next_failed_member()) else { return };
         self.send_first_hello(&to);
         self.send_hellos_to_first_seeds(Some(&to));
     }
@@ -138,6 +130,22 @@ impl<const N: usize> Swim<N> {
                 }
             }
         }
+    }
+
+    /// Sends a hello to the next seed that is not a live member, and one to the next failed member.
+    pub(crate) fn contact_next_lost(&mut self, now: Instant) {
+        self.now = now;
+        for to in [self.next_lost_seed(), self.next_failed_member()].into_iter().flatten() {
+            self.send_first_hello(&to);
+        }
+    }
+
+    /// Failed members take turns, from the newest failure to the oldest, and then from the newest again.
+    fn next_failed_member(&mut self) -> Option<Address> {
+        let slot = self.table.next_failed(self.joining.last_turn)?;
+        let address = self.row(slot).address;
+        (self.joining.last_turn, self.joining.last_contacted) = (Some(slot), address);
+        Some(address)
     }
 
     /// Returns the next seed that is not a live member.

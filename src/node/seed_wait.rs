@@ -1,7 +1,6 @@
 //! A founder waits for its seeds, even if it has met other members. These may be as new as the founder, while the seeds
-//! have a council, and still boot or are cut off. A leader that has just started waits for its driver's seeds, too.
+//! have a council, and still boot or are cut off.
 
-use super::founding::DISCOVERY_TIME;
 use super::protocols::Protocols;
 use crate::council::Rule;
 use crate::time::{Duration, Instant};
@@ -39,13 +38,6 @@ impl<const N: usize> Protocols<N> {
     /// Whether this node is alone, and has seeds or looks for some. It founds nothing until one of them answers.
     fn needs_an_answer(&self) -> bool {
         !self.swim.has_joined() && !self.swim.have_seeds_left()
-    }
-
-    /// Whether this node has just started with a council, and its driver still looks for seeds.
-    pub(super) fn expects_seeds(&self, now: Instant) -> bool {
-        self.swim.is_seeking()
-            && !self.council.has_founded_alone()
-            && now.since(self.clock.awake_since) < DISCOVERY_TIME
     }
 
     /// Notes that the driver has given up a seed that has never answered.

@@ -16,6 +16,8 @@ const VOTER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the leader sends a hello to seeds that are not live members. Without a hello, a new machine at the address
 /// of a seed could found a second council.
 const SEED_INTERVAL: Duration = Duration::from_secs(1);
+/// An elected node that waits for the news of a recovery asks lost nodes this often.
+const NEWS_INTERVAL: Duration = Duration::from_millis(100);
 /// A node that founds a council or shuts down checks this often whether it can go on.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A node whose tasks run this much later than planned was paused. It may have missed datagrams.
@@ -95,11 +97,10 @@ impl Tasks {
                 protocols.swim.contact_first_seeds(now);
             }
             next_run = next_run.min(now + VOTER_CHECK_INTERVAL).min(self.contact_seeds_at);
-            if protocols.expects_seeds(now) {
-                // These seeds may belong to a recovered council.
-                let clocks = protocols.clocks(now);
-                protocols.council.wait_for_news(&clocks);
-                next_run = next_run.min(now + RETRY_INTERVAL);
+            if protocols.council.awaits_news(now) {
+                // Any of these nodes may belong to a recovered council.
+                protocols.swim.contact_next_lost(now);
+                next_run = next_run.min(now + NEWS_INTERVAL);
             }
         }
         // If this node has taken over the address of a lost voter, it tells the other voters that it is not that voter.

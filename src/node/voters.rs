@@ -45,13 +45,13 @@ pub(super) fn possible_voter<const N: usize>(
         is_alive && voter.id != NOBODY
     };
     // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
-    // to wait until the leader forgets that failure.
-    let has_returned =
-        is_alive && since > council.last_failed_learner_at() && council.is_any_voter_leaving();
+    // to wait until the leader forgets that failure. A member that is not alive may still return.
+    let may_be_back =
+        !is_alive || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
     let is_unfit = member.own && is_leaving
         || member.state == State::Left
         || id_conflicts.contains(voter.id)
-        || !votes && !has_returned && council.has_failed_to_join(now, voter.id)
+        || !votes && !may_be_back && council.has_failed_to_join(now, voter.id)
         || peer.is_some_and(|peer| peer.resigns);
     PossibleVoter {
         voter,
@@ -107,7 +107,7 @@ pub(super) fn update_voters<const N: usize>(
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
     let Protocols { council, swim, .. } = protocols;
-    council.note_gossip(|voter| Gossip {
+    council.note_gossip(&clocks, |voter| Gossip {
         seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
         lacks_locks: swim.lacks_locks(voter.address),
     });
@@ -201,12 +201,20 @@ impl<const N: usize> Review<'_, N> {
             return Some(Step::Transfer(successor));
         }
         let needs_successor =
-            self.is_leaving && self.is_only_voter() && !self.protocols.council.awaits_learners();
+            self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
         match self.next_voters() {
             Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
             Some(next) => Some(Step::Change(next)),
             None => needs_successor.then_some(Step::RetryLearners),
         }
+    }
+
+    /// Whether the leader waits for a learner that is still there, and has not declined.
+    fn has_hopeful_learner(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let is_hopeful =
+            |it: &Voter| is_live(swim, it) && !council.has_failed_to_join(self.now, it.id);
+        council.awaits_learners() && council.learners().any(is_hopeful)
     }
 
     /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
@@ -220,7 +228,10 @@ impl<const N: usize> Review<'_, N> {
             member.is_live() && !resigns && !must_not_vote(member)
         };
         let is_reached = |member: &Member<'_>| {
-            member.state == State::Alive && council.have_failed_learners_answered(self.now)
+            let is_voter = council.record().state.configuration.contains(member.id);
+            !is_voter
+                && member.state == State::Alive
+                && council.have_failed_learners_answered(self.now)
         };
         let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
         would_be_alone

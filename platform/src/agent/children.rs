@@ -1,8 +1,7 @@
 //! Runs the programs of the options below, while the agent's loop goes on. At most two run at the same time: the
 //! program of `--on-leader`, and one of the others.
 //!
-//! - `--join-cmd` prints members through which this node can join. It runs until it has succeeded, and again while the
-//!   node is alone, or its council has no leader.
+//! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
 //!   leader, more often at first if there is no council, and when `founding_claim.rs` needs the claim before this node
 //!   leads or leaves.
@@ -19,7 +18,8 @@ use super::claim_entry::Answer;
 use super::command_log::{CommandLog, Failure};
 use super::founding_claim::{Due, Run, RunResult};
 use super::hooks::{self, HookQueue};
-use super::joining::is_alone;
+use super::join_command::JoinCommand;
+use super::pauses::{ASK_PAUSE, JitterBits, doubling_pause, with_jitter};
 use super::publish::Published;
 use super::voting::Voting;
 use super::{PROGRAM, Settings};
@@ -50,26 +50,6 @@ const UNREAD_BYTES: usize = 512;
 /// How much a program may write if it is not a hook.
 pub(super) const OUTPUT_BYTES: usize = 4_096;
 
-/// A random delay of `n` bits is below 2^n microseconds.
-type JitterBits = u32;
-
-/// The pause between two runs of `--join-cmd` or `--bootstrap-cmd`, and its jitter of up to 16.8 s.
-const ASK_PAUSE: (Duration, JitterBits) = (Duration::from_secs(60), 24);
-
-/// The pause between two runs of `--join-cmd` on a founder, and its jitter of up to 2.1 s. A founder waits only a
-/// minute for its seeds.
-const FOUNDER_SEEDS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 21);
-
-/// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
-/// last node of a cluster may be about to give the founding claim back. The first pause is about 2 s, and doubles until
-/// it would exceed [`ASK_PAUSE`].
-fn doubling_pause(earlier_runs: u32) -> (Duration, JitterBits) {
-    match earlier_runs {
-        0..5 => (Duration::from_secs(2 << earlier_runs), 19 + earlier_runs),
-        _ => ASK_PAUSE,
-    }
-}
-
 /// The delay before the first run of `--join-cmd` and `--bootstrap-cmd`, up to 2.1 s. It is random, so nodes that boot
 /// together run these programs at different times.
 const FIRST_JITTER: JitterBits = 21;
@@ -84,13 +64,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Room for the variables of the longest event, and the path of the API.
 pub(super) const VARIABLES_BYTES: usize = 1_280;
-
-fn with_jitter(time: Instant, bits: JitterBits) -> Instant {
-    let mut random = [0; 4];
-    // Without random bytes there is no delay.
-    let _ = os::fill_random(&mut random);
-    time + Duration::from_micros(u64::from(u32::from_ne_bytes(random)) & ((1 << bits) - 1))
-}
 
 /// What the agent runs a program for. If several jobs are due, the first one in this list runs first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,10 +153,7 @@ pub(super) struct Children<'m> {
     log: CommandLog,
     /// How often `--bootstrap-cmd` has run since this node last knew a council.
     runs_without_council: u32,
-    /// How often `--join-cmd` has run in a row while this node had no list from it, or knew no leader.
-    runs_in_doubt: u32,
-    /// `--join-cmd` has printed a valid list at least once.
-    has_listed_seeds: bool,
+    join_command: JoinCommand,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
 }
@@ -193,14 +163,11 @@ impl<'m> Children<'m> {
         settings: &Settings,
         api: SocketPath,
         output: &'m mut [u8; OUTPUT_BYTES],
-        has_vote: bool,
     ) -> Self {
         let soon = with_jitter(os::now(), FIRST_JITTER);
-        // There are few voters, and a leader among them waits for its seeds.
-        let seeds_at = if has_vote { os::now() } else { soon };
         let mut children = Self {
             commands: settings.commands,
-            not_before: [seeds_at, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
+            not_before: [soon, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
             places: [Place::new(Job::Leader), Place::new(Job::Event)],
@@ -210,8 +177,7 @@ impl<'m> Children<'m> {
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
             runs_without_council: 0,
-            runs_in_doubt: 0,
-            has_listed_seeds: false,
+            join_command: JoinCommand::NEW,
             ends_at: None,
         };
         // Reports missing programs before they are needed.
@@ -246,6 +212,10 @@ impl<'m> Children<'m> {
             if job == Job::Publish {
                 // Without this pause, a slow `--publish-cmd` that always fails would never let `--on-event` run.
                 self.not_before[job as usize] = now + RETRY_PAUSE;
+            } else if job == Job::Seeds {
+                // The same holds for a slow `--join-cmd`.
+                let not_before = &mut self.not_before[job as usize];
+                *not_before = (*not_before).max(now + RETRY_PAUSE.scale(1, 2));
             }
             if !outcome.what.is_empty() {
                 // The metrics of hooks count only the programs of `--on-event`.
@@ -259,7 +229,9 @@ impl<'m> Children<'m> {
                 // The node has left or stopped, so it does not need the output.
             } else if job == Job::Seeds {
                 seeds.set_lines(Source::Command, &self.output[..outcome.written]);
-                self.has_listed_seeds = !seeds.awaits(Source::Command);
+                if !seeds.awaits(Source::Command) {
+                    self.join_command.note_list(started_at);
+                }
             } else if job == Job::FoundingClaim {
                 self.read_founding_claim(now, outcome.written, voting);
             }
@@ -288,6 +260,17 @@ impl<'m> Children<'m> {
             let what = "it printed no node id of 16 hexadecimal digits";
             self.log_failure(now, (Job::FoundingClaim, kind), (what, -1), &what);
         }
+    }
+
+    /// Lets `--join-cmd` run as soon as its place is free. Its earlier output may be out of date.
+    pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
+        self.not_before[Job::Seeds as usize] = now;
+        self.join_command.ask_again(now);
+    }
+
+    /// Whether there is a `--join-cmd`, and it still has to print a present list.
+    pub(super) const fn awaits_seeds(&self) -> bool {
+        self.commands[Job::Seeds as usize].is_some() && !self.join_command.has_list()
     }
 
     /// Lets `--bootstrap-cmd` run as soon as its place is free. If this is urgent, another program that has this place
@@ -419,7 +402,8 @@ impl<'m> Children<'m> {
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds if voting.claim.is_urgent() => (false, "", (RETRY_PAUSE, 0)),
                     Job::Seeds => {
-                        let (is_needed, pause) = self.plan_join_cmd(now, node, voting);
+                        let (is_needed, pause) =
+                            self.join_command.plan(now, node, voting.awaits_founders());
                         (is_needed, "seeds", pause)
                     }
                     Job::FoundingClaim => match voting.claim_due(now, node) {
@@ -472,28 +456,6 @@ impl<'m> Children<'m> {
         events.json(record, input);
         input.push(b"\n");
         Some(record.kind.name())
-    }
-
-    /// Whether `--join-cmd` has to run now, and the pause until the next check. The members that this node knows may be
-    /// only a part of the cluster: all of them may be new, or have moved, or have missed a forced recovery.
-    fn plan_join_cmd<const N: usize>(
-        &mut self,
-        now: Instant,
-        node: &Node<N>,
-        voting: &Voting,
-    ) -> (bool, (Duration, JitterBits)) {
-        let is_in_doubt = !self.has_listed_seeds
-            || node.knows_council() && node.leader(now, None).leader.is_none();
-        let is_needed = is_in_doubt || is_alone(&node.status()) || node.awaited_seeds().is_some();
-        let pause = if node.is_founding() || voting.awaits_founders() {
-            FOUNDER_SEEDS_PAUSE
-        } else if is_in_doubt && node.knows_council() {
-            doubling_pause(self.runs_in_doubt)
-        } else {
-            ASK_PAUSE
-        };
-        self.runs_in_doubt = if is_in_doubt { self.runs_in_doubt.saturating_add(1) } else { 0 };
-        (is_needed && !node.is_shutting_down(), pause)
     }
 
     /// When [`advance`](Self::advance) is due. Hooks need no timer, because each event starts a round of the loop.

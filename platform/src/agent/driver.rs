@@ -101,6 +101,8 @@ pub(crate) struct Driver<'s, E> {
     pub(super) leaves_on_sigterm: bool,
     pub(super) asked: Asked,
     pub(super) claim_log: ClaimLog,
+    /// The last value of [`Node::returned_at`].
+    pub(super) returned_at: Instant,
     /// The node has left or stopped. The agent only waits for its programs to end.
     pub(super) has_stopped: bool,
     /// The log has a warning about a member that cannot read the whole name or all tags of this node.
@@ -350,7 +352,16 @@ impl<E: Embedder> Driver<'_, E> {
     fn join(&mut self) -> Result<(), StartError> {
         let awaits_founders = self.voting.awaits_founders();
         let now = os::now();
+        let returned_at = self.node.returned_at(now);
+        if returned_at.is_some_and(|at| core::mem::replace(&mut self.returned_at, at) != at) {
+            // The sources may name a cluster that has replaced this node's own while the node was away.
+            self.joining.reload();
+            self.children.ask_for_seeds_again(now);
+        }
         self.joining.run(now, &self.poll, self.node, awaits_founders);
+        if self.joining.awaits_nameservers() || E::IS_PROCESS && self.children.awaits_seeds() {
+            self.node.wait_for_seeds(now);
+        }
         if let Some(address) = self.joining.choose_better_address(self.node) {
             self.restart_node(address, "the route to other machines is known now")?;
             return self.join();

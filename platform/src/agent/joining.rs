@@ -328,11 +328,15 @@ impl<'s> Joining<'s> {
         let status = node.status();
         let (own, bound) = (status.own.address, self.bound);
         let alone = is_alone(&status);
-        let pace = if node.council().role() == Role::Leader && !self.seeds.has_live_name(node) {
+        let leads = node.council().role() == Role::Leader;
+        let lacks_leader = lacks_leader(now, node);
+        let pace = if leads && !self.seeds.has_live_name(node) {
             // All hosts behind the names may have been replaced at once. The new hosts would found another council
             // within seconds if the leader did not contact them. So the leader looks up the names often.
             Pace::Steady
-        } else if alone || awaits_founders {
+        } else if lacks_leader && node.council().has_vote() {
+            Pace::Voter
+        } else if alone || awaits_founders || lacks_leader || leads {
             Pace::Urgent
         } else {
             Pace::Regular
@@ -403,6 +407,11 @@ impl<'s> Joining<'s> {
         self.state.as_ref().map_or(0, |state| state.errors)
     }
 
+    /// Whether the agent is looking up a name, or nameservers have not answered for one.
+    pub(super) fn awaits_nameservers(&self) -> bool {
+        self.lookup.is_looking() || self.seeds.has_silent_name()
+    }
+
     pub(super) fn reload(&mut self) {
         if let Some(file) = &mut self.file {
             file.refresh();
@@ -414,4 +423,9 @@ impl<'s> Joining<'s> {
 /// Whether the node knows no other live member, or hears from none.
 pub(super) const fn is_alone(status: &Status) -> bool {
     status.isolated || status.alive + status.suspect < 2
+}
+
+/// Whether the node knows a council, but no leader. The other voters may have moved to other addresses.
+pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
+    node.knows_council() && node.leader(now, None).leader.is_none()
 }

@@ -30,6 +30,7 @@ mod former_addresses;
 mod founding_claim;
 mod hooks;
 mod interfaces;
+mod join_command;
 mod join_file;
 mod joining;
 mod key_functions;
@@ -38,6 +39,7 @@ mod memory;
 mod mini;
 mod name_lookup;
 mod networks;
+mod pauses;
 mod publish;
 mod settings;
 mod signals;
@@ -49,7 +51,7 @@ mod voting;
 
 use midge::council::Record;
 use midge::limits::EPOCH_END;
-use midge::{Address, Config, Node};
+use midge::{Address, Config, Instant, Node};
 
 use crate::address::Target;
 use crate::helper;
@@ -158,7 +160,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     }
     log_lines::tcp_listeners(&listeners);
     log_lines::warn_address(&choice, voting.is_durable());
-    let children = Children::new(settings, api, output, node.council().has_vote());
+    let children = Children::new(settings, api, output);
     let clock = ClockWatch::new(&settings.clock);
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(!voting.is_durable());
     Ok(Driver {
@@ -180,6 +182,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
         embedder,
         leaves_on_sigterm,
         asked: Asked::default(),
+        returned_at: Instant::ZERO,
         claim_log: ClaimLog::EMPTY,
         has_stopped: false,
         has_warned_of_truncated_name: false,

@@ -26,9 +26,11 @@ use crate::socket::Socket;
 pub(super) enum Pace {
     /// The pause is [`REFRESH_PAUSE`].
     Regular,
-    /// The node still looks for other nodes, or a name does not resolve. The first pause is [`RETRY_FIRST`]. Each
+    /// The node leads, lacks a leader, or still looks for other nodes; or a name does not resolve. The first pause is [`RETRY_FIRST`]. Each
     /// further one is twice as long, up to [`RETRY_MAX`].
     Urgent,
+    /// This node is a voter without a leader. As with `Urgent`, but the pause grows only up to [`VOTER_RETRY_MAX`].
+    Voter,
     /// This node is the leader, but no name resolves to a member that answers. New machines may have replaced the old
     /// ones. Each pause is [`RETRY_FIRST`].
     Steady,
@@ -36,6 +38,7 @@ pub(super) enum Pace {
 
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(30);
+const VOTER_RETRY_MAX: Duration = Duration::from_secs(8);
 const REFRESH_PAUSE: Duration = Duration::from_secs(300);
 
 /// The longest time for which the first lookup of a name waits for an answer, if other names have to be looked up, too.
@@ -101,9 +104,9 @@ impl<'s> NameLookup<'s> {
         self.name.is_some()
     }
 
-    /// Makes the next [`run`](Self::run) look up all names.
+    /// Makes the next [`run`](Self::run) look up all names. The pauses after that begin with the shortest one again.
     pub(super) fn refresh(&mut self) {
-        self.next_refresh = Instant::ZERO;
+        (self.next_refresh, self.pause) = (Instant::ZERO, RETRY_FIRST);
     }
 
     /// Looks up the names that are due, and reads answers.
@@ -238,6 +241,9 @@ impl<'s> NameLookup<'s> {
         let (pause, next) = match pace {
             Pace::Regular => (REFRESH_PAUSE, RETRY_FIRST),
             Pace::Urgent => (self.pause, self.pause.scale(2, 1).min(RETRY_MAX)),
+            Pace::Voter => {
+                (self.pause.min(VOTER_RETRY_MAX), self.pause.scale(2, 1).min(VOTER_RETRY_MAX))
+            }
             Pace::Steady => {
                 // The pause stays short: if all seeds are replaced, the leader has to find the new machines before they
                 // start another council. The pause needs no random part, because only one node, the leader, has this
@@ -339,6 +345,9 @@ mod tests {
                     assert!(is_about(pause, Duration::from_secs(secs)), "{pause:?} for {secs} s");
                 }
             }
+        }
+        for _ in 0..3 {
+            assert!(is_about(pause(Pace::Voter), VOTER_RETRY_MAX));
         }
         // If the pace becomes faster, a lookup that is already planned comes earlier.
         for (before, pace) in [(Pace::Regular, Pace::Urgent), (Pace::Urgent, Pace::Steady)] {

@@ -365,6 +365,10 @@ impl Seeds {
         self.found.iter().any(|found| found.name != 0 && is_live(found.address))
     }
 
+    pub(crate) fn has_silent_name(&self) -> bool {
+        self.names.iter().any(|name| name.silent)
+    }
+
     pub(crate) fn has_unresolved(&self) -> bool {
         self.unresolved().next().is_some()
     }

@@ -174,6 +174,22 @@ fn voters_without_a_leader_run_the_command_again_soon() {
     });
 }
 
+/// After a restart of all voters, the first lists are out of date. The voters find each other without them.
+#[test]
+fn leader_goes_on_running_the_command() {
+    let directory = Directory::new();
+    let list = directory.path("list");
+    fs::write(&list, "").unwrap();
+    let join = format!("--join-cmd=cat {}", list.display());
+    let mut council = Council::found(3, &["--state-dir=STATE", &join]);
+    let first = council.leader_after(0);
+    council.restart(&[0, 1, 2]);
+    council.leader_after(first.token);
+    let other = Agent::start(&Options::default());
+    fs::write(&list, other.addr()).unwrap();
+    other.wait_for_state(council.agents[0].addr(), "alive");
+}
+
 /// The members that a node finds without the command may have missed a forced recovery.
 #[test]
 fn restarted_voter_runs_the_command_although_it_finds_its_council() {

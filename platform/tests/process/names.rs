@@ -14,6 +14,7 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
 
+use crate::electing::{Council, voter};
 use crate::harness::{
     Agent, Directory, Options, Running, cluster, cluster_with, command, eventually, midge, request,
     skip, stderr, takes_less_than, wait_for_one_view, wait_for_seeds,
@@ -101,6 +102,27 @@ fn leader_whose_only_seed_has_left_finds_the_new_address_of_the_name() {
     nameserver.set(Manner::Honest, &[v4(4)]);
     assert!(seed.client(&["leave"]).status.success());
     leader.wait_for_state(next.addr(), "alive");
+}
+
+/// The other voters may have moved, and only the name leads to them. The voter is not alone, because a member stays.
+#[test]
+fn voter_without_a_leader_looks_up_names_again_soon() {
+    let nameserver = Nameserver::start(Manner::Honest, &[v4(9)]);
+    let moved = Agent::start(&at(v4(8), 0));
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    let founder = council.agents[0].addr().to_string();
+    let joins = |more: &[&str]| Options { join: vec![founder.clone()], ..voter(more) };
+    let name = format!("--join=seeds.midge.test.:{}", moved.port());
+    council.join(vec![
+        joins(&[&name, &nameserver.option()]),
+        joins(&[]),
+        joins(&["--voter=never"]),
+    ]);
+    council.wait_for_voters(3);
+    council.agents[1].wait_for_log(&["event=leader "]);
+    [0, 2].into_iter().for_each(|at| council.agents[at].crash());
+    nameserver.set(Manner::Honest, &[v4(8)]);
+    council.agents[1].wait_for_state(moved.addr(), "alive");
 }
 
 #[test]

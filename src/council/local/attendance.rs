@@ -15,10 +15,13 @@ pub(crate) struct Attendance {
     led_at: Option<Instant>,
     /// When the last disruption was. `None` = a leader has committed a version since then.
     disrupted_at: Option<Instant>,
+    /// This node does not lead before this instant, because news of a recovery may be on its way.
+    news_until: Instant,
 }
 
 impl Attendance {
-    pub(crate) const NONE: Self = Self { led_at: None, disrupted_at: None };
+    pub(crate) const NONE: Self =
+        Self { led_at: None, disrupted_at: None, news_until: Instant::ZERO };
 
     pub(crate) const fn after_disruption(now: Instant) -> Self {
         Self { disrupted_at: Some(now), ..Self::NONE }
@@ -33,6 +36,14 @@ impl Attendance {
         // Heartbeats from before the disruption may arrive right after it, so these do not count.
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         self.led_at = Some(now).filter(|_| self.disrupted_at.is_none());
+    }
+
+    pub(crate) const fn await_news(&mut self, until: Instant) {
+        self.news_until = until;
+    }
+
+    pub(crate) const fn news_until(&self) -> Instant {
+        self.news_until
     }
 
     /// Whether the council may have ended since this node last knew a leader.

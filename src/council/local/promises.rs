@@ -41,11 +41,6 @@ impl KeptPromises {
         self.promises.record(leader, value, earlier, released);
     }
 
-    /// Adds a promise to the earlier leases, for which the next leader waits.
-    pub(crate) fn add_earlier(&mut self, promise: Promise) {
-        self.promises.add_earlier(promise);
-    }
-
     /// Forgets all promises. This is only for tests that break rule 8 on purpose.
     pub(crate) const fn drop_promises(&mut self) {
         self.promises = Promises::NONE;

@@ -140,6 +140,25 @@ fn split_vote_ends_soon() {
 }
 
 #[test]
+fn voters_that_ask_for_pre_votes_at_the_same_time_need_only_one_term() {
+    let mut cluster = Cluster::with_three_voters(3);
+    let term = cluster.node(2).record().term;
+    cluster.cut.extend([1, 2, 3]);
+    cluster.run(3_000);
+    cluster.cut.truncate(1);
+    let now = cluster.now();
+    for id in [2, 3] {
+        cluster.node(id).step_down(&now);
+        cluster.node(id).start_pre_vote(&now);
+    }
+    cluster.deliver_all();
+    assert_eq!(
+        (cluster.node(3).role(), cluster.node(3).record().term),
+        (Role::Leader, term.next())
+    );
+}
+
+#[test]
 fn voter_that_is_cut_off_repeats_its_requests_less_often_after_a_while() {
     let mut cluster = Cluster::with_three_voters(3);
     cluster.cut.push(3);

@@ -513,12 +513,13 @@ fn tokens_do_not_fall_when_the_lost_voters_meet_a_member_of_the_recovered_counci
 #[test]
 fn voters_that_were_away_leave_time_for_the_news_of_a_recovery() {
     for (run, is_stopped) in (0..6).flat_map(|run| [(run, false), (run, true)]) {
-        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 2);
+        let constants = Constants::of_lease(if run < 3 { 1_000 } else { 200 });
+        let mut cluster = Cluster::founded_after(10 * run, constants, 2);
         cluster.run(10_000);
         let mut stopped = List::new();
         if is_stopped {
             // The last heartbeat waits in the socket of the stopped follower.
-            cluster.distant = [(2, Duration::from_millis(300))].to_vec();
+            cluster.distant = [(2, constants.heartbeat())].to_vec();
             cluster.run(1_000);
             stopped.extend(cluster.hosts.drain(..2));
         } else {
@@ -533,27 +534,30 @@ fn voters_that_were_away_leave_time_for_the_news_of_a_recovery() {
         cluster.hosts.extend(stopped);
         cluster.travelling.extend(waiting);
         cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-        cluster.distant = [(3, Duration::from_millis(100))].to_vec();
-        for _ in 0..500 {
+        cluster.walls = [[1, 3], [2, 3]].to_vec();
+        for ms in (0..5_000).step_by(10) {
+            if ms == 900 {
+                cluster.walls.clear();
+            }
             cluster.run(10);
             assert_eq!(cluster.leader(), Some(recovered), "run {run}, {is_stopped}");
         }
     }
 }
 
-/// The restarted voters know only each other, until their drivers have found the present members after nearly 5 s.
+/// The restarted voters know only each other, until their drivers have found the present members after 5.5 s.
 #[test]
 fn restarted_voters_leave_their_drivers_time_to_find_a_recovered_council() {
     let (mut cluster, lost) = recovered_without_two_voters(2);
     cluster.walls = [[1, 3], [2, 3]].to_vec();
     for (host, lost) in (1..).zip(lost) {
-        let at = cluster.start(host, lost.disk.as_ref());
-        cluster.hosts[at].node.set_seeking(cluster.now, true);
+        cluster.start(host, lost.disk.as_ref());
     }
     for ms in (0..12_000).step_by(100) {
-        if ms == 4_900 {
+        if ms == 5_500 {
             cluster.walls.clear();
         }
+        cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
         cluster.run(100);
         assert_eq!(cluster.leader(), Some(0));
     }
@@ -564,4 +568,57 @@ fn waiting_for_the_news_of_a_recovery_is_needed() {
     assert_needed(Rule::AwaitNews, voters_that_were_away_leave_time_for_the_news_of_a_recovery);
     let test = restarted_voters_leave_their_drivers_time_to_find_a_recovered_council;
     assert_needed(Rule::AwaitNews, test);
+}
+
+/// The first seeds of all nodes are gone for good. The voters are cut off, each alone, until after a recovery.
+#[test]
+fn voters_that_were_away_ask_all_seeds_for_news_of_a_recovery() {
+    for run in 0..12 {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 4);
+        for host in &mut cluster.hosts {
+            host.node.drop_seed(address(1));
+            for seed in [21, 22, 23, 1, 2, 3, 4, 5] {
+                host.node.join(cluster.now, address(seed)).unwrap();
+            }
+        }
+        cluster.run(10_000);
+        cluster.lose_voters();
+        cluster.run(40_000);
+        let recovered = cluster.hosts.iter().position(|host| !host.cut).unwrap();
+        cluster.hosts[recovered].node.recover(cluster.now).unwrap();
+        cluster.run(30_000 + 150 * run);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        for _ in 0..500 {
+            cluster.run(10);
+            assert_eq!(cluster.leader(), Some(recovered), "run {run}");
+        }
+    }
+}
+
+/// With a lease of 5 s, the elected node has 25 s for its first commit.
+#[test]
+fn leader_that_was_cut_off_before_its_first_commit_leaves_time_for_news_of_a_recovery() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(5_000), 2);
+    cluster.run(10_000);
+    cluster.start(4, None);
+    cluster.start(5, None);
+    cluster.run(5_000);
+    cluster.remove(0);
+    cluster.distant = [(2, Duration::from_millis(1))].to_vec();
+    let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
+    cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
+    cluster.travelling.clear();
+    cluster.hosts[..2].iter_mut().for_each(|host| host.cut = true);
+    let ms = cluster.run_until("host 4 may recover the council", |cluster| {
+        cluster.hosts[2].node.check_recovery(cluster.now).is_ok()
+    });
+    cluster.hosts[2].node.recover(cluster.now).unwrap();
+    cluster.run(23_000 - ms);
+    assert_eq!(cluster.leader(), Some(2), "recovered after {ms} ms");
+    cluster.distant = [4, 5].map(|host| (host, Duration::from_millis(100))).to_vec();
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    for _ in 0..500 {
+        cluster.run(10);
+        assert_eq!(cluster.leader(), Some(2));
+    }
 }

@@ -344,3 +344,68 @@ fn leader_gives_up_a_transfer_to_a_lost_voter_after_10_s_however_long_the_lease_
         cluster.run_until("it steps down", |it| it.hosts[0].node.council().role() != Role::Leader);
     assert!((9_000..=10_100).contains(&ms), "{ms} ms");
 }
+
+/// The hosts 1 to 3 vote. The hosts 4 and 5 have joined later.
+fn three_voters_and_two_members(run: u64) -> Cluster {
+    let mut cluster = Cluster::founded_after(37 * run, Constants::of_lease(1_000), 2);
+    cluster.distant = (1..=5).map(|host| (host, Duration::from_micros(500))).collect();
+    cluster.run(6_000);
+    for host in 4..=5 {
+        cluster.start(host, None);
+        cluster.run(1_000);
+    }
+    cluster.run(5_000);
+    cluster
+}
+
+impl Cluster {
+    fn let_leave(&mut self, hosts: &[u8]) {
+        for host in hosts {
+            let at = self.position(*host);
+            self.hosts[at].node.leave(self.now);
+        }
+    }
+}
+
+/// Host 5 becomes a voter, but host 2 does not reach it. Host 4 answers host 2 as a learner, and then leaves, too.
+#[test]
+fn leader_that_leaves_lets_another_voter_try_if_it_does_not_reach_the_voter_that_stays() {
+    for run in 0..3 {
+        let mut cluster = three_voters_and_two_members(run);
+        cluster.distant[3].1 = Duration::from_millis(200);
+        cluster.walls.push([2, 5]);
+        cluster.run(2_000);
+        for (hosts, ms) in [(&[1][..], 100), (&[2, 3], 1_000), (&[4], 60_000)] {
+            cluster.let_leave(hosts);
+            cluster.run_and_exit(ms);
+        }
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "run {run}");
+    }
+}
+
+/// The leader suspects the distant host 4 now and then, and chooses other voters each time. Host 5 is always among them.
+#[test]
+fn learner_that_is_out_of_reach_times_out_although_the_chosen_voters_change() {
+    for run in 0..3 {
+        let mut cluster = three_voters_and_two_members(run);
+        cluster.distant[3].1 = Duration::from_millis(100);
+        cluster.walls.push([3, 5]);
+        cluster.run(60_000);
+        cluster.let_leave(&[1, 2, 3]);
+        cluster.run_and_exit(60_000);
+        assert!(cluster.hosts.len() == 2 && cluster.leader().is_some(), "run {run}");
+    }
+}
+
+/// Both members decline, but only the disk of host 5 hangs for good.
+#[test]
+fn only_voter_that_leaves_does_not_wait_for_a_learner_that_has_declined() {
+    for run in 0..3 {
+        let mut cluster = three_voters_and_two_members(run);
+        cluster.hosts[3].write_time = Duration::from_secs(6);
+        cluster.hosts[4].disk_hangs = true;
+        cluster.let_leave(&[1, 2, 3]);
+        cluster.run_and_exit(100_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (2, Some(0)), "run {run}");
+    }
+}

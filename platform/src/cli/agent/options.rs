@@ -127,7 +127,7 @@ const JOINING: &[Opt] = &[
     .set(|settings, _, value| store(&mut settings.join_file, path(value).map(Some))),
     Opt::new("join-cmd CMD",
         text!("program that prints members to join through, one a line, within 30 s; runs at the start, and again \
-               while this node is alone or has lost its leader"),
+               while this node leads, lacks a leader or is alone"),
     )
     .set(|settings, seeds, value| {
         command(settings, Job::Seeds, value)?;
