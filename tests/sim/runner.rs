@@ -255,10 +255,10 @@ fn print_results(name: &str, nodes: usize, results: &Results, real_s: f64) {
     );
 }
 
-/// Runs one seed twice, and checks that both traces are equal. `SIM_SCENARIO` (default `restart`) and `SIM_SEED`
+/// Runs one seed twice, and checks that both traces are equal. `SIM_SCENARIO` (default `council_faults`) and `SIM_SEED`
 /// (default 1) choose the run.
 pub(crate) fn replay(scenarios: &[Scenario]) {
-    let name = std::env::var("SIM_SCENARIO").unwrap_or_else(|_| "restart".into());
+    let name = std::env::var("SIM_SCENARIO").unwrap_or_else(|_| "council_faults".into());
     let scenario = scenarios
         .iter()
         .find(|scenario| scenario.name == name)

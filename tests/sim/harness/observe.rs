@@ -225,6 +225,11 @@ impl World {
 
     /// Handles an event of a node.
     pub(crate) fn take_event(&mut self, process: ProcessId, event: Event) {
+        // A reused node first reports that the leader of its former process is lost. A new one would not.
+        let is_starting = self.processes[process].started == self.now;
+        if is_starting && matches!(event, Event::Leader { address: None, .. }) {
+            return;
+        }
         let name = name(&event);
         *self.events.entry(name).or_default() += 1;
         let host = self.processes[process].host;
