@@ -19,6 +19,11 @@ impl Council {
             // The other voters see that this leader still waits.
             self.wait_for_longest_promise(now);
         }
+        if self.awaits_news(now.mono) {
+            // The other voters must not take this node for one that leads, or the next leader would not wait.
+            let until = self.attendance.news_until();
+            self.leadership.lease.wait_for(Promise { true_ns: NO_TRUE_TIME, until });
+        }
         self.peers.send_to_all();
         self.extend_lease(now);
         self.leadership.note_heartbeat(now.mono, &self.record.state.constants);

@@ -20,6 +20,9 @@ const NEWS_MS: u32 = 500;
 /// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
 const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
 
+/// An operator can recover a council only when voters have failed. Gossip needs at least this long to find that.
+const FAILURE_TIME: Duration = Duration::from_secs(1);
+
 /// How long a leader waits for another council whose longest promise is `promise_ms`, in milliseconds.
 fn wait_ms(promise_ms: u32) -> u32 {
     promise_ms.saturating_add(NEWS_MS).min(PROMISE_MS_MAX)
@@ -138,14 +141,22 @@ impl Council {
         if (is_first_commit || was_disrupted) && !self.is_at_first_version() {
             self.wait_for_longest_promise(now);
         }
+        // This leader may have been cut off or suspended since its election, for long enough for a recovery.
+        let recovery = Duration::from_millis(wait_ms(self.limits().promise_ms).into());
+        if now.mono.since(self.leadership.elected_at()) >= FAILURE_TIME + recovery {
+            self.wait_for_news(now);
+        }
     }
 
-    /// Call this when the leader has learned what gossip says of the voters. An elected node that is cut off before its first commit stays
-    /// elected for a while, which may be long enough for a recovery.
-    pub(super) fn wait_for_news_if_cut_off(&mut self, now: &Now) {
-        let is_there = |id| self.peers.get(id).is_none_or(|peer| !peer.gossip.seems_dead);
-        if !self.has_committed_in_term() && !self.has_quorum(&is_there) {
+    /// Call this for a heartbeat of a leader that no longer waits. If this node has been away, it may have been paused,
+    /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
+    pub(super) fn note_leading(&mut self, now: &Now) {
+        let constants = self.record.state.constants;
+        if self.attendance.has_just_returned(now.mono, &constants) {
             self.wait_for_news(now);
+        }
+        if !self.awaits_news(now.mono) {
+            self.attendance.note_leader(now.mono, &constants);
         }
     }
 

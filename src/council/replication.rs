@@ -79,11 +79,7 @@ impl Council {
         }
         self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
-            if self.attendance.has_been_away(now.mono, &self.record.state.constants) {
-                // If this node was paused, the heartbeat may have waited for it all the time.
-                self.wait_for_news(now);
-            }
-            self.attendance.note_leader(now.mono, &self.record.state.constants);
+            self.note_leading(now);
         }
         self.record_promise(now, message, append, is_new);
         let is_unfit = self.participation.has_stalled_disk || !self.may_vote(now);

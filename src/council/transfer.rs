@@ -103,9 +103,8 @@ impl Council {
     }
 
     /// Stores what gossip says about each voter, for the choice of a successor.
-    pub(crate) fn note_gossip(&mut self, now: &Now, gossip: impl Fn(&Voter) -> Gossip) {
+    pub(crate) fn note_gossip(&mut self, gossip: impl Fn(&Voter) -> Gossip) {
         self.peers.note_gossip(gossip);
-        self.wait_for_news_if_cut_off(now);
     }
 
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the

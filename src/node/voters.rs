@@ -1,13 +1,16 @@
 //! The leader regularly checks whether to change the voters. `council::choice` chooses the voters.
 
+use heapless::Vec;
+
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live};
 use super::voter_watch::VoterWatch;
 use crate::config::tag;
 use crate::council::{
-    Eligible, Gossip, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
+    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
     voter_target,
 };
+use crate::limits::COUNCIL_PEERS;
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 use crate::wire::crc_32c;
@@ -17,6 +20,9 @@ const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// If this many heartbeat intervals take longer than [`VOTER_TIMEOUT`], the leader waits that long instead.
 const UNANSWERED_HEARTBEATS: u32 = 3;
+
+/// During a change of voters, a node that is there answers at least once in this time.
+const PRESENCE: Duration = Duration::from_secs(3);
 
 /// A new leader waits for the disk of a voter only while that voter answers once in each period of this length.
 const ANSWER_PERIOD: Duration = Duration::from_secs(5);
@@ -42,7 +48,7 @@ pub(super) fn possible_voter<const N: usize>(
         let is_given_up = member.state == State::Failed && council.is_any_voter_leaving();
         !is_given_up && council.has_answered(now, voter.id, VOTER_TIMEOUT.max(heartbeats))
     } else {
-        is_alive && voter.id != NOBODY
+        (is_alive || is_present(protocols, now, &voter)) && voter.id != NOBODY
     };
     // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
     // to wait until the leader forgets that failure. A member that is not alive may still return.
@@ -62,6 +68,16 @@ pub(super) fn possible_voter<const N: usize>(
         has_locks: !protocols.swim.lacks_locks(member.address),
         turn: council.learner_turn(now, voter.id),
     }
+}
+
+/// Whether a node answers this leader while a voter leaves, and has not left itself. Gossip may declare a distant node
+/// failed again and again, but the node may be the only one that can take over.
+fn is_present<const N: usize>(protocols: &Protocols<N>, now: Instant, voter: &Voter) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    let has_answered = |it: PeerStatus| it.voter == *voter && now.since(it.heard_at) < PRESENCE;
+    council.is_any_voter_leaving()
+        && council.peers().any(has_answered)
+        && swim.member(voter.address).is_some_and(|member| member.state != State::Left)
 }
 
 fn must_not_vote(member: &Member<'_>) -> bool {
@@ -106,13 +122,16 @@ pub(super) fn update_voters<const N: usize>(
     let clocks = protocols.clocks(now);
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
+    let is_there = |it: &Voter| is_live(&protocols.swim, it) || is_present(protocols, now, it);
+    let peers = protocols.council.peers().map(|peer| peer.voter);
+    let gone: Vec<u64, COUNCIL_PEERS> = peers.filter(|it| !is_there(it)).map(|it| it.id).collect();
     let Protocols { council, swim, .. } = protocols;
-    council.note_gossip(&clocks, |voter| Gossip {
+    council.note_gossip(|voter| Gossip {
         seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
         lacks_locks: swim.lacks_locks(voter.address),
     });
     watch.observe(council, &clocks);
-    council.abandon_change_if(&clocks, &|voter| !is_live(swim, voter));
+    council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
     }

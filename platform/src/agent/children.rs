@@ -262,10 +262,15 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Lets `--join-cmd` run as soon as its place is free. Its earlier output may be out of date.
+    /// Lets `--join-cmd` run as soon as its place is free. Its earlier output may be out of date. A run from before
+    /// may hang, because it began while the network was away.
     pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
         self.not_before[Job::Seeds as usize] = now;
         self.join_command.ask_again(now);
+        let place = &mut self.places[OTHERS];
+        if place.job == Job::Seeds {
+            place.task.limit(now + RETRY_PAUSE);
+        }
     }
 
     /// Whether there is a `--join-cmd`, and it still has to print a present list.

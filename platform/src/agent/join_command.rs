@@ -51,11 +51,9 @@ impl JoinCommand {
         awaits_founders: bool,
     ) -> (bool, (Duration, JitterBits)) {
         let leads = node.council().role() == Role::Leader;
+        let is_alone = is_alone(&node.status());
         let goes_on = leads || lacks_leader(now, node) || node.knows_council() && !self.has_list();
-        let is_needed = goes_on
-            || !self.has_list()
-            || is_alone(&node.status())
-            || node.awaited_seeds().is_some();
+        let is_needed = goes_on || !self.has_list() || is_alone || node.awaited_seeds().is_some();
         let pause = if node.is_founding() || awaits_founders {
             SHORT_PAUSE
         } else if !self.has_list() && node.returned_at(now).is_some() {
@@ -67,6 +65,8 @@ impl JoinCommand {
             let is_pressing = node.council().has_vote() && (!is_needed || lacks_leader(now, node));
             if is_pressing { pause.min(SHORT_PAUSE) } else { pause }
         };
-        (is_needed && !node.is_shutting_down(), pause)
+        // A voter that leaves has to find a successor.
+        let lacks_successor = node.council().has_vote() && (!self.has_list() || is_alone);
+        (is_needed && (!node.is_shutting_down() || lacks_successor), pause)
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use nix::sys::signal::Signal;
+
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, voter};
 use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
@@ -202,4 +204,23 @@ fn restarted_voter_runs_the_command_although_it_finds_its_council() {
     eventually("the command has run", || fs::remove_file(&marker).map_err(|it| it.to_string()));
     council.restart(&[1]);
     eventually("it runs again", || fs::remove_file(&marker).map_err(|it| it.to_string()));
+}
+
+/// The member has started while the only voter was off, and knows no seeds.
+#[test]
+fn only_voter_that_leaves_right_after_its_start_finds_a_successor_by_the_command() {
+    let directory = Directory::new();
+    let list = directory.path("list");
+    fs::write(&list, "").unwrap();
+    let join = format!("--join-cmd=cat {}", list.display());
+    let mut council = Council::found(1, &["--state-dir=STATE", &join]);
+    council.leader_after(0);
+    council.agents[0].crash();
+    let member = Agent::start(&voter(&[]));
+    fs::remove_file(&list).unwrap();
+    council.restart(&[0]);
+    council.agents[0].signal(Signal::SIGINT);
+    council.agents[0].wait_for_log(&["event=command_failed option=join-cmd"]);
+    fs::write(&list, member.addr()).unwrap();
+    member.wait_for_log(&["event=leader ", "self=true"]);
 }

@@ -51,8 +51,13 @@ impl Attendance {
         self.led_at.is_none() || self.has_been_away(now, constants)
     }
 
+    /// Whether this node has been away, and has not waited for news lately.
+    pub(crate) fn has_just_returned(&self, now: Instant, constants: &Constants) -> bool {
+        self.has_been_away(now, constants) && now.since(self.news_until) >= constants.promise()
+    }
+
     /// Whether this node has known a leader, but so long ago that a recovered council may have another one by now.
-    pub(crate) fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
+    fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
         self.led_at.is_some_and(|at| now.since(at) >= constants.promise() + SHORT_ABSENCE)
     }
 }

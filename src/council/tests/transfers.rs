@@ -16,8 +16,7 @@ fn rule_12_successor_leads_as_soon_as_the_messages_of_a_transfer_arrive() {
 fn rule_12_leader_prefers_a_successor_that_can_grant_locks() {
     for (without_locks, successor) in [(2, 3), (3, 2)] {
         let mut cluster = Cluster::with_three_voters(3);
-        let now = cluster.now();
-        cluster.node(1).note_gossip(&now, |voter| Gossip {
+        cluster.node(1).note_gossip(|voter| Gossip {
             seems_dead: false,
             lacks_locks: voter.id == without_locks,
         });

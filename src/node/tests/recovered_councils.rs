@@ -595,30 +595,59 @@ fn voters_that_were_away_ask_all_seeds_for_news_of_a_recovery() {
     }
 }
 
-/// With a lease of 5 s, the elected node has 25 s for its first commit.
+/// With a lease of 5 s, the elected node has 25 s for its first commit. Meanwhile, both voters are cut off or suspended.
 #[test]
-fn leader_that_was_cut_off_before_its_first_commit_leaves_time_for_news_of_a_recovery() {
-    let mut cluster = Cluster::founded_with(Constants::of_lease(5_000), 2);
-    cluster.run(10_000);
+fn leader_that_was_away_before_its_first_commit_leaves_time_for_news_of_a_recovery() {
+    for is_suspended in [false, true] {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(5_000), 2);
+        cluster.run(10_000);
+        cluster.start(4, None);
+        cluster.start(5, None);
+        cluster.run(5_000);
+        cluster.remove(0);
+        cluster.distant = [(2, Duration::from_millis(1))].to_vec();
+        let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
+        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
+        cluster.travelling.clear();
+        cluster.hosts.rotate_left(2);
+        let suspended = cluster.hosts.split_off(if is_suspended { 2 } else { 4 });
+        cluster.hosts[2..].iter_mut().for_each(|host| host.cut = true);
+        let ms = cluster.run_until("host 4 may recover the council", |cluster| {
+            cluster.hosts[0].node.check_recovery(cluster.now).is_ok()
+        });
+        cluster.hosts[0].node.recover(cluster.now).unwrap();
+        cluster.run(23_000 - ms);
+        cluster.distant = [4, 5].map(|host| (host, Duration::from_millis(100))).to_vec();
+        cluster.hosts.extend(suspended);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        for _ in 0..500 {
+            assert_eq!(cluster.leader(), Some(0), "{is_suspended}");
+            cluster.run(10);
+        }
+    }
+}
+
+/// An operator sees the lost voters boot, and stops the one that they have elected.
+#[test]
+fn second_elected_voter_waits_for_its_seeds_like_the_first_one() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(6_000);
     cluster.start(4, None);
-    cluster.start(5, None);
     cluster.run(5_000);
-    cluster.remove(0);
-    cluster.distant = [(2, Duration::from_millis(1))].to_vec();
-    let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
-    cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
-    cluster.travelling.clear();
-    cluster.hosts[..2].iter_mut().for_each(|host| host.cut = true);
-    let ms = cluster.run_until("host 4 may recover the council", |cluster| {
-        cluster.hosts[2].node.check_recovery(cluster.now).is_ok()
-    });
-    cluster.hosts[2].node.recover(cluster.now).unwrap();
-    cluster.run(23_000 - ms);
-    assert_eq!(cluster.leader(), Some(2), "recovered after {ms} ms");
-    cluster.distant = [4, 5].map(|host| (host, Duration::from_millis(100))).to_vec();
-    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-    for _ in 0..500 {
-        cluster.run(10);
-        assert_eq!(cluster.leader(), Some(2));
+    let lost: List<_> = cluster.hosts.drain(..3).collect();
+    cluster.run(40_000);
+    cluster.hosts[0].node.recover(cluster.now).unwrap();
+    cluster.run(30_000);
+    cluster.walls = [[1, 4], [2, 4], [3, 4]].to_vec();
+    (1..).zip(lost).for_each(|(host, lost)| _ = cluster.start(host, lost.disk.as_ref()));
+    for ms in (0..5_000).step_by(100) {
+        for host in &mut cluster.hosts[1..] {
+            host.node.wait_for_seeds(cluster.now);
+            if ms == 3_000 && host.node.council().role() == Role::Leader {
+                host.node.stop(cluster.now);
+            }
+        }
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(0));
     }
 }

@@ -409,3 +409,20 @@ fn only_voter_that_leaves_does_not_wait_for_a_learner_that_has_declined() {
         assert_eq!((cluster.hosts.len(), cluster.leader()), (2, Some(0)), "run {run}");
     }
 }
+
+/// Gossip declares host 4 failed again and again. Host 5 cannot vote.
+#[test]
+fn voters_that_leave_are_replaced_by_a_member_that_answers_later_than_gossip_allows() {
+    for run in 0..8 {
+        let mut cluster = Cluster::founded_after(37 * run, Constants::of_lease(5_000), 2);
+        cluster.run(10_000);
+        cluster.need_clocks.push(5);
+        (4..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(5_000);
+        cluster.distant = [(4, Duration::from_secs(1))].to_vec();
+        cluster.run(2_000);
+        cluster.let_leave(&[1, 2, 3]);
+        cluster.run_and_exit(200_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (2, Some(0)), "run {run}");
+    }
+}
