@@ -92,8 +92,8 @@ impl Council {
     }
 
     /// If two nodes begin to ask for pre-votes at the same time, both would become candidates, and each disk would have
-    /// to store another term. So the one with the lesser id skips this round. It skips no later one, because the `other`
-    /// node may be unable to win.
+    /// to store another term. So the one with the lesser id skips this round. It skips no later one, because the
+    /// `other` node may be unable to win.
     fn avoid_split_vote(&mut self, now: &Now, other: u64) {
         let interval = self.record.state.constants.resend_interval();
         let has_just_begun = self.role == Role::PreCandidate

@@ -86,7 +86,7 @@ impl Council {
         let Record { term, state, .. } = self.record();
         let is_above = *term > founded.term && state.id.lock_block() > founded.lock_block();
         let least = term.greatest_parts(founded.term.raised_by(founded.seq));
-        let rises = !is_above && self.check_may_propose().is_ok();
+        let rises = !is_above && self.check_may_propose(now).is_ok();
         if rises {
             self.enter_term(now, least);
             self.start_election(now);

@@ -19,11 +19,6 @@ impl Council {
             // The other voters see that this leader still waits.
             self.wait_for_longest_promise(now);
         }
-        if self.awaits_news(now.mono) {
-            // The other voters must not take this node for one that leads, or the next leader would not wait.
-            let until = self.attendance.news_until();
-            self.leadership.lease.wait_for(Promise { true_ns: NO_TRUE_TIME, until });
-        }
         self.peers.send_to_all();
         self.extend_lease(now);
         self.leadership.note_heartbeat(now.mono, &self.record.state.constants);
@@ -53,6 +48,11 @@ impl Council {
     /// Gives the next heartbeat a new number and a later lease end, even if it is a repetition. While this leader
     /// transfers its leadership, its heartbeats get neither (rule 12).
     fn extend_lease(&mut self, now: &Now) {
+        if self.awaits_news(now.mono) {
+            // The other voters must not take this node for one that leads, or the next leader would not wait.
+            let until = self.attendance.news_until();
+            self.leadership.lease.wait_for(Promise { true_ns: NO_TRUE_TIME, until });
+        }
         let constants = &self.record.state.constants;
         if self.leadership.transfer().is_none() || !self.follows(Rule::ReleaseEnds) {
             let usable = self.usable(now);
@@ -235,7 +235,7 @@ impl Council {
 
     /// Rule 10: whether this leader has to step down because its lease is over. While `leadership_ends_at` gives the
     /// leader more time than its lease, the end in true time does not count.
-    fn is_lease_lost(&self, now: &Now) -> bool {
+    pub(super) fn is_lease_lost(&self, now: &Now) -> bool {
         let usable = self.usable(now);
         let end = LeaseEnd { mono: self.leadership_ends_at(), ..self.lease_end() };
         let is_new = now.mono < self.leadership.elected_at() + self.record.state.constants.lease();

@@ -28,7 +28,7 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn change_voters(&mut self, now: &Now, target: &Voters) -> Result<(), ChangeError> {
-        self.check_may_propose()?;
+        self.check_may_propose(now)?;
         let configuration = &self.record.state.configuration;
         // While the configuration is joint, no other change can begin. A change that still waits for its learners is
         // replaced by the new change.
@@ -74,7 +74,7 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn change_constants(&mut self, now: &Now, to: Constants) -> Result<(), ChangeError> {
-        self.check_may_propose()?;
+        self.check_may_propose(now)?;
         if !to.are_valid() {
             return Err(ChangeError::Constants);
         }
@@ -167,7 +167,7 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub(crate) fn renew_version(&mut self, now: &Now) -> Result<(), ChangeError> {
-        self.check_may_propose()?;
+        self.check_may_propose(now)?;
         self.propose(now, &|_| {});
         Ok(())
     }
@@ -182,8 +182,13 @@ impl Council {
         self.record.change(|_| {});
     }
 
-    pub(super) fn check_may_propose(&self) -> Result<(), ChangeError> {
-        if self.role != Role::Leader || self.leadership.transfer().is_some() {
+    pub(super) fn check_may_propose(&self, now: &Now) -> Result<(), ChangeError> {
+        // After a pause, a request may come before the timer that makes this leader step down. The heartbeat of a
+        // proposal would give it a lease again, although it may have missed a forced recovery.
+        if self.role != Role::Leader
+            || self.leadership.transfer().is_some()
+            || self.is_lease_lost(now)
+        {
             return Err(ChangeError::NotLeader);
         }
         // If the council has ended, it must not take in members that are about to found the next one.

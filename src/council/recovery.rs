@@ -125,7 +125,7 @@ impl Council {
     pub(crate) fn overtake(&mut self, now: &Now, other: Term) {
         let greatest = self.record.term.max(other).greatest_parts(self.greatest_announced);
         let later = greatest.recovered(self.least_term);
-        if let Some(later) = later.filter(|_| self.check_may_propose().is_ok()) {
+        if let Some(later) = later.filter(|_| self.check_may_propose(now).is_ok()) {
             self.enter_term(now, later);
             self.start_election(now);
         }
@@ -143,7 +143,8 @@ impl Council {
         }
         // This leader may have been cut off or suspended since its election, for long enough for a recovery.
         let recovery = Duration::from_millis(wait_ms(self.limits().promise_ms).into());
-        if now.mono.since(self.leadership.elected_at()) >= FAILURE_TIME + recovery {
+        let is_late = now.mono.since(self.leadership.elected_at()) >= FAILURE_TIME + recovery;
+        if is_late && !self.has_committed_in_term() {
             self.wait_for_news(now);
         }
     }
@@ -233,7 +234,7 @@ impl Council {
         } else if promise_ms == self.record.state.constants.promise_ms {
             // The replicated state has a promise of this length already, so the next leader waits long enough.
             self.other_promise = OtherPromise::NONE;
-        } else if claim == Err(NoClaim::Waiting) && self.check_may_propose().is_ok() {
+        } else if claim == Err(NoClaim::Waiting) && self.check_may_propose(now).is_ok() {
             self.propose(now, &|state| state.constants.promise_ms = promise_ms);
         }
     }

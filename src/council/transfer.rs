@@ -16,7 +16,7 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn transfer(&mut self, now: &Now, to: u64) -> Result<(), ChangeError> {
-        self.check_may_propose()?;
+        self.check_may_propose(now)?;
         if self.record.state.configuration.is_joint() {
             return Err(ChangeError::Busy);
         }
@@ -42,7 +42,7 @@ impl Council {
 
     /// Whether a voter is ready for a [`transfer`](Self::transfer) now.
     pub(crate) fn can_transfer(&self, now: &Now) -> bool {
-        self.check_may_propose().is_ok() && self.choose_successor(now, NOBODY).is_some()
+        self.check_may_propose(now).is_ok() && self.choose_successor(now, NOBODY).is_some()
     }
 
     /// Like [`transfer`](Self::transfer), for a leader that should not be elected again. With slow disks, the successor

@@ -26,8 +26,8 @@ use crate::socket::Socket;
 pub(super) enum Pace {
     /// The pause is [`REFRESH_PAUSE`].
     Regular,
-    /// The node leads, lacks a leader, or still looks for other nodes; or a name does not resolve. The first pause is [`RETRY_FIRST`]. Each
-    /// further one is twice as long, up to [`RETRY_MAX`].
+    /// The node leads, lacks a leader, or still looks for other nodes; or a name does not resolve. The first pause is
+    /// [`RETRY_FIRST`]. Each further one is twice as long, up to [`RETRY_MAX`].
     Urgent,
     /// This node is a voter without a leader. As with `Urgent`, but the pause grows only up to [`VOTER_RETRY_MAX`].
     Voter,

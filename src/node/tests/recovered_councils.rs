@@ -595,7 +595,8 @@ fn voters_that_were_away_ask_all_seeds_for_news_of_a_recovery() {
     }
 }
 
-/// With a lease of 5 s, the elected node has 25 s for its first commit. Meanwhile, both voters are cut off or suspended.
+/// With a lease of 5 s, the elected node has 25 s for its first commit. Meanwhile, both voters are cut off or
+/// suspended.
 #[test]
 fn leader_that_was_away_before_its_first_commit_leaves_time_for_news_of_a_recovery() {
     for is_suspended in [false, true] {
@@ -650,4 +651,42 @@ fn second_elected_voter_waits_for_its_seeds_like_the_first_one() {
         cluster.run(100);
         assert_eq!(cluster.leader(), Some(0));
     }
+}
+
+/// The request waits in the socket of the suspended voter, which handles it before its timers.
+#[test]
+fn only_voter_that_was_suspended_gets_no_lease_by_a_request() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 1);
+    cluster.run(10_000);
+    cluster.distant = [(2, Duration::from_millis(100))].to_vec();
+    let longer = Constants { promise_ms: 1_600, ..Constants::of_lease(1_000) };
+    cluster.hosts[1].node.ask(cluster.now, LeaderRequest::Change(longer)).unwrap();
+    cluster.deliver_datagrams();
+    let (waiting, suspended) = (core::mem::take(&mut cluster.travelling), cluster.remove(0));
+    cluster.run(40_000);
+    cluster.hosts[0].node.recover(cluster.now).unwrap();
+    cluster.run(30_000);
+    cluster.hosts.push(suspended);
+    cluster.travelling.extend(waiting);
+    for _ in 0..400 {
+        cluster.run(10);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+#[test]
+fn changes_of_constants_do_not_prolong_the_wait_for_news() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 1);
+    cluster.run(10_000);
+    let disk = cluster.remove(0).disk;
+    let voter = cluster.start(1, disk.as_ref());
+    for round in 0..12 {
+        cluster.hosts[voter].node.wait_for_seeds(cluster.now);
+        let constants = Constants { heartbeat_ms: 200 + round, ..Constants::of_lease(1_000) };
+        let protocols = &mut cluster.hosts[voter].node.protocols;
+        // The node refuses this until it is elected.
+        let _ = protocols.council.change_constants(&protocols.clocks(cluster.now), constants);
+        cluster.run(1_000);
+    }
+    assert_eq!(cluster.leader(), Some(voter));
 }

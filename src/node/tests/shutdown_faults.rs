@@ -383,7 +383,8 @@ fn leader_that_leaves_lets_another_voter_try_if_it_does_not_reach_the_voter_that
     }
 }
 
-/// The leader suspects the distant host 4 now and then, and chooses other voters each time. Host 5 is always among them.
+/// The leader suspects the distant host 4 now and then, and chooses other voters each time. Host 5 is always among
+/// them.
 #[test]
 fn learner_that_is_out_of_reach_times_out_although_the_chosen_voters_change() {
     for run in 0..3 {
