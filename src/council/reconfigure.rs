@@ -373,7 +373,7 @@ impl Council {
     /// Whether learners have lately failed, although all of them have answered. For example, they are too distant, or
     /// their disks are slow. Another leader would do no better.
     pub(crate) fn have_failed_learners_answered(&self, now: Instant) -> bool {
-        self.has_failed_learners(now) && !self.failed_learners.include_silent(now)
+        self.failed_learners.have_all_answered(now)
     }
 
     /// Whether a node has failed to become a voter after `since`, but may succeed later.

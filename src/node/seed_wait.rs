@@ -16,7 +16,7 @@ pub(super) struct SeedWait {
     counted_until: Instant,
     /// The driver has dropped a seed for which the founder waited. That does not end the wait: the source of the seeds
     /// may have failed, or new members may have taken the seed's place.
-    pub(super) has_lost_seed: bool,
+    has_lost_seed: bool,
 }
 
 impl SeedWait {

@@ -29,6 +29,7 @@ mod node_ids;
 mod recovered_councils;
 mod recovery;
 mod recovery_advice;
+mod recovery_news;
 mod recovery_obstacles;
 mod requests;
 mod restarts;

@@ -52,7 +52,8 @@ impl JoinCommand {
     ) -> (bool, (Duration, JitterBits)) {
         let leads = node.council().role() == Role::Leader;
         let is_alone = is_alone(&node.status());
-        let goes_on = leads || lacks_leader(now, node) || node.knows_council() && !self.has_list();
+        let lacks_leader = lacks_leader(now, node);
+        let goes_on = leads || lacks_leader || node.knows_council() && !self.has_list();
         let is_needed = goes_on || !self.has_list() || is_alone || node.awaited_seeds().is_some();
         let pause = if node.is_founding() || awaits_founders {
             SHORT_PAUSE
@@ -62,7 +63,7 @@ impl JoinCommand {
             let pause = if goes_on { doubling_pause(self.runs) } else { ASK_PAUSE };
             self.runs = if goes_on { self.runs.saturating_add(1) } else { 0 };
             // A voter that needs no list now has to notice soon when it has lost its leader.
-            let is_pressing = node.council().has_vote() && (!is_needed || lacks_leader(now, node));
+            let is_pressing = node.council().has_vote() && (!is_needed || lacks_leader);
             if is_pressing { pause.min(SHORT_PAUSE) } else { pause }
         };
         // A voter that leaves has to find a successor.

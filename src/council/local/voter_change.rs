@@ -190,8 +190,9 @@ impl FailedLearners {
         self.has_silent = true;
     }
 
-    pub(crate) fn include_silent(&self, now: Instant) -> bool {
-        !self.is_empty(now) && self.has_silent
+    /// Whether there are failed learners, and none of them was silent.
+    pub(crate) fn have_all_answered(&self, now: Instant) -> bool {
+        !self.is_empty(now) && !self.has_silent
     }
 
     /// Notes that a learner has failed because it could not vote now. Call this after [`add`](Self::add).

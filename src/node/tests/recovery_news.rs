@@ -1,0 +1,187 @@
+//! Voters that were away leave time for the news of a forced recovery: see "Forced recovery" in `docs/council.md`.
+
+use super::*;
+use recovered_councils::recovered_without_two_voters;
+
+/// Two of three voters are cut off, or their processes are stopped, for long enough for a recovery. They return without
+/// a restart. They reach each other at once, and the recovered council a little later.
+#[test]
+fn voters_that_were_away_leave_time_for_the_news_of_a_recovery() {
+    for (run, is_stopped) in (0..6).flat_map(|run| [(run, false), (run, true)]) {
+        let constants = Constants::of_lease(if run < 3 { 1_000 } else { 200 });
+        let mut cluster = Cluster::founded_after(10 * run, constants, 2);
+        cluster.run(10_000);
+        let mut stopped = List::new();
+        if is_stopped {
+            // The last heartbeat waits in the socket of the stopped follower.
+            cluster.distant = [(2, constants.heartbeat())].to_vec();
+            cluster.run(1_000);
+            stopped.extend(cluster.hosts.drain(..2));
+        } else {
+            cluster.hosts[..2].iter_mut().for_each(|host| host.cut = true);
+        }
+        let waiting = core::mem::take(&mut cluster.travelling);
+        cluster.distant.clear();
+        cluster.run(30_000);
+        let (recovered, now) = (cluster.position(3), cluster.now);
+        cluster.hosts[recovered].node.recover(now).unwrap();
+        cluster.run(30_000);
+        cluster.hosts.extend(stopped);
+        cluster.travelling.extend(waiting);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.walls = [[1, 3], [2, 3]].to_vec();
+        for ms in (0..5_000).step_by(10) {
+            if ms == 900 {
+                cluster.walls.clear();
+            }
+            cluster.run(10);
+            assert_eq!(cluster.leader(), Some(recovered), "run {run}, {is_stopped}");
+        }
+    }
+}
+
+/// The restarted voters know only each other, until their drivers have found the present members after 5.5 s.
+#[test]
+fn restarted_voters_leave_their_drivers_time_to_find_a_recovered_council() {
+    let (mut cluster, lost) = recovered_without_two_voters(2);
+    cluster.walls = [[1, 3], [2, 3]].to_vec();
+    for (host, lost) in (1..).zip(lost) {
+        cluster.start(host, lost.disk.as_ref());
+    }
+    for ms in (0..12_000).step_by(100) {
+        if ms == 5_500 {
+            cluster.walls.clear();
+        }
+        cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+#[test]
+fn waiting_for_the_news_of_a_recovery_is_needed() {
+    assert_needed(Rule::AwaitNews, voters_that_were_away_leave_time_for_the_news_of_a_recovery);
+    let test = restarted_voters_leave_their_drivers_time_to_find_a_recovered_council;
+    assert_needed(Rule::AwaitNews, test);
+}
+
+/// The first seeds of all nodes are gone for good. The voters are cut off, each alone, until after a recovery.
+#[test]
+fn voters_that_were_away_ask_all_seeds_for_news_of_a_recovery() {
+    for run in 0..12 {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 4);
+        for host in &mut cluster.hosts {
+            host.node.drop_seed(address(1));
+            for seed in [21, 22, 23, 1, 2, 3, 4, 5] {
+                host.node.join(cluster.now, address(seed)).unwrap();
+            }
+        }
+        cluster.run(10_000);
+        cluster.lose_voters();
+        cluster.run(40_000);
+        let recovered = cluster.hosts.iter().position(|host| !host.cut).unwrap();
+        cluster.hosts[recovered].node.recover(cluster.now).unwrap();
+        cluster.run(30_000 + 150 * run);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        for _ in 0..500 {
+            cluster.run(10);
+            assert_eq!(cluster.leader(), Some(recovered), "run {run}");
+        }
+    }
+}
+
+/// With a lease of 5 s, the elected node has 25 s for its first commit. Meanwhile, both voters are cut off or
+/// suspended.
+#[test]
+fn leader_that_was_away_before_its_first_commit_leaves_time_for_news_of_a_recovery() {
+    for is_suspended in [false, true] {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(5_000), 2);
+        cluster.run(10_000);
+        cluster.start(4, None);
+        cluster.start(5, None);
+        cluster.run(5_000);
+        cluster.remove(0);
+        cluster.distant = [(2, Duration::from_millis(1))].to_vec();
+        let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
+        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
+        cluster.travelling.clear();
+        cluster.hosts.rotate_left(2);
+        let suspended = cluster.hosts.split_off(if is_suspended { 2 } else { 4 });
+        cluster.hosts[2..].iter_mut().for_each(|host| host.cut = true);
+        let ms = cluster.run_until("host 4 may recover the council", |cluster| {
+            cluster.hosts[0].node.check_recovery(cluster.now).is_ok()
+        });
+        cluster.hosts[0].node.recover(cluster.now).unwrap();
+        cluster.run(23_000 - ms);
+        cluster.distant = [4, 5].map(|host| (host, Duration::from_millis(100))).to_vec();
+        cluster.hosts.extend(suspended);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        for _ in 0..500 {
+            assert_eq!(cluster.leader(), Some(0), "{is_suspended}");
+            cluster.run(10);
+        }
+    }
+}
+
+/// An operator sees the lost voters boot, and stops the one that they have elected.
+#[test]
+fn second_elected_voter_waits_for_its_seeds_like_the_first_one() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(6_000);
+    cluster.start(4, None);
+    cluster.run(5_000);
+    let lost: List<_> = cluster.hosts.drain(..3).collect();
+    cluster.run(40_000);
+    cluster.hosts[0].node.recover(cluster.now).unwrap();
+    cluster.run(30_000);
+    cluster.walls = [[1, 4], [2, 4], [3, 4]].to_vec();
+    (1..).zip(lost).for_each(|(host, lost)| _ = cluster.start(host, lost.disk.as_ref()));
+    for ms in (0..5_000).step_by(100) {
+        for host in &mut cluster.hosts[1..] {
+            host.node.wait_for_seeds(cluster.now);
+            if ms == 3_000 && host.node.council().role() == Role::Leader {
+                host.node.stop(cluster.now);
+            }
+        }
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// The request waits in the socket of the suspended voter, which handles it before its timers.
+#[test]
+fn only_voter_that_was_suspended_gets_no_lease_by_a_request() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 1);
+    cluster.run(10_000);
+    cluster.distant = [(2, Duration::from_millis(100))].to_vec();
+    let longer = Constants { promise_ms: 1_600, ..Constants::of_lease(1_000) };
+    cluster.hosts[1].node.ask(cluster.now, LeaderRequest::Change(longer)).unwrap();
+    cluster.deliver_datagrams();
+    let (waiting, suspended) = (core::mem::take(&mut cluster.travelling), cluster.remove(0));
+    cluster.run(40_000);
+    cluster.hosts[0].node.recover(cluster.now).unwrap();
+    cluster.run(30_000);
+    cluster.hosts.push(suspended);
+    cluster.travelling.extend(waiting);
+    for _ in 0..400 {
+        cluster.run(10);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+#[test]
+fn changes_of_constants_do_not_prolong_the_wait_for_news() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 1);
+    cluster.run(10_000);
+    let disk = cluster.remove(0).disk;
+    let voter = cluster.start(1, disk.as_ref());
+    for round in 0..12 {
+        cluster.hosts[voter].node.wait_for_seeds(cluster.now);
+        let constants = Constants { heartbeat_ms: 200 + round, ..Constants::of_lease(1_000) };
+        let protocols = &mut cluster.hosts[voter].node.protocols;
+        // The node refuses this until it is elected.
+        let _ = protocols.council.change_constants(&protocols.clocks(cluster.now), constants);
+        cluster.run(1_000);
+    }
+    assert_eq!(cluster.leader(), Some(voter));
+}
