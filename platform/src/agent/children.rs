@@ -1,5 +1,5 @@
-//! Runs the programs of the options below, while the agent's loop goes on. At most two run at the same time: the
-//! program of `--on-leader`, and one of the others.
+//! Runs the programs of the options below, while the agent's loop goes on. At most three run at the same time: the
+//! programs of `--on-leader` and `--join-cmd`, and one of the others.
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
@@ -44,11 +44,11 @@ const DELAY_LIMIT: Duration = Duration::from_secs(5);
 /// A hook that writes more than this gets SIGTERM. Its output is ignored.
 const HOOK_OUTPUT_BYTES: usize = 64 * 1024;
 
-/// The size of the buffer for ignored output.
-const UNREAD_BYTES: usize = 512;
-
 /// How much a program may write if it is not a hook.
-pub(super) const OUTPUT_BYTES: usize = 4_096;
+const OUTPUT_BYTES: usize = 4_096;
+
+/// Room for the output of the program in each [`Place`].
+pub(super) type Outputs = [[u8; OUTPUT_BYTES]; PLACES];
 
 /// The delay before the first run of `--join-cmd` and `--bootstrap-cmd`, up to 2.1 s. It is random, so nodes that boot
 /// together run these programs at different times.
@@ -65,7 +65,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Room for the variables of the longest event, and the path of the API.
 pub(super) const VARIABLES_BYTES: usize = 1_280;
 
-/// What the agent runs a program for. If several jobs are due, the first one in this list runs first.
+/// What the agent runs a program for. If several jobs of one [`Place`] are due, the first one in this list runs first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
     Seeds,
@@ -94,7 +94,11 @@ impl Job {
 
     /// The index in [`Children::places`].
     const fn place(self) -> usize {
-        if matches!(self, Self::Leader) { LEADERSHIP } else { OTHERS }
+        match self {
+            Self::Leader => LEADERSHIP,
+            Self::Seeds => SEEDS,
+            Self::FoundingClaim | Self::Publish | Self::Event => OTHERS,
+        }
     }
 }
 
@@ -126,15 +130,24 @@ impl Place {
         self.job == Job::Leader && self.kind == Kind::LostLeader.name()
     }
 
-    fn poll_timeout(&self) -> Instant {
-        let is_retrying = !self.task.is_busy() && self.retry_at > Instant::ZERO;
-        if is_retrying { self.retry_at } else { self.task.poll_timeout() }
+    /// `next_run` is when the next program is due, if the place is free.
+    fn poll_timeout(&self, next_run: Instant) -> Instant {
+        if self.task.is_busy() {
+            self.task.poll_timeout()
+        } else if self.retry_at > Instant::ZERO {
+            self.retry_at
+        } else {
+            next_run
+        }
     }
 }
 
 /// The place of `--on-leader`, which no other program may delay.
 const LEADERSHIP: usize = 0;
-const OTHERS: usize = 1;
+/// The place of `--join-cmd`. An elected node waits only a few seconds for this program.
+const SEEDS: usize = 1;
+const OTHERS: usize = 2;
+const PLACES: usize = 3;
 
 #[derive(Debug)]
 pub(super) struct Children<'m> {
@@ -145,8 +158,8 @@ pub(super) struct Children<'m> {
     environment: Strings,
     /// Programs get this path, so that their `midge` commands ask this agent.
     api: SocketPath,
-    places: [Place; 2],
-    output: &'m mut [u8; OUTPUT_BYTES],
+    places: [Place; PLACES],
+    outputs: &'m mut Outputs,
     pub(super) hooks: HookQueue,
     leader_hooks: HookQueue,
     published: Published,
@@ -159,19 +172,15 @@ pub(super) struct Children<'m> {
 }
 
 impl<'m> Children<'m> {
-    pub(super) fn new(
-        settings: &Settings,
-        api: SocketPath,
-        output: &'m mut [u8; OUTPUT_BYTES],
-    ) -> Self {
+    pub(super) fn new(settings: &Settings, api: SocketPath, outputs: &'m mut Outputs) -> Self {
         let soon = with_jitter(os::now(), FIRST_JITTER);
         let mut children = Self {
             commands: settings.commands,
             not_before: [soon, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
-            places: [Place::new(Job::Leader), Place::new(Job::Event)],
-            output,
+            places: [Job::Leader, Job::Seeds, Job::Event].map(Place::new),
+            outputs,
             hooks: HookQueue::new(false),
             leader_hooks: HookQueue::new(true),
             published: Published::new(settings.publish_interval),
@@ -193,29 +202,25 @@ impl<'m> Children<'m> {
     }
 
     pub(super) fn handle_output(&mut self, now: Instant) {
-        let [leadership, others] = &mut self.places;
-        leadership.task.handle_output(now, &mut [0; UNREAD_BYTES]);
-        others.task.handle_output(now, self.output);
+        for (place, output) in self.places.iter_mut().zip(&mut *self.outputs) {
+            place.task.handle_output(now, output);
+        }
     }
 
     /// Handles the programs that have ended. If the agent is process 1 of a container, it also reaps orphans, which
     /// earlier programs have started and left behind.
     pub(super) fn handle_ends(&mut self, now: Instant, seeds: &mut Seeds, voting: &mut Voting) {
         while let Some((pid, ended)) = next_ended() {
-            let [leadership, others] = &mut self.places;
-            let of_leadership = leadership.task.handle_end(now, pid, ended, &mut [0; UNREAD_BYTES]);
-            let of_others = others.task.handle_end(now, pid, ended, self.output);
+            let found = (0..PLACES).find_map(|at| {
+                let task = &mut self.places[at].task;
+                Some((at, task.handle_end(now, pid, ended, &mut self.outputs[at])?))
+            });
             reap(pid);
-            let at = if of_leadership.is_some() { LEADERSHIP } else { OTHERS };
-            let Some(outcome) = of_leadership.or(of_others) else { continue };
+            let Some((at, outcome)) = found else { continue };
             let Place { job, kind, started_at, .. } = self.places[at];
             if job == Job::Publish {
                 // Without this pause, a slow `--publish-cmd` that always fails would never let `--on-event` run.
                 self.not_before[job as usize] = now + RETRY_PAUSE;
-            } else if job == Job::Seeds {
-                // The same holds for a slow `--join-cmd`.
-                let not_before = &mut self.not_before[job as usize];
-                *not_before = (*not_before).max(now + RETRY_PAUSE.scale(1, 2));
             }
             if !outcome.what.is_empty() {
                 // The metrics of hooks count only the programs of `--on-event`.
@@ -228,8 +233,7 @@ impl<'m> Children<'m> {
             } else if self.ends_at.is_some() {
                 // The node has left or stopped, so it does not need the output.
             } else if job == Job::Seeds {
-                seeds.set_lines(Source::Command, &self.output[..outcome.written]);
-                if !seeds.awaits(Source::Command) {
+                if seeds.take_lines(Source::Command, &self.outputs[SEEDS][..outcome.written]) {
                     self.join_command.note_list(started_at);
                 }
             } else if job == Job::FoundingClaim {
@@ -248,7 +252,7 @@ impl<'m> Children<'m> {
     /// there is none. If it had to write the claim, empty output is a failure.
     fn read_founding_claim(&mut self, now: Instant, written: usize, voting: &mut Voting) {
         let mut first = None;
-        each_line(&self.output[..written], &mut |_, line| {
+        each_line(&self.outputs[OTHERS][..written], &mut |_, line| {
             first.get_or_insert_with(|| Answer::read(line));
         });
         let answer = first.unwrap_or_default();
@@ -262,15 +266,12 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Lets `--join-cmd` run as soon as its place is free. Its earlier output may be out of date. A run from before
-    /// may hang, because it began while the network was away.
+    /// Lets `--join-cmd` run again, because its earlier output may be out of date. A run from before has to end soon.
+    /// It may hang, because it began while the network was away.
     pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
         self.not_before[Job::Seeds as usize] = now;
         self.join_command.ask_again(now);
-        let place = &mut self.places[OTHERS];
-        if place.job == Job::Seeds {
-            place.task.limit(now + RETRY_PAUSE);
-        }
+        self.places[SEEDS].task.limit(now + RETRY_PAUSE);
     }
 
     /// Whether there is a `--join-cmd`, and it still has to print a present list.
@@ -319,7 +320,7 @@ impl<'m> Children<'m> {
         if node.knows_council() {
             self.runs_without_council = 0;
         }
-        for at in [LEADERSHIP, OTHERS] {
+        for at in 0..PLACES {
             let place = &mut self.places[at];
             place.task.handle_timeout(now);
             let has_time = self
@@ -345,12 +346,8 @@ impl<'m> Children<'m> {
         let (mut variables, mut input) =
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
         let awaits_claim = at == OTHERS && voting.claim.is_urgent();
-        let may_run = |job: &Job| {
-            // While the founding claim is urgent, only `--bootstrap-cmd` may run. `Job::Seeds` passes this filter, too,
-            // because `prepare` has to set its next time: if that time stayed in the past, the loop would never sleep.
-            let is_timed = matches!(job, Job::Seeds | Job::FoundingClaim);
-            job.place() == at && (is_timed || !awaits_claim)
-        };
+        let may_run =
+            |job: &Job| job.place() == at && (*job == Job::FoundingClaim || !awaits_claim);
         let prepared = JOBS.into_iter().filter(may_run).find_map(|job| {
             let command = self.commands[job as usize]?;
             if now < self.not_before[job as usize] {
@@ -405,7 +402,6 @@ impl<'m> Children<'m> {
             _ => {
                 let mut claim = None;
                 let (is_needed, kind, (pause, jitter)) = match job {
-                    Job::Seeds if voting.claim.is_urgent() => (false, "", (RETRY_PAUSE, 0)),
                     Job::Seeds => {
                         let (is_needed, pause) =
                             self.join_command.plan(now, node, voting.awaits_founders());
@@ -466,25 +462,25 @@ impl<'m> Children<'m> {
     /// When [`advance`](Self::advance) is due. Hooks need no timer, because each event starts a round of the loop.
     /// `--publish-cmd` can wait for the next round.
     pub(super) fn poll_timeout(&self) -> Instant {
-        let [leadership, others] = &self.places;
-        let next = others.poll_timeout();
-        let is_free = next == Instant::FAR_FUTURE && !others.task.is_busy();
-        let next = next.min(leadership.poll_timeout());
-        if !is_free || self.ends_at.is_some() {
-            return next;
-        }
-        let timed = [Job::Seeds, Job::FoundingClaim].into_iter();
-        let timed = timed.filter(|job| self.commands[*job as usize].is_some());
-        timed.map(|job| self.not_before[job as usize]).min().unwrap_or(next).min(next)
+        let due = |job: Job| {
+            let has_timer = !job.is_hook() && self.commands[job as usize].is_some();
+            let may_run = has_timer && self.ends_at.is_none();
+            let next_run =
+                if may_run { self.not_before[job as usize] } else { Instant::FAR_FUTURE };
+            self.places[job.place()].poll_timeout(next_run)
+        };
+        due(Job::Leader).min(due(Job::Seeds)).min(due(Job::FoundingClaim))
     }
 
     /// Ends all programs except that of `--on-leader`, which may still have to report the end of the leadership.
     /// Returns whether the agent still has to wait for a program.
     pub(super) fn stop(&mut self, now: Instant, events: &Events) -> bool {
         let until = *self.ends_at.get_or_insert(now + FINAL_WAIT);
-        let [leadership, others] = &mut self.places;
-        others.task.end(now, "");
-        others.retry_at = Instant::ZERO;
+        let [leadership, others @ ..] = &mut self.places;
+        for place in &mut *others {
+            place.task.end(now, "");
+            place.retry_at = Instant::ZERO;
+        }
         let waiting = self.commands[Job::Leader as usize]
             .filter(|_| !leadership.has_reported_loss())
             .and_then(|_| self.leader_hooks.next(now, events))
@@ -493,7 +489,7 @@ impl<'m> Children<'m> {
         // of the time.
         let limit = if waiting.is_some() { until - FINAL_WAIT.scale(1, 2) } else { until };
         leadership.task.limit(limit);
-        if leadership.task.may_still_run() || others.task.may_still_run() {
+        if leadership.task.may_still_run() || others.iter().any(|it| it.task.may_still_run()) {
             return true;
         }
         let Some(kind) = waiting else { return false };

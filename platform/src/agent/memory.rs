@@ -3,7 +3,7 @@
 use midge::Node;
 
 use super::CAPACITY;
-use super::children::OUTPUT_BYTES;
+use super::children::Outputs;
 use super::join_file::Answer;
 use crate::api::events::Events;
 use crate::dns::resolver::Resolver;
@@ -27,8 +27,8 @@ pub(crate) struct Memory {
     pub(super) file: [u8; FILE_BYTES],
     /// What the agent has last read from `--join-file`.
     pub(super) answer: Answer,
-    /// What the program of an option such as `--join-cmd` has printed.
-    pub(super) output: [u8; OUTPUT_BYTES],
+    /// What the programs of options such as `--join-cmd` have printed.
+    pub(super) outputs: Outputs,
 }
 
 impl Memory {
@@ -43,6 +43,6 @@ impl Memory {
         resolver: Resolver::IDLE,
         file: [0; _],
         answer: [0; _],
-        output: [0; _],
+        outputs: [[0; _]; _],
     };
 }

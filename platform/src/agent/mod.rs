@@ -114,7 +114,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     embedder: Option<E>,
 ) -> Result<Driver<'s, E>, StartError> {
     let Memory { seeds, node, locks, messages, events, buffers, .. } = memory;
-    let Memory { resolver, file, answer, output, .. } = memory;
+    let Memory { resolver, file, answer, outputs, .. } = memory;
     let mut poll = Poll::new().map_err(|error| StartError::System("start the loop", error))?;
     let start_helper = embedder.as_ref().map_or(helper::fork as _, Embedder::start_helper);
     let signals = match &embedder {
@@ -160,7 +160,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     }
     log_lines::tcp_listeners(&listeners);
     log_lines::warn_address(&choice, voting.is_durable());
-    let children = Children::new(settings, api, output);
+    let children = Children::new(settings, api, outputs);
     let clock = ClockWatch::new(&settings.clock);
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(!voting.is_durable());
     Ok(Driver {

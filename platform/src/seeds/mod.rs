@@ -196,14 +196,14 @@ impl Seeds {
         self.awaited != 0
     }
 
-    /// Whether the list of this source is still missing.
-    pub(crate) const fn awaits(&self, source: Source) -> bool {
-        self.awaited & bit(source) != 0
-    }
-
     /// Replaces the list of a source. The text has the format of `--join-file`, see `docs/operations.md`. If all lines
     /// are wrong, the old list stays, because the text may be an error message.
     pub fn set_lines(&mut self, source: Source, text: &[u8]) {
+        self.take_lines(source, text);
+    }
+
+    /// Like [`set_lines`](Self::set_lines). Returns whether the text has replaced the old list.
+    pub(crate) fn take_lines(&mut self, source: Source, text: &[u8]) -> bool {
         self.mark_unseen(source, 0);
         self.names
             .iter_mut()
@@ -211,7 +211,8 @@ impl Seeds {
             .for_each(|name| name.seen = false);
         // `lines::check` marks the old entries that the new list has, too. All other old entries are removed before
         // new ones are added, to make space.
-        if lines::check(text, source, &mut |target| self.keep(source, target)) {
+        let is_list = lines::check(text, source, &mut |target| self.keep(source, target));
+        if is_list {
             self.remove_unseen(source, 0);
             let is_old = |name: &Name| !name.seen && name.source == source;
             while let Some(at) = self.names.iter().position(is_old) {
@@ -222,6 +223,7 @@ impl Seeds {
             self.changed = true;
         }
         lines::read(text, source, &mut |target| self.add(source, target));
+        is_list
     }
 
     /// Whether a part of the source's list did not fit, and there is space now.

@@ -1,6 +1,8 @@
 //! `--join-cmd`: a program that prints seeds.
 
 use std::fs;
+use std::thread::sleep;
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
@@ -223,4 +225,66 @@ fn only_voter_that_leaves_right_after_its_start_finds_a_successor_by_the_command
     council.agents[0].wait_for_log(&["event=command_failed option=join-cmd"]);
     fs::write(&list, member.addr()).unwrap();
     member.wait_for_log(&["event=leader ", "self=true"]);
+}
+
+/// An only voter whose `--join-cmd` is a script, and another agent that it does not know.
+struct ReturningVoter {
+    directory: Directory,
+    council: Council,
+    other: Agent,
+}
+
+impl ReturningVoter {
+    fn start(more: &[&str]) -> Self {
+        let directory = Directory::new();
+        fs::write(directory.path("script"), "").unwrap();
+        let join = format!("--join-cmd=sh {}", directory.path("script").display());
+        let council = Council::found(1, &[&["--state-dir=STATE", &join], more].concat());
+        council.leader_after(0);
+        Self { directory, council, other: Agent::start(&Options::default()) }
+    }
+
+    /// Replaces the script. It can keep files in its working directory.
+    fn set_script(&self, script: &str) {
+        let (new, here) = (self.directory.path("new"), self.directory.path("."));
+        fs::write(&new, format!("cd {}\n{script}", here.display())).unwrap();
+        fs::rename(new, self.directory.path("script")).unwrap();
+    }
+
+    /// Suspends the voter for longer than its lease. Afterwards, the script runs `first`, and prints the address of the
+    /// other agent. That agent might belong to a recovered council, so the voter has to meet it before it leads again.
+    fn meets_the_other_agent_before_it_leads(&self, first: &str) {
+        let voter = &self.council.agents[0];
+        voter.signal(Signal::SIGSTOP);
+        sleep(Duration::from_secs(3));
+        self.set_script(&format!("{first}\necho {}", self.other.addr()));
+        let before = voter.log().len();
+        voter.signal(Signal::SIGCONT);
+        let until_it_leads = eventually("the voter leads again", || {
+            let log = voter.log();
+            log[before..].split_once("event=leader ").map(|it| it.0.to_string()).ok_or(log)
+        });
+        assert!(until_it_leads.contains("event=member_joined"), "{}", voter.log());
+    }
+}
+
+#[test]
+fn elected_node_does_not_take_an_error_message_for_a_list() {
+    let three_errors = "echo >>runs; [ $(wc -l <runs) -gt 3 ] || exec echo Error: no credentials";
+    ReturningVoter::start(&[]).meets_the_other_agent_before_it_leads(three_errors);
+}
+
+#[test]
+fn elected_node_ends_a_run_of_the_command_that_hangs() {
+    let voter = ReturningVoter::start(&[]);
+    voter.set_script("touch hangs; sleep 100");
+    eventually("the command hangs", || {
+        fs::metadata(voter.directory.path("hangs")).map_err(|error| error.to_string())
+    });
+    voter.meets_the_other_agent_before_it_leads("");
+}
+
+#[test]
+fn hook_that_hangs_does_not_delay_the_command() {
+    ReturningVoter::start(&["--on-event=sleep 100"]).meets_the_other_agent_before_it_leads("");
 }
