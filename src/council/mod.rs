@@ -227,6 +227,7 @@ impl Council {
         let may_have_removed_itself = !voters.is_empty() && !voters.contains(settings.me.id);
         let mut council = Self::with(settings, record, seed);
         council.participation.has_removed_itself = may_have_removed_itself;
+        council.attendance = Attendance::after_restart(now.mono);
         council.assume_longest_promise(now);
         council.update_peers();
         council.restart_election_timeout(now);

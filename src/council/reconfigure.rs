@@ -183,8 +183,7 @@ impl Council {
     }
 
     pub(super) fn check_may_propose(&self, now: &Now) -> Result<(), ChangeError> {
-        // After a pause, a request may come before the timer that makes this leader step down. The heartbeat of a
-        // proposal would give it a lease again, although it may have missed a forced recovery.
+        // After a pause, a request may come before the timer that makes this leader step down.
         if self.role != Role::Leader
             || self.leadership.transfer().is_some()
             || self.is_lease_lost(now)

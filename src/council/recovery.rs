@@ -20,8 +20,9 @@ const NEWS_MS: u32 = 500;
 /// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
 const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
 
-/// An operator can recover a council only when voters have failed. Gossip needs at least this long to find that.
-const FAILURE_TIME: Duration = Duration::from_secs(1);
+/// An operator can recover a council only when voters have failed. Gossip needs at least this many milliseconds to find
+/// that.
+const FAILURE_MS: u32 = 1_000;
 
 /// How long a leader waits for another council whose longest promise is `promise_ms`, in milliseconds.
 fn wait_ms(promise_ms: u32) -> u32 {
@@ -82,6 +83,9 @@ impl Council {
                 state.constants = Constants::DEFAULT;
             }
             let promise_ms = state.constants.promise_ms.max(lost.promise_ms);
+            // Old voters may go on hearing a leader for a lease after it was cut off, and count their absence from then.
+            let unnoticed_ms = state.constants.lease_ms.saturating_sub(FAILURE_MS);
+            let promise_ms = promise_ms.saturating_add(unnoticed_ms);
             state.constants.promise_ms = wait_ms(promise_ms).max(PROMISE_MS_MIN);
             state.configuration = Configuration::of([me].into_iter().collect());
             state.release = None;
@@ -142,8 +146,8 @@ impl Council {
             self.wait_for_longest_promise(now);
         }
         // This leader may have been cut off or suspended since its election, for long enough for a recovery.
-        let recovery = Duration::from_millis(wait_ms(self.limits().promise_ms).into());
-        let is_late = now.mono.since(self.leadership.elected_at()) >= FAILURE_TIME + recovery;
+        let recovery_ms = u64::from(FAILURE_MS) + u64::from(wait_ms(self.limits().promise_ms));
+        let is_late = now.mono.since(self.leadership.elected_at()).as_millis() >= recovery_ms;
         if is_late && !self.has_committed_in_term() {
             self.wait_for_news(now);
         }

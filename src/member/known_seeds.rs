@@ -16,6 +16,11 @@ impl<const N: usize> Swim<N> {
         !self.joining.is_seeking && silent <= known + own
     }
 
+    /// Whether this node's application still looks for seeds.
+    pub(crate) const fn is_seeking(&self) -> bool {
+        self.joining.is_seeking
+    }
+
     /// The seeds from which this node has heard nothing, and of which no member has told it. They are from the
     /// operator's list, or remembered members if that list has no other node.
     pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = Address> {

@@ -243,10 +243,11 @@ impl<const N: usize> Departure<'_, N> {
     }
 
     /// Whether this node leaves so soon after a restart that it does not know yet which other members there are. A seed
-    /// that it has not found since then may be restarting, too.
+    /// that it has not found since then may be restarting, too, and the driver may still look for seeds.
     fn leaves_after_restart(&self) -> bool {
         let Protocols { council, clock, swim, .. } = self.protocols;
-        let misses_seed = swim.seeds().iter().any(|seed| swim.member(*seed).is_none());
+        let misses_seed =
+            swim.is_seeking() || swim.seeds().iter().any(|seed| swim.member(*seed).is_none());
         self.is_leaving
             && council.has_council()
             && !council.has_founded_alone()

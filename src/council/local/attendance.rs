@@ -4,15 +4,17 @@
 use crate::council::replicated::Constants;
 use crate::time::{Duration, Instant};
 
-/// The leader of a recovered council leads only after the longest promise and this time. So a node that has known no
-/// leader for a shorter time has missed nothing.
+/// The leader of a recovered council leads only after the longest promise and this time, counted from the end of the
+/// last old lease. So a node that has known no leader for a shorter time has missed nothing.
 const SHORT_ABSENCE: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Attendance {
-    /// When this node last led, or heard a leader that no longer waited for earlier leases. `None` = it has done
-    /// neither since it started, or since a disruption.
-    led_at: Option<Instant>,
+    /// When this node last led, heard a leader that no longer waited for earlier leases, restarted, or had a
+    /// disruption. `None` = none of this has happened.
+    present_at: Option<Instant>,
+    /// This node has led or heard such a leader since it started, and since the last disruption.
+    has_known_leader: bool,
     /// When the last disruption was. `None` = a leader has committed a version since then.
     disrupted_at: Option<Instant>,
     /// This node does not lead before this instant, because news of a recovery may be on its way.
@@ -20,11 +22,19 @@ pub(crate) struct Attendance {
 }
 
 impl Attendance {
-    pub(crate) const NONE: Self =
-        Self { led_at: None, disrupted_at: None, news_until: Instant::ZERO };
+    pub(crate) const NONE: Self = Self {
+        present_at: None,
+        has_known_leader: false,
+        disrupted_at: None,
+        news_until: Instant::ZERO,
+    };
+
+    pub(crate) const fn after_restart(now: Instant) -> Self {
+        Self { present_at: Some(now), ..Self::NONE }
+    }
 
     pub(crate) const fn after_disruption(now: Instant) -> Self {
-        Self { disrupted_at: Some(now), ..Self::NONE }
+        Self { disrupted_at: Some(now), ..Self::after_restart(now) }
     }
 
     /// This node commits a version. Returns whether no leader has done so since a disruption.
@@ -35,7 +45,9 @@ impl Attendance {
     pub(crate) fn note_leader(&mut self, now: Instant, constants: &Constants) {
         // Heartbeats from before the disruption may arrive right after it, so these do not count.
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
-        self.led_at = Some(now).filter(|_| self.disrupted_at.is_none());
+        if self.disrupted_at.is_none() {
+            (self.present_at, self.has_known_leader) = (Some(now), true);
+        }
     }
 
     pub(crate) const fn await_news(&mut self, until: Instant) {
@@ -48,7 +60,7 @@ impl Attendance {
 
     /// Whether the council may have ended since this node last knew a leader.
     pub(crate) fn may_have_missed_the_end(&self, now: Instant, constants: &Constants) -> bool {
-        self.led_at.is_none() || self.has_been_away(now, constants)
+        !self.has_known_leader || self.has_been_away(now, constants)
     }
 
     /// Whether this node has been away, and has not waited for news lately.
@@ -56,8 +68,8 @@ impl Attendance {
         self.has_been_away(now, constants) && now.since(self.news_until) >= constants.promise()
     }
 
-    /// Whether this node has known a leader, but so long ago that a recovered council may have another one by now.
+    /// Whether this node has known no leader for so long that a recovered council may have one by now.
     fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
-        self.led_at.is_some_and(|at| now.since(at) >= constants.promise() + SHORT_ABSENCE)
+        self.present_at.is_some_and(|at| now.since(at) >= constants.promise() + SHORT_ABSENCE)
     }
 }

@@ -185,3 +185,109 @@ fn changes_of_constants_do_not_prolong_the_wait_for_news() {
     }
     assert_eq!(cluster.leader(), Some(voter));
 }
+
+impl Cluster {
+    /// Runs until midge accepts a recovery on one of these hosts, and that host leads. Returns the host.
+    fn recover_as_soon_as_possible(&mut self, hosts: &[u8]) -> u8 {
+        let may_recover = |cluster: &Self, host: &u8| {
+            cluster.hosts[cluster.position(*host)].node.check_recovery(cluster.now).is_ok()
+        };
+        self.run_until("a recovery is possible", |it| hosts.iter().any(|h| may_recover(it, h)));
+        let host = *hosts.iter().find(|host| may_recover(self, host)).unwrap();
+        let at = self.position(host);
+        self.hosts[at].node.recover(self.now).unwrap();
+        self.run_until("the recovered node leads", |it| it.leader() == Some(at));
+        host
+    }
+
+    /// Checks that only `host` leads while the walls stand for 900 ms, and afterwards.
+    fn assert_only_leader_until_the_news(&mut self, host: u8, walls: &[[u8; 2]]) {
+        self.walls = walls.to_vec();
+        for ms in (0..3_000).step_by(10) {
+            if ms == 900 {
+                self.walls.clear();
+            }
+            self.run(10);
+            assert_eq!(self.leader(), Some(self.position(host)), "after {ms} ms");
+        }
+    }
+}
+
+/// The leader is suspended while the configuration is joint. Then it finishes a write, or reads an answer that has
+/// waited in its socket. Either makes it the only voter.
+#[test]
+fn leader_that_was_suspended_gets_no_lease_by_a_change_of_voters() {
+    for (from, to, slow) in [(3, 1, 0..1), (1, 3, 1..3)] {
+        for delay in (0..2_000).step_by(210) {
+            let constants = Constants { voters: from, ..Constants::of_lease(1_000) };
+            let mut cluster = Cluster::founded_with(constants, 2);
+            cluster.run(10_000);
+            cluster.distant = [2, 3].map(|host| (host, Duration::from_millis(10))).to_vec();
+            for host in &mut cluster.hosts[slow.clone()] {
+                host.write_time = Duration::from_secs(2);
+            }
+            let change = LeaderRequest::Change(Constants { voters: to, ..constants });
+            cluster.hosts[0].node.ask(cluster.now, change).unwrap();
+            cluster.run_until("a joint configuration", |cluster| {
+                cluster.hosts[0].node.council().record().state.configuration.is_joint()
+            });
+            cluster.run(delay);
+            let (suspended, mut waiting) = (cluster.remove(0), List::new());
+            for _ in 0..20 {
+                waiting.extend(cluster.travelling.extract_if(.., |it| it.2 == address(1)));
+                cluster.run(1);
+            }
+            cluster.run(40_000);
+            let recovered = cluster.recover_as_soon_as_possible(&[2, 3]);
+            cluster.hosts.push(suspended);
+            cluster.travelling.extend(waiting);
+            cluster.deliver_datagrams();
+            cluster.assert_only_leader_until_the_news(recovered, &[[1, 2], [1, 3]]);
+        }
+    }
+}
+
+/// The leader and one follower of five voters are cut off together, and a third voter alone. So the follower hears the
+/// leader for another lease. The three reach each other again when the recovered node has just begun to lead.
+#[test]
+fn voters_with_a_long_lease_notice_an_absence_that_allows_a_recovery() {
+    for run in 0..8 {
+        let constants = Constants { voters: 5, ..Constants::of_lease(10_000) };
+        let mut cluster = Cluster::founded_after(10 * run, constants, 8);
+        cluster.run(25_000 + 437 * run);
+        let [leader, near, far, _, last] = cluster.voters(0)[..] else { panic!("not five voters") };
+        let others = (1..=9).filter(|host| ![leader, near, far].contains(host));
+        let apart: List<_> = others.flat_map(|it| [[leader, it], [near, it], [far, it]]).collect();
+        cluster.walls = [&apart[..], &[[leader, far], [near, far]]].concat();
+        cluster.recover_as_soon_as_possible(&[last]);
+        cluster.assert_only_leader_until_the_news(last, &apart);
+    }
+}
+
+/// The follower and the leader are suspended while the first heartbeat after the follower's restart is under way.
+#[test]
+fn restarted_voter_does_not_take_a_heartbeat_that_has_waited_for_a_sign_of_a_leader() {
+    for run in 0..8 {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(200), 2);
+        cluster.run(10_013);
+        let disk = cluster.remove(1).disk;
+        cluster.start(2, disk.as_ref());
+        cluster.deliver_datagrams();
+        cluster.hosts.swap(1, 2);
+        cluster.distant = [(2, Duration::from_millis(5))].to_vec();
+        let is_heartbeat = |(.., to, bytes): &(Instant, Address, Address, List<u8>)| {
+            *to == address(2) && wire::read(bytes).unwrap().has(kind::APPEND)
+        };
+        while !cluster.travelling.iter().any(is_heartbeat) {
+            cluster.run(1);
+        }
+        let suspended: List<_> = cluster.hosts.drain(..2).collect();
+        let waiting = core::mem::take(&mut cluster.travelling);
+        cluster.distant.clear();
+        cluster.run(30_000);
+        cluster.recover_as_soon_as_possible(&[3]);
+        cluster.hosts.extend(suspended);
+        cluster.travelling.extend(waiting);
+        cluster.assert_only_leader_until_the_news(3, &[[1, 3], [2, 3]]);
+    }
+}
