@@ -41,14 +41,32 @@ const FINAL_WAIT: Duration = Duration::from_secs(10);
 /// has 30 s to give the founding claim back, and needs two runs of `--bootstrap-cmd` for this.
 const DELAY_LIMIT: Duration = Duration::from_secs(5);
 
-/// A hook that writes more than this gets SIGTERM. Its output is ignored.
-const HOOK_OUTPUT_BYTES: usize = 64 * 1024;
+/// A hook or a `--join-cmd` that writes more than this gets SIGTERM. The output of a hook is ignored.
+const LONG_OUTPUT_BYTES: usize = 64 * 1024;
 
-/// How much a program may write if it is not a hook.
+/// How much other programs may write.
 const OUTPUT_BYTES: usize = 4_096;
 
-/// Room for the output of the program in each [`Place`].
-pub(super) type Outputs = [[u8; OUTPUT_BYTES]; PLACES];
+/// Room for the output of programs.
+#[derive(Debug)]
+pub(super) struct Outputs {
+    seeds: [u8; LONG_OUTPUT_BYTES],
+    others: [u8; OUTPUT_BYTES],
+    /// The output of `--on-leader` goes here, and overwrites itself.
+    ignored: [u8; 512],
+}
+
+impl Outputs {
+    pub(super) const EMPTY: Self = Self { seeds: [0; _], others: [0; _], ignored: [0; _] };
+
+    const fn of(&mut self, place: usize) -> &mut [u8] {
+        match place {
+            LEADERSHIP => &mut self.ignored,
+            SEEDS => &mut self.seeds,
+            _ => &mut self.others,
+        }
+    }
+}
 
 /// The delay before the first run of `--join-cmd` and `--bootstrap-cmd`, up to 2.1 s. It is random, so nodes that boot
 /// together run these programs at different times.
@@ -202,8 +220,8 @@ impl<'m> Children<'m> {
     }
 
     pub(super) fn handle_output(&mut self, now: Instant) {
-        for (place, output) in self.places.iter_mut().zip(&mut *self.outputs) {
-            place.task.handle_output(now, output);
+        for (at, place) in self.places.iter_mut().enumerate() {
+            place.task.handle_output(now, self.outputs.of(at));
         }
     }
 
@@ -213,7 +231,7 @@ impl<'m> Children<'m> {
         while let Some((pid, ended)) = next_ended() {
             let found = (0..PLACES).find_map(|at| {
                 let task = &mut self.places[at].task;
-                Some((at, task.handle_end(now, pid, ended, &mut self.outputs[at])?))
+                Some((at, task.handle_end(now, pid, ended, self.outputs.of(at))?))
             });
             reap(pid);
             let Some((at, outcome)) = found else { continue };
@@ -233,7 +251,7 @@ impl<'m> Children<'m> {
             } else if self.ends_at.is_some() {
                 // The node has left or stopped, so it does not need the output.
             } else if job == Job::Seeds {
-                if seeds.take_lines(Source::Command, &self.outputs[SEEDS][..outcome.written]) {
+                if seeds.take_lines(Source::Command, &self.outputs.seeds[..outcome.written]) {
                     self.join_command.note_list(started_at);
                 }
             } else if job == Job::FoundingClaim {
@@ -252,7 +270,7 @@ impl<'m> Children<'m> {
     /// there is none. If it had to write the claim, empty output is a failure.
     fn read_founding_claim(&mut self, now: Instant, written: usize, voting: &mut Voting) {
         let mut first = None;
-        each_line(&self.outputs[OTHERS][..written], &mut |_, line| {
+        each_line(&self.outputs.others[..written], &mut |_, line| {
             first.get_or_insert_with(|| Answer::read(line));
         });
         let answer = first.unwrap_or_default();
@@ -275,8 +293,8 @@ impl<'m> Children<'m> {
     }
 
     /// Whether there is a `--join-cmd`, and it still has to print a present list.
-    pub(super) const fn awaits_seeds(&self) -> bool {
-        self.commands[Job::Seeds as usize].is_some() && !self.join_command.has_list()
+    pub(super) fn awaits_seeds(&self, seeds: &Seeds) -> bool {
+        self.commands[Job::Seeds as usize].is_some() && self.join_command.awaits_list(seeds)
     }
 
     /// Lets `--bootstrap-cmd` run as soon as its place is free. If this is urgent, another program that has this place
@@ -312,7 +330,7 @@ impl<'m> Children<'m> {
     pub(super) fn advance<const N: usize>(
         &mut self,
         now: Instant,
-        node: &Node<N>,
+        (node, seeds): (&Node<N>, &Seeds),
         voting: &mut Voting,
         events: &Events,
         poll: &Poll,
@@ -328,7 +346,7 @@ impl<'m> Children<'m> {
                 .is_none_or(|until| at == LEADERSHIP && now < until && !place.has_reported_loss());
             if has_time && !place.task.is_busy() && now >= place.retry_at {
                 place.retry_at = Instant::ZERO;
-                self.start_next(at, now, node, voting, events, poll);
+                self.start_next(at, now, (node, seeds), voting, events, poll);
             }
         }
     }
@@ -337,7 +355,7 @@ impl<'m> Children<'m> {
         &mut self,
         at: usize,
         now: Instant,
-        node: &Node<N>,
+        (node, seeds): (&Node<N>, &Seeds),
         voting: &mut Voting,
         events: &Events,
         poll: &Poll,
@@ -353,15 +371,22 @@ impl<'m> Children<'m> {
             if now < self.not_before[job as usize] {
                 return None;
             }
-            let kind =
-                self.prepare(job, now, node, voting, events, (&mut variables, &mut input))?;
+            let kind = self.prepare(
+                job,
+                now,
+                (node, seeds),
+                voting,
+                events,
+                (&mut variables, &mut input),
+            )?;
             Some((job, command, kind))
         });
         let Some((job, command, kind)) = prepared else { return };
         let environment = self.environment;
         let (input, variables) = (input.written(), variables.written());
         let program = Program { command, input, variables, environment };
-        let output_bytes = if job.is_hook() { HOOK_OUTPUT_BYTES } else { OUTPUT_BYTES };
+        let output_bytes =
+            if job.is_hook() || job == Job::Seeds { LONG_OUTPUT_BYTES } else { OUTPUT_BYTES };
         let limits = Limits { time: TIME_LIMIT, output_bytes };
         let place = &mut self.places[at];
         let started = place.task.start(&program, limits, now, poll, PROGRAM);
@@ -391,7 +416,7 @@ impl<'m> Children<'m> {
         &mut self,
         job: Job,
         now: Instant,
-        node: &Node<N>,
+        (node, seeds): (&Node<N>, &Seeds),
         voting: &Voting,
         events: &Events,
         (variables, input): (&mut TextBuffer<'_>, &mut TextBuffer<'_>),
@@ -404,7 +429,7 @@ impl<'m> Children<'m> {
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds => {
                         let (is_needed, pause) =
-                            self.join_command.plan(now, node, voting.awaits_founders());
+                            self.join_command.plan(now, node, seeds, voting.awaits_founders());
                         (is_needed, "seeds", pause)
                     }
                     Job::FoundingClaim => match voting.claim_due(now, node) {

@@ -148,7 +148,8 @@ impl<E: Embedder> Driver<'_, E> {
             self.serve();
             if E::IS_PROCESS {
                 let events = &self.api.events;
-                self.children.advance(os::now(), self.node, &mut self.voting, events, &self.poll);
+                let node = (&*self.node, &*self.joining.seeds);
+                self.children.advance(os::now(), node, &mut self.voting, events, &self.poll);
             }
             self.join()?;
             if E::IS_PROCESS {
@@ -359,7 +360,8 @@ impl<E: Embedder> Driver<'_, E> {
             self.children.ask_for_seeds_again(now);
         }
         self.joining.run(now, &self.poll, self.node, awaits_founders);
-        if self.joining.awaits_nameservers() || E::IS_PROCESS && self.children.awaits_seeds() {
+        let awaits_command = || E::IS_PROCESS && self.children.awaits_seeds(self.joining.seeds);
+        if returned_at.is_some() && (self.joining.awaits_seeds() || awaits_command()) {
             self.node.wait_for_seeds(now);
         }
         if let Some(address) = self.joining.choose_better_address(self.node) {

@@ -7,15 +7,13 @@
 use midge::council::Role;
 use midge::{Duration, Instant, Node};
 
-use super::joining::{is_alone, lacks_leader};
-use super::pauses::{ASK_PAUSE, JitterBits, doubling_pause};
+use super::joining::{is_alone, is_in_a_hurry, lacks_leader};
+use super::pauses::{ASK_PAUSE, JitterBits, SHORTEST_PAUSE, doubling_pause};
+use crate::seeds::{Seeds, Source};
 
 /// The pause on a founder, and the longest one on a voter without a leader, with a jitter of up to 2.1 s. The cluster
 /// has no leader until these nodes find each other.
 const SHORT_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 21);
-
-/// The pause on an elected node that waits for the list before it leads. It waits for a few seconds only.
-const SHORTEST_PAUSE: (Duration, JitterBits) = (Duration::from_millis(500), 0);
 
 #[derive(Debug)]
 pub(super) struct JoinCommand {
@@ -28,8 +26,13 @@ pub(super) struct JoinCommand {
 impl JoinCommand {
     pub(super) const NEW: Self = Self { wanted_since: Some(Instant::ZERO), runs: 0 };
 
-    pub(super) const fn has_list(&self) -> bool {
+    const fn has_list(&self) -> bool {
         self.wanted_since.is_none()
+    }
+
+    /// Whether the program still has to print a present list.
+    pub(super) fn awaits_list(&self, seeds: &Seeds) -> bool {
+        !self.has_list() || seeds.has_only_unresolved(Source::Command)
     }
 
     /// Notes the list of a run that started at this instant.
@@ -48,6 +51,7 @@ impl JoinCommand {
         &mut self,
         now: Instant,
         node: &Node<N>,
+        seeds: &Seeds,
         awaits_founders: bool,
     ) -> (bool, (Duration, JitterBits)) {
         let leads = node.council().role() == Role::Leader;
@@ -57,7 +61,7 @@ impl JoinCommand {
         let is_needed = goes_on || !self.has_list() || is_alone || node.awaited_seeds().is_some();
         let pause = if node.is_founding() || awaits_founders {
             SHORT_PAUSE
-        } else if !self.has_list() && node.returned_at(now).is_some() {
+        } else if is_in_a_hurry(now, node) && self.awaits_list(seeds) {
             SHORTEST_PAUSE
         } else {
             let pause = if goes_on { doubling_pause(self.runs) } else { ASK_PAUSE };

@@ -35,6 +35,8 @@ pub(super) struct JoinFile<'m> {
     /// A checksum of the last answer.
     last: u64,
     next_read: Instant,
+    /// The file has had a list since the last [`refresh`](Self::refresh).
+    has_list: bool,
 }
 
 impl<'m> JoinFile<'m> {
@@ -54,6 +56,7 @@ impl<'m> JoinFile<'m> {
             len: 0,
             last: 0,
             next_read: Instant::ZERO,
+            has_list: false,
         };
         file.len = read(path, file.answer);
         file.update_seeds(seeds);
@@ -67,7 +70,17 @@ impl<'m> JoinFile<'m> {
 
     /// Makes the next [`run`](Self::run) read the file, and use it even if it has not changed.
     pub(super) fn refresh(&mut self) {
-        (self.next_read, self.last) = (Instant::ZERO, 0);
+        (self.next_read, self.last, self.has_list) = (Instant::ZERO, 0, false);
+    }
+
+    /// Whether the file still has to give a present list.
+    pub(super) fn awaits_list(&self, seeds: &Seeds) -> bool {
+        !self.has_list || seeds.has_only_unresolved(Source::File)
+    }
+
+    /// Makes the agent read the file again at this instant at the latest.
+    pub(super) fn read_by(&mut self, at: Instant) {
+        self.next_read = self.next_read.min(at);
     }
 
     /// Reads the answer of a helper. Starts another helper when the file has to be read again.
@@ -84,7 +97,10 @@ impl<'m> JoinFile<'m> {
                 Err(_) => return,
             }
             self.helper = None;
-            self.update_seeds(seeds);
+            // A helper that began before `refresh` may have an old text.
+            if self.next_read != Instant::ZERO {
+                self.update_seeds(seeds);
+            }
         }
         if self.next_read <= now {
             self.next_read = now + INTERVAL;
@@ -116,7 +132,10 @@ impl<'m> JoinFile<'m> {
             say(Level::Warn, format_args!("join_file={path} note=\"{what}: {reason}\""));
         }
         if *error == 0 || reason == Errno::EFBIG {
-            seeds.set_lines(Source::File, text);
+            self.has_list |= seeds.take_lines(Source::File, text);
+        }
+        if reason == Errno::EFBIG {
+            seeds.note_cut_list();
         }
     }
 }

@@ -10,10 +10,11 @@ use super::advertise::{self, Choice, Known, NoChoice};
 use super::former_addresses::FormerAddresses;
 use super::join_file::{Answer, JoinFile};
 use super::name_lookup::{NameLookup, Pace};
+use super::pauses::SHORTEST_PAUSE;
 use super::settings::{Founders, Settings};
 use super::state_dir::{self, StateDir};
 use super::voting::Voting;
-use super::{StartError, log_lines, signals};
+use super::{StartError, fill_random, log_lines, signals};
 use crate::address::{Target, is_wildcard};
 use crate::dns::resolver::Resolver;
 use crate::files::FILE_BYTES;
@@ -24,6 +25,12 @@ use crate::seeds::{Reliability, Seeds, Source};
 
 /// At its start, the agent waits at most this long for a name to resolve.
 const FIRST_ADDRESS_WAIT: Duration = Duration::from_secs(5);
+
+/// An elected node waits no longer than this for its seeds: see [`Node::wait_for_seeds`].
+const HURRY_TIME: Duration = Duration::from_millis(6_500);
+
+/// If a node has been alone for this long, it tries other entries of a list that does not fit.
+const CHOICE_TIME: Duration = Duration::from_secs(30);
 
 /// The addresses of the founders of a council.
 pub(super) type Addresses = Vec<Address, VOTERS>;
@@ -58,6 +65,8 @@ pub(super) struct Joining<'s> {
     /// `None` with `--advertise`, because the machine itself need not have that address.
     watch: Option<AddressWatch>,
     is_leaving: bool,
+    /// When the node makes another choice of seeds if it stays alone.
+    next_choice: Instant,
 }
 
 impl<'s> Joining<'s> {
@@ -74,6 +83,7 @@ impl<'s> Joining<'s> {
         start_helper: helper::Start,
     ) -> Result<Self, StartError> {
         let Space { seeds, resolver, file, answer } = space;
+        choose_seeds_anew(seeds)?;
         let (cluster, keeps_vote) = (settings.member.cluster, settings.council.keeps_vote);
         let state =
             settings.state_dir.map(|path| StateDir::open(path, cluster, keeps_vote, start_helper));
@@ -106,6 +116,7 @@ impl<'s> Joining<'s> {
             lacks_route: false,
             watch: settings.network.advertise.is_none().then_some(AddressWatch::NEW),
             is_leaving,
+            next_choice: os::now() + CHOICE_TIME,
             token,
         };
         joining.take_voting_address();
@@ -341,10 +352,19 @@ impl<'s> Joining<'s> {
         } else {
             Pace::Regular
         };
+        if !alone || now >= self.next_choice {
+            self.next_choice = now + CHOICE_TIME;
+            if alone && self.seeds.is_full() && choose_seeds_anew(self.seeds).is_ok() {
+                self.reload();
+            }
+        }
         self.is_leaving = status.leaving;
         if !self.is_leaving {
             if let Some(file) = &mut self.file {
                 file.run(now, poll, self.token, self.seeds);
+                if is_in_a_hurry(now, node) && file.awaits_list(self.seeds) {
+                    file.read_by(now + SHORTEST_PAUSE.0);
+                }
             }
             self.lookup.run(now, poll, self.seeds, pace);
             if let Some(state) = &mut self.state
@@ -407,9 +427,12 @@ impl<'s> Joining<'s> {
         self.state.as_ref().map_or(0, |state| state.errors)
     }
 
-    /// Whether the agent is looking up a name, or nameservers have not answered for one.
-    pub(super) fn awaits_nameservers(&self) -> bool {
-        self.lookup.is_looking() || self.seeds.has_silent_name()
+    /// Whether the file or a name may still give seeds that the node lacks.
+    pub(super) fn awaits_seeds(&self) -> bool {
+        self.lookup.is_looking()
+            || self.seeds.has_silent_name()
+            || self.seeds.has_only_unresolved(Source::Options)
+            || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
     }
 
     pub(super) fn reload(&mut self) {
@@ -420,6 +443,13 @@ impl<'s> Joining<'s> {
     }
 }
 
+fn choose_seeds_anew(seeds: &mut Seeds) -> Result<(), StartError> {
+    let mut random = [0; 8];
+    fill_random(&mut random)?;
+    seeds.set_random(u64::from_ne_bytes(random));
+    Ok(())
+}
+
 /// Whether the node knows no other live member, or hears from none.
 pub(super) const fn is_alone(status: &Status) -> bool {
     status.isolated || status.alive + status.suspect < 2
@@ -428,4 +458,9 @@ pub(super) const fn is_alone(status: &Status) -> bool {
 /// Whether the node knows a council, but no leader. The other voters may have moved to other addresses.
 pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
     node.knows_council() && node.leader(now, None).leader.is_none()
+}
+
+/// Whether the node is elected, and waits for present seeds before it leads. It waits for a few seconds only.
+pub(super) fn is_in_a_hurry<const N: usize>(now: Instant, node: &Node<N>) -> bool {
+    node.returned_at(now).is_some_and(|at| now.since(at) < HURRY_TIME)
 }

@@ -43,6 +43,6 @@ impl Memory {
         resolver: Resolver::IDLE,
         file: [0; _],
         answer: [0; _],
-        outputs: [[0; _]; _],
+        outputs: Outputs::EMPTY,
     };
 }

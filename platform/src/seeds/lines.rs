@@ -69,7 +69,7 @@ fn words(mut line: &str) -> impl Iterator<Item = &str> {
 
 /// Passes each host to `note`. Returns whether the text is a list of hosts. An empty text is an empty list. A text with
 /// only wrong lines is no list: it may be an error message.
-pub(super) fn check(text: &[u8], source: Source, note: &mut dyn FnMut(Target<'_>) -> bool) -> bool {
+pub(super) fn check(text: &[u8], source: Source, note: &mut dyn FnMut(Target<'_>)) -> bool {
     let (mut has_targets, mut has_wrong) = (false, false);
     each_target(text, &mut |_, _, target| match target {
         Ok(target) => {

@@ -2,6 +2,7 @@
 //! changes or fails does not affect the others.
 
 mod lines;
+mod rank;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use midge::{Address, Duration, Instant, JoinError, Node, State};
 use crate::address::{HOST_BYTES, Target, can_send_to, is_link_local};
 use crate::dns::resolver::Outcome;
 use crate::logger::say;
+use rank::{FIRST, Rank, Ranking};
 
 /// Where seeds come from, the most important source first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,6 +86,7 @@ pub(crate) struct Name {
     /// The log reports no failed lookup before this instant.
     quiet_until: Instant,
     source: Source,
+    rank: Rank,
     /// At least one lookup has found an address.
     resolved: bool,
     /// [`Seeds::set_lines`] has found this name in the new list of the source.
@@ -97,6 +100,7 @@ struct Found {
     source: Source,
     /// The number of the name that was looked up; 0 if the list itself has the address.
     name: u32,
+    rank: Rank,
     /// The new list, or the new lookup of the name, has this address, too; see [`Seeds::mark_unseen`].
     seen: bool,
 }
@@ -132,8 +136,10 @@ pub struct Seeds {
     changed: bool,
     /// A source other than [`Source::Peers`] has removed an address since the last [`sync`](Seeds::sync).
     user_removed_some: bool,
-    /// A source has removed a name that had never resolved, since the last [`sync`](Seeds::sync).
-    has_lost_name: bool,
+    /// Since the last [`sync`](Seeds::sync), a source has lost seeds that the node has never got: a name that had never
+    /// resolved, or the end of a list.
+    has_lost_some: bool,
+    ranking: Ranking,
 }
 
 impl Seeds {
@@ -146,25 +152,45 @@ impl Seeds {
         left_out: [0; 2],
         changed: false,
         user_removed_some: false,
-        has_lost_name: false,
+        has_lost_some: false,
+        ranking: Ranking(0),
     };
+
+    /// Whether some entries of a list may have found no space.
+    pub(crate) fn is_full(&self) -> bool {
+        self.found.is_full() || self.names.is_full()
+    }
+
+    /// Sets the random number that decides which entries of a long list this node keeps, when it next reads the list.
+    pub(crate) const fn set_random(&mut self, random: u64) {
+        self.ranking = Ranking(random);
+    }
 
     /// Adds an address or a name to the list of a source, unless it is there already.
     ///
     /// # Errors
     /// The address is not that of one host, the port is 0, or no space is left. In these cases, no seed changes.
     pub fn add(&mut self, source: Source, target: Target<'_>) -> Result<(), JoinError> {
+        self.add_with_rank(source, target, FIRST)
+    }
+
+    fn add_with_rank(
+        &mut self,
+        source: Source,
+        target: Target<'_>,
+        rank: Rank,
+    ) -> Result<(), JoinError> {
         match target {
             _ if !target.is_usable() => Err(JoinError::Unusable),
-            Target::Address(address) => self.add_address(source, 0, address),
-            Target::Name(host, port) => self.add_name(source, host, port),
+            Target::Address(address) => self.add_address(source, 0, address, rank),
+            Target::Name(host, port) => self.add_name(source, host, port, rank),
         }
     }
 
     /// If there is no room for `target`, removes a seed that an earlier join request has added. Only a seed for which
     /// `is_needless` returns `true` is removed.
     pub(crate) fn make_room(&mut self, target: Target<'_>, is_needless: &dyn Fn(Address) -> bool) {
-        if !target.is_usable() || self.keep(Source::Request, target) {
+        if !target.is_usable() || self.keep(Source::Request, target).is_some() {
             return;
         }
         let needs_name = matches!(target, Target::Name(..)) && self.names.is_full();
@@ -178,7 +204,7 @@ impl Seeds {
         let Some(at) = self.found.iter().position(may_go) else { return };
         let number = self.found[at].name;
         if let Some(name) = self.names.iter().position(|name| name.number == number) {
-            return self.remove_name(name);
+            return self.give_up_name(name);
         }
         self.found.remove(at);
         (self.changed, self.user_removed_some) = (true, true);
@@ -211,19 +237,37 @@ impl Seeds {
             .for_each(|name| name.seen = false);
         // `lines::check` marks the old entries that the new list has, too. All other old entries are removed before
         // new ones are added, to make space.
-        let is_list = lines::check(text, source, &mut |target| self.keep(source, target));
+        let is_list = lines::check(text, source, &mut |target| _ = self.keep(source, target));
         if is_list {
             self.remove_unseen(source, 0);
             let is_old = |name: &Name| !name.seen && name.source == source;
             while let Some(at) = self.names.iter().position(is_old) {
-                self.remove_name(at);
+                self.give_up_name(at);
             }
             self.left_out = self.left_out.map(|sources| sources & !bit(source));
             self.awaited &= !bit(source);
             self.changed = true;
         }
-        lines::read(text, source, &mut |target| self.add(source, target));
+        let mut position = 0;
+        lines::read(text, source, &mut |target| {
+            let rank = self.ranking.of_entry(position, target);
+            position += 1;
+            self.add_with_rank(source, target, rank)
+        });
         is_list
+    }
+
+    /// Notes that the end of a list is missing. A founder then waits as if those seeds had not answered.
+    pub(crate) const fn note_cut_list(&mut self) {
+        (self.has_lost_some, self.changed) = (true, true);
+    }
+
+    /// Whether the list of a source has only names that have never resolved. It may be an error message of one word.
+    pub(crate) fn has_only_unresolved(&self, source: Source) -> bool {
+        let mut names = self.names.iter().filter(|name| name.source == source);
+        names.clone().next().is_some()
+            && names.all(|name| !name.resolved)
+            && self.found.iter().all(|found| found.source != source)
     }
 
     /// Whether a part of the source's list did not fit, and there is space now.
@@ -240,7 +284,7 @@ impl Seeds {
         self.remove_unseen(source, 0);
         for address in addresses {
             // Addresses that do not fit are left out.
-            let _ = self.add_address(source, 0, *address);
+            let _ = self.add_address(source, 0, *address, FIRST);
         }
     }
 
@@ -256,7 +300,7 @@ impl Seeds {
         if !core::mem::take(&mut self.changed) {
             return;
         }
-        if core::mem::take(&mut self.has_lost_name) {
+        if core::mem::take(&mut self.has_lost_some) {
             node.note_lost_seed();
         }
         node.set_seeking(now, self.awaited != 0 || self.has_unresolved());
@@ -398,7 +442,7 @@ impl Seeds {
     /// Handles the lookup of the name with this number. The ports in `addresses` are ignored.
     ///
     /// A `Whole` result with a usable address replaces the addresses of the name. Any other result only adds addresses.
-    /// If there is no space for all of them, the name keeps those that it had before, and new ones are left out.
+    /// If there is no space for all of them, the name keeps the same choice in each lookup.
     pub(crate) fn handle_lookup(
         &mut self,
         now: Instant,
@@ -434,9 +478,17 @@ impl Seeds {
         if outcome == Outcome::Whole {
             self.remove_unseen(source, number);
         }
-        for address in addresses.iter().filter(is_usable) {
+        for (position, ip) in addresses.iter().filter(is_usable).enumerate() {
+            let address = ip.with_port(port);
+            // Each answer may have another order. So only the positions in the first one count.
+            let target = Target::Address(address);
+            let rank = match self.keep_address(source, number, address) {
+                Some(&mut FIRST) => FIRST,
+                _ if is_new => self.ranking.of_entry(position, target),
+                _ => self.ranking.of(target),
+            };
             // Addresses that do not fit are left out.
-            let _ = self.add_address(source, number, address.with_port(port));
+            let _ = self.add_address(source, number, address, rank);
         }
         let changed = self.changed;
         self.changed |= changed_before;
@@ -464,28 +516,37 @@ impl Seeds {
         }
     }
 
+    /// Removes a name that no other name of its list replaces.
+    fn give_up_name(&mut self, at: usize) {
+        self.has_lost_some |= !self.names[at].resolved;
+        self.remove_name(at);
+    }
+
     fn remove_name(&mut self, at: usize) {
-        let Name { source, number, resolved, .. } = self.names.swap_remove(at);
-        self.has_lost_name |= !resolved;
+        let Name { source, number, .. } = self.names.swap_remove(at);
         self.mark_unseen(source, number);
         self.remove_unseen(source, number);
     }
 
-    /// Marks an address or a name of the source as seen. Returns `false` if the source does not have it.
-    fn keep(&mut self, source: Source, target: Target<'_>) -> bool {
+    /// Marks an address or a name of the source as seen. Returns its rank; `None` if the source does not have it.
+    fn keep(&mut self, source: Source, target: Target<'_>) -> Option<&mut Rank> {
         match target {
             Target::Address(address) => self.keep_address(source, 0, address),
             Target::Name(host, port) => {
                 let is_it =
                     |n: &&mut Name| n.source == source && n.port == port && n.host.as_str() == host;
-                self.names.iter_mut().find(is_it).map(|name| name.seen = true).is_some()
+                let name = self.names.iter_mut().find(is_it)?;
+                name.seen = true;
+                Some(&mut name.rank)
             }
         }
     }
 
-    fn keep_address(&mut self, source: Source, name: u32, address: Address) -> bool {
+    fn keep_address(&mut self, source: Source, name: u32, address: Address) -> Option<&mut Rank> {
         let is_it = |f: &&mut Found| f.address == address && f.source == source && f.name == name;
-        self.found.iter_mut().find(is_it).map(|found| found.seen = true).is_some()
+        let found = self.found.iter_mut().find(is_it)?;
+        found.seen = true;
+        Some(&mut found.rank)
     }
 
     fn add_address(
@@ -493,13 +554,15 @@ impl Seeds {
         source: Source,
         name: u32,
         address: Address,
+        rank: Rank,
     ) -> Result<(), JoinError> {
-        if self.keep_address(source, name, address) {
+        if let Some(known) = self.keep_address(source, name, address) {
+            *known = rank;
             return Ok(());
         }
-        let found = Found { address, source, name, seen: true };
+        let found = Found { address, source, name, rank, seen: true };
         if let Err(found) = self.found.push(found) {
-            let place = self.find_place(source, name);
+            let place = self.find_place(source, name, rank);
             let is_refused = place.is_none();
             let left_out = match place {
                 Some(at) => core::mem::replace(&mut self.found[at], found),
@@ -520,36 +583,50 @@ impl Seeds {
 
     /// Finds the address that gives way to a new address of this source and name. If other sources are less important,
     /// the least important one loses an address. Otherwise, this source loses an address of the name that has the most.
-    /// So each name gets an address: founders need one for each name in `--bootstrap-members`.
-    fn find_place(&self, source: Source, name: u32) -> Option<usize> {
-        let (last, found) = self.found.iter().enumerate().max_by_key(|(_, found)| found.source)?;
+    /// So each name gets an address: founders need one for each name in `--bootstrap-members`. If no name has more than
+    /// this one, the ranks decide among its own addresses.
+    fn find_place(&self, source: Source, name: u32, rank: Rank) -> Option<usize> {
+        let all = self.found.iter().enumerate();
+        let (last, found) = all.clone().max_by_key(|(_, found)| (found.source, found.rank))?;
         if found.source > source {
             return Some(last);
         }
-        let count = |name: u32| {
-            self.found.iter().filter(|found| found.source == source && found.name == name).count()
-        };
+        let same = all.filter(|(_, found)| found.source == source);
+        let of_name = |name: u32| same.clone().filter(move |(_, found)| found.name == name);
+        let own = of_name(name).count();
         // A listed address gives way only to the first address of a name, because no lookup would find the listed one
         // again.
         let weight = |found: &Found| match found.name {
-            0 => count(0).min(2),
-            name => count(name),
+            0 => of_name(0).count().min(2),
+            name => of_name(name).count(),
         };
-        let same = self.found.iter().enumerate().filter(|(_, found)| found.source == source);
-        let (at, found) = same.max_by_key(|(_, found)| weight(found))?;
-        (weight(found) > count(name) + 1).then_some(at)
+        let others = same.clone().filter(|(_, found)| found.name != name);
+        let heaviest = others.max_by_key(|(_, found)| (weight(found), found.rank));
+        let worst = of_name(name).max_by_key(|(_, found)| found.rank);
+        let heaviest = heaviest.filter(|(_, found)| weight(found) > own + 1);
+        heaviest.or(worst.filter(|(_, found)| found.rank > rank)).map(|(at, _)| at)
     }
 
-    fn add_name(&mut self, source: Source, host: &str, port: u16) -> Result<(), JoinError> {
-        if self.keep(source, Target::Name(host, port)) {
+    fn add_name(
+        &mut self,
+        source: Source,
+        host: &str,
+        port: u16,
+        rank: Rank,
+    ) -> Result<(), JoinError> {
+        if let Some(known) = self.keep(source, Target::Name(host, port)) {
+            *known = rank;
             return Ok(());
         }
         let host = String::try_from(host).map_err(|_| JoinError::Unusable)?;
         if self.names.is_full() {
-            let names = self.names.iter().map(|name| name.source).enumerate();
-            let last = names.max_by_key(|(_, source)| *source).filter(|(_, last)| *last > source);
-            self.left_out[1] |= bit(last.map_or(source, |(_, last)| last));
-            self.remove_name(last.ok_or(JoinError::Full)?.0);
+            let names = self.names.iter().map(|name| (name.source, name.rank)).enumerate();
+            let last = names.max_by_key(|(_, it)| *it).filter(|(_, last)| *last > (source, rank));
+            self.left_out[1] |= bit(last.map_or(source, |(_, (last, _))| last));
+            match last.ok_or(JoinError::Full)? {
+                (at, (last, _)) if last == source => self.remove_name(at),
+                (at, _) => self.give_up_name(at),
+            }
         }
         let number = self.last_number.wrapping_add(1).max(1);
         self.last_number = number;
@@ -562,6 +639,7 @@ impl Seeds {
             silent: false,
             quiet_until: Instant::ZERO,
             source,
+            rank,
             resolved: false,
             seen: true,
         };

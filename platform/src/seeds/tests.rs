@@ -88,7 +88,8 @@ fn addresses_of_the_least_important_source_are_dropped_if_there_are_too_many() {
     let mut agent = Agent::new();
     agent.seeds.set_lines(Source::Peers, lines(101..=120, "").as_bytes());
     agent.seeds.set_lines(Source::File, lines(11..=60, "").as_bytes());
-    assert!(agent.sync().into_iter().eq(11..=42));
+    let kept = agent.sync();
+    assert!(kept.len() == 32 && kept.iter().all(|host| (11..=60).contains(host)), "{kept:?}");
     agent.add(Source::Options, "10.0.0.2").unwrap();
     assert_eq!(agent.add(Source::Command, "10.0.0.3"), Err(JoinError::Full));
     assert_eq!(agent.sync().len(), 32);
@@ -319,14 +320,14 @@ fn too_many_addresses_in_another_order_change_nothing() {
     let all = "Resolved(\"seeds.example\", 60)";
     assert_eq!(look_up(&mut agent, Instant::ZERO, &hosts, Outcome::Whole), all);
     let seeds = agent.sync();
-    assert!(seeds.iter().copied().eq(101..=132));
+    assert!(seeds.len() == 32 && seeds[..8].iter().copied().eq(101..=108), "{seeds:?}");
     for by in [20, 35, 7] {
         hosts.rotate_left(by);
         assert_eq!(look_up(&mut agent, Instant::ZERO, &hosts, Outcome::Whole), "Nothing");
         assert_eq!(agent.sync(), seeds);
     }
     // A removed address makes space for another one.
-    hosts.retain(|host| *host != 110);
+    hosts.retain(|host| *host != 101);
     assert_eq!(
         look_up(&mut agent, Instant::ZERO, &hosts, Outcome::Whole),
         "Resolved(\"seeds.example\", 59)"
@@ -475,4 +476,37 @@ fn founder_waits_for_a_name_that_is_removed_before_it_has_resolved() {
         agent.sync();
     }
     assert!(agent.node.status().joined && agent.node.awaited_seeds().is_some());
+}
+
+/// The old machines of a fleet may be anywhere in the list, and some of the new ones have to ask them.
+#[test]
+fn nodes_keep_different_parts_of_a_list_that_does_not_fit() {
+    let hosts: std::vec::Vec<u8> = (2..=151).collect();
+    for kind in ["addresses", "names", "addresses of a name"] {
+        let mut counts = std::collections::BTreeMap::new();
+        for random in 0..200 {
+            let mut agent = Agent::new();
+            agent.seeds.set_random(random);
+            agent.add(Source::Options, "10.0.1.0").unwrap();
+            let mut read = || -> BTreeSet<_> {
+                if kind == "addresses of a name" {
+                    agent.seeds.set_lines(Source::File, b"fleet.example\n");
+                    look_up(&mut agent, Instant::ZERO, &hosts, Outcome::Whole);
+                    return agent.sync()[1..].iter().map(ToString::to_string).collect();
+                }
+                let domain = if kind == "names" { ".example" } else { "" };
+                agent.seeds.set_lines(Source::File, lines(2..=151, domain).as_bytes());
+                assert!(!agent.seeds.has_lost_some, "a founder need not wait");
+                agent.seeds.targets().map(|target| target.to_string()).collect()
+            };
+            let kept = read();
+            assert_eq!(read(), kept, "{kind}");
+            kept.into_iter().for_each(|seed| *counts.entry(seed).or_insert(0) += 1);
+        }
+        counts.remove("10.0.1.0:6434");
+        let always = counts.values().filter(|count| **count == 200).count();
+        assert_eq!(always, 8, "{kind}");
+        // On average, more than 30 nodes keep each entry.
+        assert!(counts.len() == 150 && counts.values().all(|count| *count >= 15), "{counts:?}");
+    }
 }

@@ -1,6 +1,7 @@
 //! `--join-cmd`: a program that prints seeds.
 
 use std::fs;
+use std::net::UdpSocket;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -35,13 +36,13 @@ fn agent_joins_the_printed_seeds() {
     assert_eq!(fs::read_to_string(&count).unwrap(), "run\n");
 }
 
-/// The documented limit is 4 KiB.
+/// The documented limit is 64 KiB.
 #[test]
 fn longest_allowed_output_is_used() {
     let seed = Agent::start(&Options::default());
-    let agent = Agent::start(&with_join_cmd(format!("printf %-4096s {}", seed.addr())));
+    let agent = Agent::start(&with_join_cmd(format!("printf %-65536s {}", seed.addr())));
     wait_for_one_view(&[&seed, &agent]);
-    let agent = Agent::start(&with_join_cmd(format!("printf %-4097s {}", seed.addr())));
+    let agent = Agent::start(&with_join_cmd(format!("printf %-65537s {}", seed.addr())));
     agent.wait_for_log(&["option=join-cmd", "it wrote too much"]);
 }
 
@@ -270,8 +271,12 @@ impl ReturningVoter {
 
 #[test]
 fn elected_node_does_not_take_an_error_message_for_a_list() {
-    let three_errors = "echo >>runs; [ $(wc -l <runs) -gt 3 ] || exec echo Error: no credentials";
-    ReturningVoter::start(&[]).meets_the_other_agent_before_it_leads(three_errors);
+    // The second message looks like a host name.
+    for error in ["Error: no credentials", "none.invalid."] {
+        let four_errors = format!("echo >>runs; [ $(wc -l <runs) -gt 4 ] || exec echo {error}");
+        ReturningVoter::start(&["--dns=127.0.0.1:1"])
+            .meets_the_other_agent_before_it_leads(&four_errors);
+    }
 }
 
 #[test]
@@ -287,4 +292,46 @@ fn elected_node_ends_a_run_of_the_command_that_hangs() {
 #[test]
 fn hook_that_hangs_does_not_delay_the_command() {
     ReturningVoter::start(&["--on-event=sleep 100"]).meets_the_other_agent_before_it_leads("");
+}
+
+/// The command prints an empty list at once, and writes the file later.
+#[test]
+fn elected_node_waits_for_a_join_file_that_comes_late() {
+    let directory = Directory::new();
+    let file = directory.path("seeds");
+    fs::write(&file, "").unwrap();
+    let voter = ReturningVoter::start(&[&format!("--join-file={}", file.display())]);
+    fs::remove_file(&file).unwrap();
+    let write = format!("sleep 2.5; echo {} >{}", voter.other.addr(), file.display());
+    voter.meets_the_other_agent_before_it_leads(&format!("({write}) >/dev/null & exit"));
+}
+
+#[test]
+fn only_voter_that_leaves_right_after_its_start_waits_for_a_slow_command() {
+    let mut voter = ReturningVoter::start(&[]);
+    voter.council.agents[0].crash();
+    let member = Agent::start(&crate::electing::voter(&[]));
+    voter.set_script(&format!("sleep 6; echo {}", member.addr()));
+    voter.council.restart(&[0]);
+    voter.council.agents[0].signal(Signal::SIGINT);
+    member.wait_for_log(&["event=leader ", "self=true"]);
+}
+
+#[test]
+fn agent_that_stays_alone_tries_other_entries_of_a_long_list() {
+    let (silent, directory) = (UdpSocket::bind("0.0.0.0:0").unwrap(), Directory::new());
+    let port = silent.local_addr().unwrap().port();
+    let list: String = (1..=200).map(|host| format!("127.0.1.{host}:{port}\n")).collect();
+    let file = directory.path("list");
+    fs::write(&file, list).unwrap();
+    let more = vec![format!("--join-file={}", file.display())];
+    let agent = Agent::start(&with_clock_jump(&directory, Options { more, ..Options::default() }));
+    let first = agent.get("/v1/status").unwrap()["seeds"].take();
+    assert_eq!(first.as_array().unwrap().len(), 32);
+    agent.get("/v1/status?sleep").unwrap();
+    eventually("the agent has other seeds", || {
+        let seeds = agent.get("/v1/status")?["seeds"].take();
+        let is_new = |seed| !first.as_array().unwrap().contains(seed);
+        if seeds.as_array().unwrap().iter().any(is_new) { Ok(()) } else { Err(seeds.to_string()) }
+    });
 }
