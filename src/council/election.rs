@@ -19,7 +19,7 @@ use crate::time::{Duration, Instant};
 const HURRIED_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A candidate needs this long at most to collect its votes, even if disks are slow.
-const CANDIDATE_TIME: Duration = Duration::from_secs(5);
+pub(super) const CANDIDATE_TIME: Duration = Duration::from_secs(5);
 
 /// For this many leases, a node repeats its requests for pre-votes quickly.
 const LEASES_AT_FULL_PACE: u32 = 3;

@@ -75,8 +75,10 @@ impl Council {
     }
 
     /// Ends the wait of [`wait_for_other_council`](Self::wait_for_other_council) for the next election timeout.
-    pub(crate) const fn end_wait_for_other_council(&mut self) {
-        self.election.set_earliest(Instant::ZERO);
+    pub(crate) fn end_wait_for_other_council(&mut self) {
+        if self.may_have_given_up_founding() {
+            self.election.set_earliest(Instant::ZERO);
+        }
     }
 
     /// Another node has founded a council with the version `founded`, and wants to join this council instead. It joins

@@ -77,6 +77,9 @@ impl Council {
             // replaced by a forced recovery. So this node need not remember how long those could last.
             self.forget_other_promise();
         }
+        if is_new && !append.stand && self.has_release_of(message) {
+            self.let_successor_go_first(now);
+        }
         self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.note_leading(now);

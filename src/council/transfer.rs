@@ -1,6 +1,7 @@
 //! Rule 12 of `docs/council.md`: a leader transfers its leadership. The successor need not wait for the lease of the
 //! former leader to end, only for its client leases.
 
+use super::election::CANDIDATE_TIME;
 use super::local::{Gossip, Transfer};
 use super::{
     ChangeError, Constants, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule,
@@ -37,7 +38,16 @@ impl Council {
             },
         };
         self.propose(now, &|state| state.release = Some(release));
+        self.let_successor_go_first(now);
         Ok(())
+    }
+
+    /// Call this when another node is asked to take over. Its disk may be slow. A voter that leaves could win the
+    /// election instead, again and again, and could only pass the leadership on each time.
+    pub(super) fn let_successor_go_first(&mut self, now: &Now) {
+        if self.participation.is_leaving {
+            self.election.delay_until(now.mono + CANDIDATE_TIME);
+        }
     }
 
     /// Whether a voter is ready for a [`transfer`](Self::transfer) now.

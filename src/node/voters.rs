@@ -219,6 +219,9 @@ impl<const N: usize> Review<'_, N> {
         if let Some(successor) = self.next_leader() {
             return Some(Step::Transfer(successor));
         }
+        if self.awaits_first_answer() {
+            return None;
+        }
         let needs_successor =
             self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
         match self.next_voters() {
@@ -226,6 +229,20 @@ impl<const N: usize> Review<'_, N> {
             Some(next) => Some(Step::Change(next)),
             None => needs_successor.then_some(Step::RetryLearners),
         }
+    }
+
+    /// Whether the only voter tries the members again, and its learner may still answer for the first time. Gossip may
+    /// declare a distant member failed before its first answer arrives.
+    fn awaits_first_answer(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let may_answer = |peer: PeerStatus| {
+            peer.heard_at == Instant::ZERO
+                && !council.has_failed_to_join(self.now, peer.voter.id)
+                && swim.member(peer.voter.address).is_some_and(|it| it.state != State::Left)
+        };
+        self.watch.has_given_second_chance()
+            && council.awaits_learners()
+            && council.peers().all(may_answer)
     }
 
     /// Whether the leader waits for a learner that is still there, and has not declined.

@@ -427,3 +427,35 @@ fn voters_that_leave_are_replaced_by_a_member_that_answers_later_than_gossip_all
         assert_eq!((cluster.hosts.len(), cluster.leader()), (2, Some(0)), "run {run}");
     }
 }
+
+/// Gossip declares the distant member failed before its first answer to the last voter arrives.
+#[test]
+fn only_voter_that_leaves_waits_for_the_first_answer_of_a_distant_member() {
+    for (run, [distant, hung]) in (24..36).flat_map(|run| [(run, [4, 5]), (run, [5, 4])]) {
+        let mut cluster = Cluster::founded_after(37 * run, Constants::of_lease(5_000), 2);
+        cluster.run(10_000);
+        (4..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(5_000);
+        cluster.distant = [(distant, Duration::from_secs(1))].to_vec();
+        cluster.hosts[usize::from(hung) - 1].disk_hangs = true;
+        for host in 1..=3 {
+            cluster.let_leave(&[host]);
+            cluster.run_and_exit(1_000);
+        }
+        cluster.run_and_exit(60_000);
+        assert!(cluster.hosts.len() == 2 && cluster.leader().is_some(), "run {run}");
+    }
+}
+
+/// Only host 4 can become a voter beside the ones that leave. Their disks are much faster.
+#[test]
+fn voters_that_leave_let_a_successor_with_a_slow_disk_win_the_election() {
+    for run in 0..3 {
+        let mut cluster = three_voters_and_two_members(run);
+        cluster.hosts[3].write_time = Duration::from_secs(2);
+        cluster.distant[4].1 = Duration::from_millis(200);
+        cluster.let_leave(&[1, 2, 3]);
+        cluster.run_and_exit(60_000);
+        assert!(cluster.hosts.len() == 2 && cluster.leader().is_some(), "run {run}");
+    }
+}
