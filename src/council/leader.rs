@@ -53,6 +53,7 @@ impl Council {
         if self.has_committed_in_term() && self.is_lease_lost(now) {
             return;
         }
+        self.wait_for_news_if_out_of_touch(now);
         if self.awaits_news(now.mono) {
             // The other voters must not take this node for one that leads, or the next leader would not wait.
             let until = self.attendance.news_until();
@@ -178,8 +179,6 @@ impl Council {
     ///
     /// - While it [waits for disks](Self::awaits_first_writes), the leader has `change_timeout` from its election. As
     ///   long as a quorum answers, it has up to [`LONGEST_WRITE`]: the next leader would wait for the same disks again.
-    ///   But after its first commit, it is without a lease for the longest promise at most, so that it misses no forced
-    ///   recovery.
     /// - After that, it still has at least the length of a lease from its election.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
     ///   voters acknowledges its heartbeats, because no other leader could abandon the change.
@@ -194,9 +193,7 @@ impl Council {
             let answered_at = self.quorum_value(heard_at).unwrap_or(Instant::ZERO);
             let longest = elected_at + LONGEST_WRITE;
             let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);
-            let end = answered_until.max(elected_at + constants.change_timeout());
-            let in_touch_until = self.lease_end().mono.max(elected_at) + constants.promise();
-            return if self.has_committed_in_term() { end.min(in_touch_until) } else { end };
+            return answered_until.max(elected_at + constants.change_timeout());
         }
         let earliest_end = elected_at + constants.shortened(constants.lease());
         let end = self.lease_end().mono.max(earliest_end);

@@ -1,5 +1,6 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
+use super::local::FAILURE_TIME;
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
@@ -20,9 +21,8 @@ const NEWS_MS: u32 = 500;
 /// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
 const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
 
-/// An operator can recover a council only when voters have failed. Gossip needs at least this many milliseconds to find
-/// that.
-const FAILURE_MS: u32 = 1_000;
+/// If a new leader still lacks a quorum this long after its own write, it may have been cut off meanwhile.
+const PROMPT_COMMIT: Duration = Duration::from_millis(500);
 
 /// How long a leader waits for another council whose longest promise is `promise_ms`, in milliseconds.
 fn wait_ms(promise_ms: u32) -> u32 {
@@ -83,9 +83,6 @@ impl Council {
                 state.constants = Constants::DEFAULT;
             }
             let promise_ms = state.constants.promise_ms.max(lost.promise_ms);
-            // Old voters may go on hearing a leader for a lease after it was cut off, and count their absence from then.
-            let unnoticed_ms = state.constants.lease_ms.saturating_sub(FAILURE_MS);
-            let promise_ms = promise_ms.saturating_add(unnoticed_ms);
             state.constants.promise_ms = wait_ms(promise_ms).max(PROMISE_MS_MIN);
             state.configuration = Configuration::of([me].into_iter().collect());
             state.release = None;
@@ -145,11 +142,32 @@ impl Council {
         if (is_first_commit || was_disrupted) && !self.is_at_first_version() {
             self.wait_for_longest_promise(now);
         }
-        // This leader may have been cut off or suspended since its election, for long enough for a recovery.
-        let recovery_ms = u64::from(FAILURE_MS) + u64::from(wait_ms(self.limits().promise_ms));
-        let is_late = now.mono.since(self.leadership.elected_at()).as_millis() >= recovery_ms;
-        if is_late && !self.has_committed_in_term() {
+        if !self.has_committed_in_term() && self.may_have_missed_news(now.mono) {
             self.wait_for_news(now);
+        }
+    }
+
+    /// Whether this leader may have been cut off or suspended between its election and its first commit, and so has to
+    /// wait for news again.
+    fn may_have_missed_news(&self, now: Instant) -> bool {
+        let elected_at = self.leadership.elected_at();
+        let recovery = Duration::from_millis(wait_ms(self.limits().promise_ms).into());
+        let is_prompt = now.since(elected_at.max(self.attendance.written_at())) < PROMPT_COMMIT;
+        now.since(elected_at) >= FAILURE_TIME + recovery
+            || !is_prompt && self.attendance.has_been_away(now, &self.record.state.constants)
+    }
+
+    /// Call this before a heartbeat. A leader that waits for disks does not step down when its lease ends. So it may
+    /// get a lease again after it was cut off or suspended for long enough for a recovery.
+    pub(super) fn wait_for_news_if_out_of_touch(&mut self, now: &Now) {
+        let constants = &self.record.state.constants;
+        let lease_end = self.lease_end().mono.max(self.leadership.elected_at() + constants.lease());
+        let recovery = Duration::from_millis(wait_ms(constants.promise_ms).into());
+        if self.has_committed_in_term()
+            && self.awaits_first_writes()
+            && now.mono + constants.lease() >= lease_end + recovery
+        {
+            self.attendance.await_news(now.mono + NEWS_TIME);
         }
     }
 

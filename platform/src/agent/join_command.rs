@@ -32,7 +32,7 @@ impl JoinCommand {
 
     /// Whether the program still has to print a present list.
     pub(super) fn awaits_list(&self, seeds: &Seeds) -> bool {
-        !self.has_list() || seeds.has_only_unresolved(Source::Command)
+        !self.has_list() || !seeds.has_hosts(Source::Command)
     }
 
     /// Notes the list of a run that started at this instant.

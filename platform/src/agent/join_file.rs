@@ -75,7 +75,7 @@ impl<'m> JoinFile<'m> {
 
     /// Whether the file still has to give a present list.
     pub(super) fn awaits_list(&self, seeds: &Seeds) -> bool {
-        !self.has_list || seeds.has_only_unresolved(Source::File)
+        !self.has_list || !seeds.has_hosts(Source::File)
     }
 
     /// Makes the agent read the file again at this instant at the latest.

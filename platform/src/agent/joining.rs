@@ -29,8 +29,8 @@ const FIRST_ADDRESS_WAIT: Duration = Duration::from_secs(5);
 /// An elected node waits no longer than this for its seeds: see [`Node::wait_for_seeds`].
 const HURRY_TIME: Duration = Duration::from_millis(6_500);
 
-/// If a node has been alone for this long, it tries other entries of a list that does not fit.
-const CHOICE_TIME: Duration = Duration::from_secs(30);
+/// If a node has looked for others for this long, it tries other entries of a list that does not fit.
+const CHOICE_TIME: Duration = Duration::from_secs(5);
 
 /// The addresses of the founders of a council.
 pub(super) type Addresses = Vec<Address, VOTERS>;
@@ -65,7 +65,7 @@ pub(super) struct Joining<'s> {
     /// `None` with `--advertise`, because the machine itself need not have that address.
     watch: Option<AddressWatch>,
     is_leaving: bool,
-    /// When the node makes another choice of seeds if it stays alone.
+    /// When the node makes another choice of seeds if it still looks for others.
     next_choice: Instant,
 }
 
@@ -352,11 +352,13 @@ impl<'s> Joining<'s> {
         } else {
             Pace::Regular
         };
-        if !alone || now >= self.next_choice {
+        let is_looking = alone || lacks_leader || node.awaited_seeds().is_some();
+        let chooses = is_looking && now >= self.next_choice && self.seeds.is_full();
+        if chooses || !is_looking {
             self.next_choice = now + CHOICE_TIME;
-            if alone && self.seeds.is_full() && choose_seeds_anew(self.seeds).is_ok() {
-                self.reload();
-            }
+        }
+        if chooses && choose_seeds_anew(self.seeds).is_ok() {
+            self.reload();
         }
         self.is_leaving = status.leaving;
         if !self.is_leaving {
@@ -431,7 +433,7 @@ impl<'s> Joining<'s> {
     pub(super) fn awaits_seeds(&self) -> bool {
         self.lookup.is_looking()
             || self.seeds.has_silent_name()
-            || self.seeds.has_only_unresolved(Source::Options)
+            || self.seeds.has_only_failing_names(Source::Options)
             || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
     }
 

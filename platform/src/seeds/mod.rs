@@ -81,6 +81,8 @@ pub(crate) struct Name {
     pub(crate) wanted: Wanted,
     /// The agent has asked nameservers for this name.
     pub(crate) asked: bool,
+    /// The last lookup found an address.
+    answers: bool,
     /// The last lookup found no address, and a query got no answer.
     pub(crate) silent: bool,
     /// The log reports no failed lookup before this instant.
@@ -230,6 +232,7 @@ impl Seeds {
 
     /// Like [`set_lines`](Self::set_lines). Returns whether the text has replaced the old list.
     pub(crate) fn take_lines(&mut self, source: Source, text: &[u8]) -> bool {
+        let was_too_long = self.left_out.iter().any(|sources| sources & bit(source) != 0);
         self.mark_unseen(source, 0);
         self.names
             .iter_mut()
@@ -252,7 +255,11 @@ impl Seeds {
         lines::read(text, source, &mut |target| {
             let rank = self.ranking.of_entry(position, target);
             position += 1;
-            self.add_with_rank(source, target, rank)
+            match self.add_with_rank(source, target, rank) {
+                // The log has said so already.
+                Err(JoinError::Full) if was_too_long => Ok(()),
+                added => added,
+            }
         });
         is_list
     }
@@ -262,12 +269,16 @@ impl Seeds {
         (self.has_lost_some, self.changed) = (true, true);
     }
 
-    /// Whether the list of a source has only names that have never resolved. It may be an error message of one word.
-    pub(crate) fn has_only_unresolved(&self, source: Source) -> bool {
-        let mut names = self.names.iter().filter(|name| name.source == source);
-        names.clone().next().is_some()
-            && names.all(|name| !name.resolved)
-            && self.found.iter().all(|found| found.source != source)
+    /// Whether the list of a source has an address, or a name whose last lookup has found one. A source that fails may
+    /// give an empty list, or an error message of one word.
+    pub(crate) fn has_hosts(&self, source: Source) -> bool {
+        self.found.iter().any(|found| found.source == source && found.name == 0)
+            || self.names.iter().any(|name| name.source == source && name.answers)
+    }
+
+    /// Whether a source has names, but [no hosts](Self::has_hosts).
+    pub(crate) fn has_only_failing_names(&self, source: Source) -> bool {
+        self.names.iter().any(|name| name.source == source) && !self.has_hosts(source)
     }
 
     /// Whether a part of the source's list did not fit, and there is space now.
@@ -459,6 +470,7 @@ impl Seeds {
         // A link-local address needs a scope, which DNS does not have.
         let is_usable = |ip: &&Address| ip.with_port(port).is_usable() && !is_link_local(**ip);
         let count = addresses.iter().filter(is_usable).count();
+        name.answers = count > 0;
         name.silent = count == 0 && matches!(outcome, Outcome::Silence | Outcome::NoTcp);
         if count == 0 {
             if now < name.quiet_until {
@@ -575,7 +587,8 @@ impl Seeds {
             if is_refused {
                 return Err(JoinError::Full);
             }
-            self.user_removed_some |= left_out.source != Source::Peers;
+            // If the node only makes another choice from a list, the user has changed nothing.
+            self.user_removed_some |= ![Source::Peers, source].contains(&left_out.source);
         }
         self.changed = true;
         Ok(())
@@ -636,6 +649,7 @@ impl Seeds {
             port,
             wanted: Wanted::FromHostsFile,
             asked: false,
+            answers: false,
             silent: false,
             quiet_until: Instant::ZERO,
             source,

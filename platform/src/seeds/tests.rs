@@ -510,3 +510,15 @@ fn nodes_keep_different_parts_of_a_list_that_does_not_fit() {
         assert!(counts.len() == 150 && counts.values().all(|count| *count >= 15), "{counts:?}");
     }
 }
+
+/// An elected node waits for such a name, although it keeps the addresses from before.
+#[test]
+fn name_whose_last_lookup_has_failed_gives_no_hosts() {
+    let mut agent = Agent::new();
+    assert!(!agent.seeds.has_only_failing_names(Source::Options));
+    agent.add(Source::Options, "seeds.example").unwrap();
+    for (hosts, fails) in [(&[][..], true), (&[2], false), (&[], true), (&[3], false)] {
+        look_up(&mut agent, Instant::ZERO, hosts, Outcome::Whole);
+        assert_eq!(agent.seeds.has_only_failing_names(Source::Options), fails, "{hosts:?}");
+    }
+}

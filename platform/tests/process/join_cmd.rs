@@ -238,7 +238,7 @@ struct ReturningVoter {
 impl ReturningVoter {
     fn start(more: &[&str]) -> Self {
         let directory = Directory::new();
-        fs::write(directory.path("script"), "").unwrap();
+        fs::write(directory.path("script"), "echo $MIDGE_EVENT_ADDR").unwrap();
         let join = format!("--join-cmd=sh {}", directory.path("script").display());
         let council = Council::found(1, &[&["--state-dir=STATE", &join], more].concat());
         council.leader_after(0);
@@ -271,8 +271,8 @@ impl ReturningVoter {
 
 #[test]
 fn elected_node_does_not_take_an_error_message_for_a_list() {
-    // The second message looks like a host name.
-    for error in ["Error: no credentials", "none.invalid."] {
+    // The second message looks like a host name. The third one is what a broken pipeline prints.
+    for error in ["Error: no credentials", "none.invalid.", ""] {
         let four_errors = format!("echo >>runs; [ $(wc -l <runs) -gt 4 ] || exec echo {error}");
         ReturningVoter::start(&["--dns=127.0.0.1:1"])
             .meets_the_other_agent_before_it_leads(&four_errors);
@@ -294,7 +294,7 @@ fn hook_that_hangs_does_not_delay_the_command() {
     ReturningVoter::start(&["--on-event=sleep 100"]).meets_the_other_agent_before_it_leads("");
 }
 
-/// The command prints an empty list at once, and writes the file later.
+/// The command prints the address of the voter at once, and writes the file later.
 #[test]
 fn elected_node_waits_for_a_join_file_that_comes_late() {
     let directory = Directory::new();
@@ -303,7 +303,8 @@ fn elected_node_waits_for_a_join_file_that_comes_late() {
     let voter = ReturningVoter::start(&[&format!("--join-file={}", file.display())]);
     fs::remove_file(&file).unwrap();
     let write = format!("sleep 2.5; echo {} >{}", voter.other.addr(), file.display());
-    voter.meets_the_other_agent_before_it_leads(&format!("({write}) >/dev/null & exit"));
+    let script = format!("({write}) >/dev/null & exec echo $MIDGE_EVENT_ADDR");
+    voter.meets_the_other_agent_before_it_leads(&script);
 }
 
 #[test]

@@ -4,9 +4,11 @@
 use crate::council::replicated::Constants;
 use crate::time::{Duration, Instant};
 
-/// The leader of a recovered council leads only after the longest promise and this time, counted from the end of the
-/// last old lease. So a node that has known no leader for a shorter time has missed nothing.
+/// The leader of a recovered council leads only after the longest promise and this time.
 const SHORT_ABSENCE: Duration = Duration::from_millis(500);
+
+/// An operator can recover a council only when voters have failed. Gossip needs at least this long to find that.
+pub(crate) const FAILURE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Attendance {
@@ -19,6 +21,8 @@ pub(crate) struct Attendance {
     disrupted_at: Option<Instant>,
     /// This node does not lead before this instant, because news of a recovery may be on its way.
     news_until: Instant,
+    /// When the disk last finished a write.
+    written_at: Instant,
 }
 
 impl Attendance {
@@ -27,6 +31,7 @@ impl Attendance {
         has_known_leader: false,
         disrupted_at: None,
         news_until: Instant::ZERO,
+        written_at: Instant::ZERO,
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
@@ -50,6 +55,14 @@ impl Attendance {
         }
     }
 
+    pub(crate) const fn note_write(&mut self, now: Instant) {
+        self.written_at = now;
+    }
+
+    pub(crate) const fn written_at(&self) -> Instant {
+        self.written_at
+    }
+
     pub(crate) const fn await_news(&mut self, until: Instant) {
         self.news_until = until;
     }
@@ -69,7 +82,10 @@ impl Attendance {
     }
 
     /// Whether this node has known no leader for so long that a recovered council may have one by now.
-    fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
-        self.present_at.is_some_and(|at| now.since(at) >= constants.promise() + SHORT_ABSENCE)
+    pub(crate) fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
+        // A leader that is cut off goes on for a lease, and followers beside it hear it. Gossip may be faster.
+        let delay = constants.lease().max(FAILURE_TIME);
+        let recovery = FAILURE_TIME + constants.promise() + SHORT_ABSENCE;
+        self.present_at.is_some_and(|at| now.since(at) + delay >= recovery)
     }
 }

@@ -193,8 +193,7 @@ fn recovered_council_waits_for_the_longest_promise_and_can_add_the_old_voters() 
         let known = LostCouncil { promise_ms, ..lost_council(&mut cluster, 3) };
         assert!(cluster.node(3).recover(&now, &known, 9));
         let after = cluster.run_until_led_by(&[3]);
-        // The lease of 2 s adds a second.
-        let expected = u64::from(promise_ms) + 1_500;
+        let expected = u64::from(promise_ms) + 500;
         assert!((expected..=expected + 1).contains(&after), "{after} ms");
         let record = cluster.node(3).record().clone();
         assert_eq!((record.term.generation(), record.cluster), (1, 77 << 32 | 9));
@@ -252,7 +251,7 @@ fn council_with_the_greater_cluster_id_replaces_its_rival() {
     for id in [1, 2] {
         assert!(cluster.node(id).recover(&now, &known, id as u32));
     }
-    cluster.run(5_000);
+    cluster.run(4_000);
     assert_eq!(cluster.leaders(), [1, 2], "the two councils do not know of each other");
     let rival_term = cluster.node(1).record().term;
     assert_eq!(learn_of_council(&mut cluster, 1, 2), Relation::Rival);

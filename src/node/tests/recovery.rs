@@ -29,7 +29,7 @@ fn council_without_a_majority_needs_a_forced_recovery() {
     cluster.hosts[survivor].node.recover(now).unwrap();
     assert_eq!(cluster.leader(), None, "earlier leases have not ended");
     let ms = cluster.run_until("the survivor leads", |cluster| cluster.leader().is_some());
-    assert!((4_500..4_600).contains(&ms), "{ms} ms");
+    assert!((3_500..3_600).contains(&ms), "{ms} ms");
     let new = cluster.hosts[survivor].node.leader(cluster.now, None).term;
     assert_eq!(new.generation(), old.generation() + 1);
     // The lost voters come back, and follow the new leader.
@@ -78,8 +78,7 @@ fn recovery_takes_the_given_constants_only_on_a_member_without_the_state() {
         cluster.hosts[survivor].node.recover_with(now, given).unwrap();
         let constants = cluster.hosts[survivor].node.council().record().state.constants;
         let expected = if has_state { before } else { given };
-        let promise_ms = before.promise_ms + 500 + expected.lease_ms.saturating_sub(1_000);
-        assert_eq!(constants, Constants { promise_ms, ..expected });
+        assert_eq!(constants, Constants { promise_ms: before.promise_ms + 500, ..expected });
         cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
     }
 }

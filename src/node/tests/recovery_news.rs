@@ -291,3 +291,45 @@ fn restarted_voter_does_not_take_a_heartbeat_that_has_waited_for_a_sign_of_a_lea
         cluster.assert_only_leader_until_the_news(3, &[[1, 3], [2, 3]]);
     }
 }
+
+/// The recovered node does not know the lease of the lost council.
+#[test]
+fn voters_with_a_long_lease_notice_a_recovery_on_a_member_without_a_vote() {
+    for run in 0..8 {
+        let constants = Constants { voters: 3, ..Constants::of_lease(15_000) };
+        let mut cluster = Cluster::founded_after(10 * run, constants, 5);
+        cluster.run(25_000 + 437 * run);
+        let voters = cluster.voters(0);
+        let others: List<u8> = (1..=6).filter(|host| !voters.contains(host)).collect();
+        voters.iter().for_each(|host| cluster.hosts[usize::from(*host) - 1].cut = true);
+        let recovered = cluster.recover_as_soon_as_possible(&others[..1]);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        let walls: List<_> = voters.iter().flat_map(|a| others.iter().map(|b| [*a, *b])).collect();
+        cluster.assert_only_leader_until_the_news(recovered, &walls);
+    }
+}
+
+/// Hosts 1 and 2 are cut off, each alone. Their link works for just long enough for an election.
+#[test]
+fn voter_that_is_elected_between_two_absences_waits_for_news_after_its_commit() {
+    for run in 0..4 {
+        let constants = Constants { voters: 3, ..Constants::of_lease(10_000) };
+        let mut cluster = Cluster::founded_after(10 * run, constants, 2);
+        cluster.run(10_000);
+        (4..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(5_000 + 437 * run);
+        let apart = [[1, 3], [2, 3], [1, 4], [2, 4], [1, 5], [2, 5]];
+        cluster.walls = [&apart[..], &[[1, 2]]].concat();
+        cluster.distant = [(2, Duration::from_millis(2))].to_vec();
+        cluster.run(14_000);
+        cluster.hosts[2].node.recover(cluster.now).unwrap();
+        cluster.walls.pop();
+        while cluster.hosts[..2].iter().all(|host| host.node.council().role() != Role::Leader) {
+            cluster.run(1);
+        }
+        cluster.walls.push([1, 2]);
+        cluster.run(10_000);
+        cluster.run_until("host 3 leads", |cluster| cluster.leader() == Some(2));
+        cluster.assert_only_leader_until_the_news(3, &apart);
+    }
+}

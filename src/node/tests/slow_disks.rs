@@ -332,3 +332,18 @@ fn voters_that_leave_wait_as_long_as_slow_disks_make_progress() {
         assert!(cluster.leader().is_some(), "{write_secs} s");
     }
 }
+
+/// Host 3 commits the first version, but its round trip is longer than a lease and the longest promise together.
+#[test]
+fn leader_waits_for_a_slow_disk_although_a_very_distant_voter_has_answered() {
+    for run in 0..4 {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(1_000), 2);
+        cluster.run(10_000 + 37 * run);
+        cluster.distant = [(3, Duration::from_millis(1_300))].to_vec();
+        let disk = cluster.remove(0).disk;
+        cluster.start(1, disk.as_ref());
+        cluster.hosts[0].write_time = Duration::from_secs(9);
+        cluster.run(30_000);
+        assert!(cluster.leader().is_some(), "run {run}");
+    }
+}

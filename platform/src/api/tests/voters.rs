@@ -249,9 +249,9 @@ as earlier leases expire, and makes other members voters again.
     world.run_ms(20);
     assert!(!world.leads(0), "earlier leases have not expired");
     let trouble =
-        "no leader: this node is elected and waits for earlier leases to expire, for 5 s at most";
+        "no leader: this node is elected and waits for earlier leases to expire, for 4 s at most";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], trouble);
-    world.run_ms(4_600);
+    world.run_ms(3_600);
     let (_, answer) = world.request_json("GET /v1/leader");
     // The recovery has raised the generation, which begins at bit 40 of the token.
     assert!(answer["valid"] == "yes" && answer["token"].as_u64() > Some(1 << 40), "{answer}");
@@ -295,7 +295,7 @@ fn two_recovered_councils_become_one() {
     for node in &mut world.app.nodes {
         node.recover(world.now).unwrap();
     }
-    world.run_ms_without_network(5_000);
+    world.run_ms_without_network(4_000);
     assert!(world.leads(0) && world.leads(1), "each leads the council that it recovered");
     world.run_ms(15_000);
     assert!(world.leads(0) != world.leads(1));
