@@ -97,9 +97,10 @@ impl<'m> JoinFile<'m> {
                 Err(_) => return,
             }
             self.helper = None;
+            self.update_seeds(seeds);
             // A helper that began before `refresh` may have an old text.
-            if self.next_read != Instant::ZERO {
-                self.update_seeds(seeds);
+            if self.next_read == Instant::ZERO {
+                self.refresh();
             }
         }
         if self.next_read <= now {

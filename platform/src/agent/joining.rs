@@ -84,6 +84,8 @@ impl<'s> Joining<'s> {
     ) -> Result<Self, StartError> {
         let Space { seeds, resolver, file, answer } = space;
         choose_seeds_anew(seeds)?;
+        let own = settings.network.advertise.unwrap_or(bound);
+        seeds.set_family(!own.is_v4() && !is_wildcard(own));
         let (cluster, keeps_vote) = (settings.member.cluster, settings.council.keeps_vote);
         let state =
             settings.state_dir.map(|path| StateDir::open(path, cluster, keeps_vote, start_helper));
@@ -345,6 +347,8 @@ impl<'s> Joining<'s> {
             // All hosts behind the names may have been replaced at once. The new hosts would found another council
             // within seconds if the leader did not contact them. So the leader looks up the names often.
             Pace::Steady
+        } else if is_in_a_hurry(now, node) {
+            Pace::Steady
         } else if lacks_leader && node.council().has_vote() {
             Pace::Voter
         } else if alone || awaits_founders || lacks_leader || leads {
@@ -352,8 +356,15 @@ impl<'s> Joining<'s> {
         } else {
             Pace::Regular
         };
-        let is_looking = alone || lacks_leader || node.awaited_seeds().is_some();
-        let chooses = is_looking && now >= self.next_choice && self.seeds.is_full();
+        self.seeds.set_family(!own.is_v4());
+        // A seed that is no member may be off, and take the place of a node of a recovered council.
+        let has_silent_seed = || node.seeds().iter().any(|seed| node.member(*seed).is_none());
+        let is_looking = self.seeds.is_full()
+            && (alone
+                || lacks_leader
+                || node.awaited_seeds().is_some()
+                || leads && has_silent_seed());
+        let chooses = is_looking && now >= self.next_choice;
         if chooses || !is_looking {
             self.next_choice = now + CHOICE_TIME;
         }
@@ -432,8 +443,7 @@ impl<'s> Joining<'s> {
     /// Whether the file or a name may still give seeds that the node lacks.
     pub(super) fn awaits_seeds(&self) -> bool {
         self.lookup.is_looking()
-            || self.seeds.has_silent_name()
-            || self.seeds.has_only_failing_names(Source::Options)
+            || self.seeds.has_failing_name()
             || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
     }
 

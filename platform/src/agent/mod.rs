@@ -53,7 +53,6 @@ use midge::council::Record;
 use midge::limits::EPOCH_END;
 use midge::{Address, Config, Instant, Node};
 
-use crate::address::Target;
 use crate::helper;
 use crate::http::LISTENERS;
 use crate::keys::orders::KeyOrders;
@@ -61,7 +60,6 @@ use crate::keys::{SessionWatch, log_sealing};
 use crate::locks::Locks;
 use crate::os;
 use crate::poll::{Interest, Poll, Token};
-use crate::seeds::Source;
 use crate::socket::SocketPath;
 use api_server::ApiServer;
 pub(crate) use api_server::{Serve, serve_clients};
@@ -135,8 +133,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let state_dir = joining.state.as_ref().map(StateDir::parts);
     let (voting, id, record) =
         Voting::new(settings, state_dir, choice.address, start_helper, &mut |voter| {
-            // If the list of seeds is full, the other seeds are enough.
-            let _ = joining.seeds.add(Source::Peers, Target::Address(voter));
+            joining.seeds.add_voter(voter);
         })?;
     let tags = voting.tags(&settings.member.tags, choice.address, record.as_ref());
     if let Some(source) = settings.keys.source() {

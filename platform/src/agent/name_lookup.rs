@@ -32,7 +32,7 @@ pub(super) enum Pace {
     /// This node is a voter without a leader. As with `Urgent`, but the pause grows only up to [`VOTER_RETRY_MAX`].
     Voter,
     /// This node is the leader, but no name resolves to a member that answers. New machines may have replaced the old
-    /// ones. Each pause is [`RETRY_FIRST`].
+    /// ones. Or this node is elected, and waits for its seeds. Each pause is [`RETRY_FIRST`].
     Steady,
 }
 

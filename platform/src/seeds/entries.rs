@@ -78,7 +78,7 @@ impl Seeds {
             *known = rank;
             return Ok(());
         }
-        let found = Found { address, source, name, rank, seen: true };
+        let found = Found { address, source, name, rank, is_voter: false, seen: true };
         if let Err(found) = self.found.push(found) {
             let place = self.find_place(source, name, rank);
             let is_refused = place.is_none();
@@ -100,17 +100,32 @@ impl Seeds {
         Ok(())
     }
 
+    /// The addresses that may give way to others, with their indexes.
+    fn replaceable(&self) -> impl Iterator<Item = (usize, &Found)> + Clone {
+        self.found.iter().enumerate().filter(|(_, found)| !found.is_voter)
+    }
+
+    fn least_important(&self) -> Option<(usize, &Found)> {
+        self.replaceable().max_by_key(|(_, found)| (found.source, found.rank))
+    }
+
+    pub(super) fn make_room_for_voter(&mut self) {
+        if let Some((at, &Found { source, .. })) = self.least_important() {
+            self.found.remove(at);
+            self.left_out[0] |= bit(source);
+        }
+    }
+
     /// Finds the address that gives way to a new address of this source and name. If other sources are less important,
     /// the least important one loses an address. Otherwise, this source loses an address of the name that has the most.
     /// So each name gets an address: founders need one for each name in `--bootstrap-members`. If no name has more than
     /// this one, the ranks decide among its own addresses.
     fn find_place(&self, source: Source, name: u32, rank: Rank) -> Option<usize> {
-        let all = self.found.iter().enumerate();
-        let (last, found) = all.clone().max_by_key(|(_, found)| (found.source, found.rank))?;
+        let (last, found) = self.least_important()?;
         if found.source > source {
             return Some(last);
         }
-        let same = all.filter(|(_, found)| found.source == source);
+        let same = self.replaceable().filter(|(_, found)| found.source == source);
         let of_name = |name: u32| same.clone().filter(move |(_, found)| found.name == name);
         let own = of_name(name).count();
         // A listed address gives way only to the first address of a name, because no lookup would find the listed one

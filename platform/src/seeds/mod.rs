@@ -104,6 +104,8 @@ struct Found {
     /// The number of the name that was looked up; 0 if the list itself has the address.
     name: u32,
     rank: Rank,
+    /// See [`Seeds::add_voter`].
+    is_voter: bool,
     /// The new list, or the new lookup of the name, has this address, too; see [`Seeds::mark_unseen`].
     seen: bool,
 }
@@ -156,7 +158,7 @@ impl Seeds {
         changed: false,
         user_removed_some: false,
         has_lost_some: false,
-        ranking: Ranking(0),
+        ranking: Ranking { random: 0, is_v6: false },
     };
 
     /// Whether some entries of a list may have found no space.
@@ -166,7 +168,24 @@ impl Seeds {
 
     /// Sets the random number that decides which entries of a long list this node keeps, when it next reads the list.
     pub(crate) const fn set_random(&mut self, random: u64) {
-        self.ranking = Ranking(random);
+        self.ranking.random = random;
+    }
+
+    /// Tells the IP family of this node. If not all addresses fit, those of the other family give way.
+    pub(crate) const fn set_family(&mut self, is_v6: bool) {
+        self.ranking.is_v6 = is_v6;
+    }
+
+    /// Adds a voter of the council that this node remembers. No list replaces it, because no leader can be elected
+    /// until the voters have found each other.
+    pub(crate) fn add_voter(&mut self, address: Address) {
+        if self.found.is_full() && self.keep_address(Source::Peers, 0, address).is_none() {
+            self.make_room_for_voter();
+        }
+        // There are fewer voters than places.
+        let _ = self.add_address(Source::Peers, 0, address, FIRST);
+        let is_it = |it: &&mut Found| it.source == Source::Peers && it.address == address;
+        self.found.iter_mut().filter(is_it).for_each(|found| found.is_voter = true);
     }
 
     /// Adds an address or a name to the list of a source, unless it is there already.
@@ -252,10 +271,9 @@ impl Seeds {
             self.awaited &= !bit(source);
             self.changed = true;
         }
-        let mut position = 0;
+        let mut leading = 0;
         lines::read(text, source, &mut |target| {
-            let rank = self.ranking.of_entry(position, target);
-            position += 1;
+            let rank = self.ranking.of_entry(&mut leading, target);
             match self.add_with_rank(source, target, rank) {
                 // The log has said so already.
                 Err(JoinError::Full) if was_too_long => Ok(()),
@@ -275,11 +293,6 @@ impl Seeds {
     pub(crate) fn has_hosts(&self, source: Source) -> bool {
         self.found.iter().any(|found| found.source == source && found.name == 0)
             || self.names.iter().any(|name| name.source == source && name.answers)
-    }
-
-    /// Whether a source has names, but [no hosts](Self::has_hosts).
-    pub(crate) fn has_only_failing_names(&self, source: Source) -> bool {
-        self.names.iter().any(|name| name.source == source) && !self.has_hosts(source)
     }
 
     /// Whether a part of the source's list did not fit, and there is space now.
@@ -423,8 +436,9 @@ impl Seeds {
         self.found.iter().any(|found| found.name != 0 && is_live(found.address))
     }
 
-    pub(crate) fn has_silent_name(&self) -> bool {
-        self.names.iter().any(|name| name.silent)
+    /// Whether the last lookup of a name has found no address, or there has been none yet.
+    pub(crate) fn has_failing_name(&self) -> bool {
+        self.names.iter().any(|name| !name.answers)
     }
 
     pub(crate) fn has_unresolved(&self) -> bool {
@@ -491,14 +505,15 @@ impl Seeds {
         if outcome == Outcome::Whole {
             self.remove_unseen(source, number);
         }
-        for (position, ip) in addresses.iter().filter(is_usable).enumerate() {
+        let (ranking, mut leading) = (self.ranking, 0);
+        for ip in addresses.iter().filter(is_usable) {
             let address = ip.with_port(port);
             // Each answer may have another order. So only the positions in the first one count.
             let target = Target::Address(address);
             let rank = match self.keep_address(source, number, address) {
-                Some(&mut FIRST) => FIRST,
-                _ if is_new => self.ranking.of_entry(position, target),
-                _ => self.ranking.of(target),
+                Some(&mut FIRST) if !ranking.is_of_other_family(target) => FIRST,
+                _ if is_new => ranking.of_entry(&mut leading, target),
+                _ => ranking.of(target),
             };
             // Addresses that do not fit are left out.
             let _ = self.add_address(source, number, address, rank);

@@ -17,14 +17,29 @@ pub(super) const FIRST: Rank = 0;
 /// there.
 const LEADING: usize = 8;
 
-/// A random number that decides the ranks on this node.
+/// Addresses of the other IP family have this bit in their ranks, because the node may be unable to reach them.
+const OTHER_FAMILY: Rank = 1 << (Rank::BITS - 1);
+
+/// What decides the ranks on this node.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ranking(pub(super) u64);
+pub(super) struct Ranking {
+    pub(super) random: u64,
+    /// The node has an IPv6 address.
+    pub(super) is_v6: bool,
+}
 
 impl Ranking {
-    /// The rank of the entry at this position of a list. Positions begin at 0.
-    pub(super) fn of_entry(self, position: usize, target: Target<'_>) -> Rank {
-        if position < LEADING { FIRST } else { self.of(target) }
+    pub(super) fn is_of_other_family(self, target: Target<'_>) -> bool {
+        matches!(target, Target::Address(address) if address.is_v4() == self.is_v6)
+    }
+
+    /// The rank of the next entry of a list. `leading` counts the entries that have got the rank [`FIRST`].
+    pub(super) fn of_entry(self, leading: &mut usize, target: Target<'_>) -> Rank {
+        if *leading == LEADING || self.is_of_other_family(target) {
+            return self.of(target);
+        }
+        *leading += 1;
+        FIRST
     }
 
     /// A random rank.
@@ -35,6 +50,7 @@ impl Ranking {
         };
         // Hosts of one network have similar checksums. Two rounds spread each bit over the upper half.
         let mix = |sum: u64| (sum ^ sum >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        (mix(mix(host ^ self.0) ^ u64::from(port)) >> 32) as Rank
+        let random = (mix(mix(host ^ self.random) ^ u64::from(port)) >> 33) as Rank;
+        if self.is_of_other_family(target) { OTHER_FAMILY | random } else { random }
     }
 }

@@ -513,12 +513,41 @@ fn nodes_keep_different_parts_of_a_list_that_does_not_fit() {
 
 /// An elected node waits for such a name, although it keeps the addresses from before.
 #[test]
-fn name_whose_last_lookup_has_failed_gives_no_hosts() {
+fn name_fails_whenever_its_last_lookup_has_found_no_address() {
     let mut agent = Agent::new();
-    assert!(!agent.seeds.has_only_failing_names(Source::Options));
+    assert!(!agent.seeds.has_failing_name());
     agent.add(Source::Options, "seeds.example").unwrap();
     for (hosts, fails) in [(&[][..], true), (&[2], false), (&[], true), (&[3], false)] {
         look_up(&mut agent, Instant::ZERO, hosts, Outcome::Whole);
-        assert_eq!(agent.seeds.has_only_failing_names(Source::Options), fails, "{hosts:?}");
+        assert_eq!(agent.seeds.has_failing_name(), fails, "{hosts:?}");
+    }
+}
+
+#[test]
+fn remembered_voters_keep_their_places_beside_any_list() {
+    for source in [Source::Options, Source::File] {
+        let mut agent = Agent::new();
+        agent.seeds.set_lines(source, lines(11..=60, "").as_bytes());
+        (2..=3).for_each(|host| agent.seeds.add_voter(address(host)));
+        agent.seeds.set_lines(source, lines(61..=160, "").as_bytes());
+        let seeds = agent.sync();
+        assert_eq!((seeds.len(), &seeds[..2]), (32, &[2, 3][..]), "{source}");
+    }
+}
+
+#[test]
+fn each_name_keeps_its_address_of_the_own_family() {
+    for is_v6 in [false, true] {
+        let mut agent = Agent::new();
+        agent.seeds.set_family(is_v6);
+        agent.seeds.set_lines(Source::File, lines(1..=20, ".example").as_bytes());
+        for number in 1..=20 {
+            let both = [std::format!("10.0.0.{number}"), std::format!("[2001:db8::{number}]")];
+            let mut both = both.map(|text| parse_address(&text, 6434).unwrap());
+            both.rotate_left(usize::from(!is_v6));
+            agent.seeds.handle_lookup(Instant::ZERO, number, &both, Outcome::Whole);
+        }
+        let usable = agent.seeds.found.iter().filter(|found| found.address.is_v4() != is_v6);
+        assert_eq!(usable.count(), 20);
     }
 }

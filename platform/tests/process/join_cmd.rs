@@ -336,3 +336,18 @@ fn agent_that_stays_alone_tries_other_entries_of_a_long_list() {
         if seeds.as_array().unwrap().iter().any(is_new) { Ok(()) } else { Err(seeds.to_string()) }
     });
 }
+
+#[test]
+fn restarted_voters_find_each_other_although_a_long_list_has_only_machines_that_are_gone() {
+    let (silent, directory) = (UdpSocket::bind("0.0.0.0:0").unwrap(), Directory::new());
+    let (port, file) = (silent.local_addr().unwrap().port(), directory.path("list"));
+    fs::write(&file, "").unwrap();
+    let join = format!("--join-file={}", file.display());
+    let mut council = Council::found(3, &["--state-dir=STATE", &join]);
+    let first = council.leader_after(0);
+    council.agents.iter_mut().for_each(Agent::crash);
+    let list: String = (1..=40).map(|host| format!("127.0.1.{host}:{port}\n")).collect();
+    fs::write(&file, list).unwrap();
+    council.restart(&[0, 1, 2]);
+    council.leader_after(first.token);
+}
