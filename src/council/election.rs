@@ -328,7 +328,7 @@ impl Council {
     /// Rule 4: this node is elected, and proposes its replicated state again, as a version of the new term. The node
     /// claims to lead only when this version is committed.
     fn become_leader(&mut self, now: &Now) {
-        if self.attendance.may_have_missed_the_end(now.mono, &self.record.state.constants) {
+        if self.attendance.may_have_missed_a_recovery(now.mono, &self.record.state.constants) {
             self.wait_for_news(now);
         }
         self.role = Role::Leader;

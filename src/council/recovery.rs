@@ -1,6 +1,6 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::local::FAILURE_TIME;
+use super::local::{FAILURE_TIME, shortest_recovery};
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
@@ -151,10 +151,10 @@ impl Council {
     /// wait for news again.
     fn may_have_missed_news(&self, now: Instant) -> bool {
         let elected_at = self.leadership.elected_at();
-        let recovery = Duration::from_millis(wait_ms(self.limits().promise_ms).into());
+        let constants = &self.record.state.constants;
         let is_prompt = now.since(elected_at.max(self.attendance.written_at())) < PROMPT_COMMIT;
-        now.since(elected_at) >= FAILURE_TIME + recovery
-            || !is_prompt && self.attendance.has_been_away(now, &self.record.state.constants)
+        now.since(elected_at) >= FAILURE_TIME + shortest_recovery(constants)
+            || !is_prompt && self.attendance.has_been_away(now, constants)
     }
 
     /// Call this before a heartbeat. A leader that waits for disks does not step down when its lease ends. So it may
@@ -162,10 +162,9 @@ impl Council {
     pub(super) fn wait_for_news_if_out_of_touch(&mut self, now: &Now) {
         let constants = &self.record.state.constants;
         let lease_end = self.lease_end().mono.max(self.leadership.elected_at() + constants.lease());
-        let recovery = Duration::from_millis(wait_ms(constants.promise_ms).into());
         if self.has_committed_in_term()
             && self.awaits_first_writes()
-            && now.mono + constants.lease() >= lease_end + recovery
+            && now.mono + constants.lease() >= lease_end + shortest_recovery(constants)
         {
             self.attendance.await_news(now.mono + NEWS_TIME);
         }

@@ -10,6 +10,12 @@ const SHORT_ABSENCE: Duration = Duration::from_millis(500);
 /// An operator can recover a council only when voters have failed. Gossip needs at least this long to find that.
 pub(crate) const FAILURE_TIME: Duration = Duration::from_secs(1);
 
+/// How long the leader of a recovered council waits at least. It may not know a promise that has been raised far above
+/// the lease, because that version may not be committed.
+pub(crate) fn shortest_recovery(constants: &Constants) -> Duration {
+    constants.promise().min(constants.lease().scale(3, 2)) + SHORT_ABSENCE
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Attendance {
     /// When this node last led, heard a leader that no longer waited for earlier leases, restarted, or had a
@@ -73,6 +79,11 @@ impl Attendance {
 
     /// Whether the council may have ended since this node last knew a leader.
     pub(crate) fn may_have_missed_the_end(&self, now: Instant, constants: &Constants) -> bool {
+        !self.has_known_leader || self.is_absent_for(now, shortest_recovery(constants))
+    }
+
+    /// Whether a recovered council may have a leader of which this node has not heard.
+    pub(crate) fn may_have_missed_a_recovery(&self, now: Instant, constants: &Constants) -> bool {
         !self.has_known_leader || self.has_been_away(now, constants)
     }
 
@@ -84,8 +95,11 @@ impl Attendance {
     /// Whether this node has known no leader for so long that a recovered council may have one by now.
     pub(crate) fn has_been_away(&self, now: Instant, constants: &Constants) -> bool {
         // A leader that is cut off goes on for a lease, and followers beside it hear it. Gossip may be faster.
-        let delay = constants.lease().max(FAILURE_TIME);
-        let recovery = FAILURE_TIME + constants.promise() + SHORT_ABSENCE;
-        self.present_at.is_some_and(|at| now.since(at) + delay >= recovery)
+        let unnoticed = constants.lease().max(FAILURE_TIME);
+        self.is_absent_for(now + unnoticed, FAILURE_TIME + shortest_recovery(constants))
+    }
+
+    fn is_absent_for(&self, now: Instant, time: Duration) -> bool {
+        self.present_at.is_some_and(|at| now.since(at) >= time)
     }
 }

@@ -10,7 +10,7 @@ mod promises;
 mod replies;
 mod voter_change;
 
-pub(super) use attendance::{Attendance, FAILURE_TIME};
+pub(super) use attendance::{Attendance, FAILURE_TIME, shortest_recovery};
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
 pub(super) use leadership::{Leadership, Transfer};

@@ -333,3 +333,34 @@ fn voter_that_is_elected_between_two_absences_waits_for_news_after_its_commit() 
         cluster.assert_only_leader_until_the_news(3, &apart);
     }
 }
+
+/// The leader is cut off before the request, so the recovered node does not know the longer promise.
+#[test]
+fn voter_with_an_uncommitted_promise_waits_for_news() {
+    for run in 0..8 {
+        let constants = Constants { voters: 3, ..Constants::of_lease(1_000) };
+        let mut cluster = Cluster::founded_after(10 * run, constants, 2);
+        cluster.run(10_000 + 37 * run);
+        cluster.hosts[..2].iter_mut().for_each(|host| host.cut = true);
+        cluster.run(300);
+        let longer = LeaderRequest::Change(Constants { promise_ms: 45_000, ..constants });
+        cluster.hosts[0].node.ask(cluster.now, longer).unwrap();
+        cluster.run(20_000);
+        cluster.recover_as_soon_as_possible(&[3]);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.assert_only_leader_until_the_news(3, &[[1, 3], [2, 3]]);
+    }
+}
+
+/// With a long lease, an ordinary successor may count as away. Its driver never reads the founding claim here.
+#[test]
+fn successor_of_a_killed_leader_does_not_wait_for_the_founding_claim() {
+    for run in 0..6 {
+        let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(20_000), 2);
+        cluster.run(60_000 + 437 * run);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.remove(0);
+        cluster.run(21_600);
+        assert!(cluster.leader().is_some(), "run {run}");
+    }
+}
