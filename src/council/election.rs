@@ -332,6 +332,7 @@ impl Council {
             self.wait_for_news(now);
         }
         self.role = Role::Leader;
+        self.participation.has_given_way = false;
         // This node is one of the voters that have elected it. So it also waits for the end of the promises that it has
         // itself made to other leaders.
         let own = self.promises.report(now.mono);

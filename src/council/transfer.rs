@@ -59,6 +59,7 @@ impl Council {
     /// may take over too late, and other voters need an ordinary election. This node leaves them time for it.
     pub(crate) fn give_way(&mut self, now: &Now, to: u64) -> Result<(), ChangeError> {
         self.transfer(now, to)?;
+        self.participation.has_given_way = true;
         self.election.set_earliest(now.mono + self.record.state.constants.change_timeout());
         Ok(())
     }
@@ -76,8 +77,9 @@ impl Council {
     /// a voter with an older version finds no leader. This node may be the only one that can be elected.
     pub(super) fn stop_giving_way(&mut self, now: &Now) {
         let (state, me) = (&self.record.state, self.settings.me.id);
-        let gives_way =
-            state.release.is_some_and(|it| it.holder == me) || !state.configuration.contains(me);
+        let gives_way = self.participation.has_given_way
+            || state.release.is_some_and(|it| it.holder == me)
+            || !state.configuration.contains(me);
         if gives_way && self.role == Role::Follower && self.election.earliest_at() > now.mono {
             self.election.set_earliest(now.mono);
             self.restart_election_timeout(now);

@@ -32,6 +32,10 @@ const HURRY_TIME: Duration = Duration::from_millis(6_500);
 /// If a node has looked for others for this long, it tries other entries of a list that does not fit.
 const CHOICE_TIME: Duration = Duration::from_secs(5);
 
+/// A node without a council keeps its first choice for this long, because the seeds may still boot. A founder that
+/// drops a silent seed waits for a whole minute.
+const BOOT_TIME: Duration = Duration::from_secs(30);
+
 /// The addresses of the founders of a council.
 pub(super) type Addresses = Vec<Address, VOTERS>;
 
@@ -67,6 +71,7 @@ pub(super) struct Joining<'s> {
     is_leaving: bool,
     /// When the node makes another choice of seeds if it still looks for others.
     next_choice: Instant,
+    started_at: Instant,
 }
 
 impl<'s> Joining<'s> {
@@ -84,8 +89,6 @@ impl<'s> Joining<'s> {
     ) -> Result<Self, StartError> {
         let Space { seeds, resolver, file, answer } = space;
         choose_seeds_anew(seeds)?;
-        let own = settings.network.advertise.unwrap_or(bound);
-        seeds.set_family(!own.is_v4() && !is_wildcard(own));
         let (cluster, keeps_vote) = (settings.member.cluster, settings.council.keeps_vote);
         let state =
             settings.state_dir.map(|path| StateDir::open(path, cluster, keeps_vote, start_helper));
@@ -119,6 +122,7 @@ impl<'s> Joining<'s> {
             watch: settings.network.advertise.is_none().then_some(AddressWatch::NEW),
             is_leaving,
             next_choice: os::now() + CHOICE_TIME,
+            started_at: os::now(),
             token,
         };
         joining.take_voting_address();
@@ -356,10 +360,16 @@ impl<'s> Joining<'s> {
         } else {
             Pace::Regular
         };
-        self.seeds.set_family(!own.is_v4());
+        if self.seeds.set_family(!own.is_v4()) && self.seeds.is_full() {
+            self.reload();
+        }
+        if !lacks_leader {
+            self.seeds.release_voters();
+        }
         // A seed that is no member may be off, and take the place of a node of a recovered council.
         let has_silent_seed = || node.seeds().iter().any(|seed| node.member(*seed).is_none());
         let is_looking = self.seeds.is_full()
+            && (node.knows_council() || now >= self.started_at + BOOT_TIME)
             && (alone
                 || lacks_leader
                 || node.awaited_seeds().is_some()

@@ -19,7 +19,7 @@ impl Seeds {
     pub(super) fn remove_unseen(&mut self, source: Source, name: u32) {
         let mut at = 0;
         while let Some(found) = self.found.get(at) {
-            if found.seen || found.source != source || found.name != name {
+            if found.seen || found.is_voter || found.source != source || found.name != name {
                 at += 1;
             } else {
                 self.found.swap_remove(at);

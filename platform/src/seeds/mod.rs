@@ -17,7 +17,7 @@ use midge::{Address, Duration, Instant, JoinError, Node, State};
 use crate::address::{HOST_BYTES, Target, can_send_to, is_link_local};
 use crate::dns::resolver::Outcome;
 use crate::logger::say;
-use rank::{FIRST, Rank, Ranking};
+use rank::{FIRST, LEADING, Rank, Ranking};
 
 /// Where seeds come from, the most important source first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -158,7 +158,7 @@ impl Seeds {
         changed: false,
         user_removed_some: false,
         has_lost_some: false,
-        ranking: Ranking { random: 0, is_v6: false },
+        ranking: Ranking { random: 0, is_v6: None },
     };
 
     /// Whether some entries of a list may have found no space.
@@ -171,9 +171,15 @@ impl Seeds {
         self.ranking.random = random;
     }
 
-    /// Tells the IP family of this node. If not all addresses fit, those of the other family give way.
-    pub(crate) const fn set_family(&mut self, is_v6: bool) {
-        self.ranking.is_v6 = is_v6;
+    /// Tells the IP family of this node. If not all addresses fit, those of the other family give way when a list is
+    /// next read. Returns whether the family is new.
+    pub(crate) fn set_family(&mut self, is_v6: bool) -> bool {
+        self.ranking.is_v6.replace(is_v6) != Some(is_v6)
+    }
+
+    /// Ends the protection of [`add_voter`](Self::add_voter).
+    pub(crate) fn release_voters(&mut self) {
+        self.found.iter_mut().for_each(|found| found.is_voter = false);
     }
 
     /// Adds a voter of the council that this node remembers. No list replaces it, because no leader can be elected
@@ -271,7 +277,7 @@ impl Seeds {
             self.awaited &= !bit(source);
             self.changed = true;
         }
-        let mut leading = 0;
+        let mut leading = LEADING;
         lines::read(text, source, &mut |target| {
             let rank = self.ranking.of_entry(&mut leading, target);
             match self.add_with_rank(source, target, rank) {
@@ -505,7 +511,7 @@ impl Seeds {
         if outcome == Outcome::Whole {
             self.remove_unseen(source, number);
         }
-        let (ranking, mut leading) = (self.ranking, 0);
+        let (ranking, mut leading) = (self.ranking, LEADING / self.names.len());
         for ip in addresses.iter().filter(is_usable) {
             let address = ip.with_port(port);
             // Each answer may have another order. So only the positions in the first one count.

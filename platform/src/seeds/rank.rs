@@ -14,8 +14,8 @@ pub(super) type Rank = u32;
 pub(super) const FIRST: Rank = 0;
 
 /// This many entries at the beginning of a list have the rank [`FIRST`], because an operator may put the best seeds
-/// there.
-const LEADING: usize = 8;
+/// there. All names share this number for their addresses.
+pub(super) const LEADING: usize = 8;
 
 /// Addresses of the other IP family have this bit in their ranks, because the node may be unable to reach them.
 const OTHER_FAMILY: Rank = 1 << (Rank::BITS - 1);
@@ -24,21 +24,21 @@ const OTHER_FAMILY: Rank = 1 << (Rank::BITS - 1);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ranking {
     pub(super) random: u64,
-    /// The node has an IPv6 address.
-    pub(super) is_v6: bool,
+    /// Whether the node has an IPv6 address; `None` until it has chosen its address.
+    pub(super) is_v6: Option<bool>,
 }
 
 impl Ranking {
     pub(super) fn is_of_other_family(self, target: Target<'_>) -> bool {
-        matches!(target, Target::Address(address) if address.is_v4() == self.is_v6)
+        matches!(target, Target::Address(address) if Some(address.is_v4()) == self.is_v6)
     }
 
-    /// The rank of the next entry of a list. `leading` counts the entries that have got the rank [`FIRST`].
+    /// The rank of the next entry of a list. `leading` is how many more entries get the rank [`FIRST`].
     pub(super) fn of_entry(self, leading: &mut usize, target: Target<'_>) -> Rank {
-        if *leading == LEADING || self.is_of_other_family(target) {
+        if *leading == 0 || self.is_of_other_family(target) {
             return self.of(target);
         }
-        *leading += 1;
+        *leading -= 1;
         FIRST
     }
 

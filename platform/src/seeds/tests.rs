@@ -530,8 +530,12 @@ fn remembered_voters_keep_their_places_beside_any_list() {
         agent.seeds.set_lines(source, lines(11..=60, "").as_bytes());
         (2..=3).for_each(|host| agent.seeds.add_voter(address(host)));
         agent.seeds.set_lines(source, lines(61..=160, "").as_bytes());
+        agent.seeds.set_addresses(Source::Peers, &[address(200)]);
         let seeds = agent.sync();
         assert_eq!((seeds.len(), &seeds[..2]), (32, &[2, 3][..]), "{source}");
+        agent.seeds.release_voters();
+        agent.seeds.set_addresses(Source::Peers, &[]);
+        assert!(agent.sync()[0] > 3, "{source}");
     }
 }
 
@@ -550,4 +554,34 @@ fn each_name_keeps_its_address_of_the_own_family() {
         let usable = agent.seeds.found.iter().filter(|found| found.address.is_v4() != is_v6);
         assert_eq!(usable.count(), 20);
     }
+}
+
+/// The agent chooses its own address by the routes to its seeds.
+#[test]
+fn both_families_stay_until_the_node_has_an_address() {
+    let mut agent = Agent::new();
+    let both = |host| std::format!("10.0.0.{host}\n[2001:db8::{host}]\n");
+    let list: std::string::String = (2..=41).map(both).collect();
+    agent.seeds.set_lines(Source::File, list.as_bytes());
+    let count_v4 = |seeds: &Seeds| seeds.found.iter().filter(|it| it.address.is_v4()).count();
+    assert!((4..=28).contains(&count_v4(&agent.seeds)));
+    assert!(agent.seeds.set_family(true));
+    // A reading may still compare with ranks from before.
+    (0..2).for_each(|_| agent.seeds.set_lines(Source::File, list.as_bytes()));
+    assert_eq!(count_v4(&agent.seeds), 0);
+}
+
+#[test]
+fn first_addresses_of_several_names_leave_room_for_the_last_ones() {
+    let keeps_last = |random: &u64| {
+        let mut agent = Agent::new();
+        agent.seeds.set_random(*random);
+        agent.seeds.set_lines(Source::File, lines(1..=4, ".example").as_bytes());
+        for number in 1..=4 {
+            let hosts: std::vec::Vec<_> = (0..9).map(|at| address(10 * number + at)).collect();
+            agent.seeds.handle_lookup(Instant::ZERO, number.into(), &hosts, Outcome::Whole);
+        }
+        agent.sync().contains(&48)
+    };
+    assert!((0..20).filter(keeps_last).count() >= 10);
 }

@@ -79,7 +79,7 @@ impl Attendance {
 
     /// Whether the council may have ended since this node last knew a leader.
     pub(crate) fn may_have_missed_the_end(&self, now: Instant, constants: &Constants) -> bool {
-        !self.has_known_leader || self.is_absent_for(now, shortest_recovery(constants))
+        !self.has_known_leader || self.is_absent_for(now, constants.promise() + SHORT_ABSENCE)
     }
 
     /// Whether a recovered council may have a leader of which this node has not heard.

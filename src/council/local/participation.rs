@@ -21,6 +21,8 @@ pub(crate) struct Participation {
     /// As the leader, the node has proposed a configuration without itself, or may have done so before its restart.
     /// While this version is not committed, the node may still have a vote.
     pub(crate) has_removed_itself: bool,
+    /// The node has given way to another leader, and has not been elected since.
+    pub(crate) has_given_way: bool,
 }
 
 impl Participation {
@@ -33,5 +35,6 @@ impl Participation {
         has_stopped_leading: false,
         checks_end: false,
         has_removed_itself: false,
+        has_given_way: false,
     };
 }

@@ -364,3 +364,18 @@ fn successor_of_a_killed_leader_does_not_wait_for_the_founding_claim() {
         assert!(cluster.leader().is_some(), "run {run}");
     }
 }
+
+#[test]
+fn short_outage_does_not_cost_a_long_promise() {
+    let constants = Constants { promise_ms: 45_000, ..Constants::of_lease(1_000) };
+    let mut cluster = Cluster::founded_with(constants, 2);
+    cluster.run(60_000);
+    for host in &mut cluster.hosts {
+        host.node.set_checks_end(true);
+        host.cut = true;
+    }
+    cluster.run(3_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    cluster.run(3_000);
+    assert!(cluster.leader().is_some());
+}

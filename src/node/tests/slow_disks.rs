@@ -347,3 +347,25 @@ fn leader_waits_for_a_slow_disk_although_a_very_distant_voter_has_answered() {
         assert!(cluster.leader().is_some(), "run {run}");
     }
 }
+
+/// Only host 1 stores the release of the second leader, so no other voter can be elected.
+#[test]
+fn voter_that_has_given_way_stops_waiting_after_a_second_transfer() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(15_000), 2);
+    cluster.run(60_000);
+    cluster.hosts[0].disk_hangs = true;
+    while cluster.leader().is_none_or(|at| at == 0) {
+        cluster.run(100);
+    }
+    cluster.hosts[0].disk_hangs = false;
+    cluster.run(4_000);
+    let leader = cluster.leader().unwrap();
+    cluster.walls = [[2, 3]].to_vec();
+    let to = cluster.hosts[3 - leader].node.council().me().id;
+    cluster.hosts[leader].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+    cluster.run(100);
+    cluster.remove(leader);
+    cluster.walls.clear();
+    cluster.run(30_000);
+    assert!(cluster.leader().is_some());
+}
