@@ -17,7 +17,7 @@ use midge::{Address, Duration, Instant, JoinError, Node, State};
 use crate::address::{HOST_BYTES, Target, can_send_to, is_link_local};
 use crate::dns::resolver::Outcome;
 use crate::logger::say;
-use rank::{FIRST, LEADING, Rank, Ranking};
+use rank::{FIRST, Family, LEADING, Rank, Ranking};
 
 /// Where seeds come from, the most important source first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -158,7 +158,7 @@ impl Seeds {
         changed: false,
         user_removed_some: false,
         has_lost_some: false,
-        ranking: Ranking { random: 0, is_v6: None },
+        ranking: Ranking { random: 0, family: Family::Unknown },
     };
 
     /// Whether some entries of a list may have found no space.
@@ -174,7 +174,8 @@ impl Seeds {
     /// Tells the IP family of this node. If not all addresses fit, those of the other family give way when a list is
     /// next read. Returns whether the family is new.
     pub(crate) fn set_family(&mut self, is_v6: bool) -> bool {
-        self.ranking.is_v6.replace(is_v6) != Some(is_v6)
+        let family = if is_v6 { Family::V6 } else { Family::V4 };
+        core::mem::replace(&mut self.ranking.family, family) != family
     }
 
     /// Ends the protection of [`add_voter`](Self::add_voter).

@@ -20,17 +20,30 @@ pub(super) const LEADING: usize = 8;
 /// Addresses of the other IP family have this bit in their ranks, because the node may be unable to reach them.
 const OTHER_FAMILY: Rank = 1 << (Rank::BITS - 1);
 
+/// The IP family of the node's address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(super) enum Family {
+    /// The node has not chosen its address yet. This is 0, because all bytes of `Seeds::EMPTY` have to be.
+    Unknown = 0,
+    V4,
+    V6,
+}
+
 /// What decides the ranks on this node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ranking {
     pub(super) random: u64,
-    /// Whether the node has an IPv6 address; `None` until it has chosen its address.
-    pub(super) is_v6: Option<bool>,
+    pub(super) family: Family,
 }
 
 impl Ranking {
     pub(super) fn is_of_other_family(self, target: Target<'_>) -> bool {
-        matches!(target, Target::Address(address) if Some(address.is_v4()) == self.is_v6)
+        match (target, self.family) {
+            (Target::Address(address), Family::V4) => !address.is_v4(),
+            (Target::Address(address), Family::V6) => address.is_v4(),
+            _ => false,
+        }
     }
 
     /// The rank of the next entry of a list. `leading` is how many more entries get the rank [`FIRST`].
