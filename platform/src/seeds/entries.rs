@@ -11,8 +11,8 @@ impl Seeds {
     /// Begins to replace the addresses of a name. If `name` is 0, these are the addresses that the source itself lists.
     /// Next, call `keep_address` for each address that stays, and then `remove_unseen`, which removes the others.
     pub(super) fn mark_unseen(&mut self, source: Source, name: u32) {
-        for found in &mut self.found {
-            found.seen &= found.source != source || found.name != name;
+        for found in self.found.iter_mut().filter(|it| it.source == source && it.name == name) {
+            (found.seen, found.rank) = (false, Rank::MAX);
         }
     }
 
@@ -75,7 +75,7 @@ impl Seeds {
         rank: Rank,
     ) -> Result<(), JoinError> {
         if let Some(known) = self.keep_address(source, name, address) {
-            *known = rank;
+            *known = rank.min(*known);
             return Ok(());
         }
         let found = Found { address, source, name, rank, is_voter: false, seen: true };
@@ -149,7 +149,7 @@ impl Seeds {
         rank: Rank,
     ) -> Result<(), JoinError> {
         if let Some(known) = self.keep(source, Target::Name(host, port)) {
-            *known = rank;
+            *known = rank.min(*known);
             return Ok(());
         }
         let host = String::try_from(host).map_err(|_| JoinError::Unusable)?;

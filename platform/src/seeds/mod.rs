@@ -264,10 +264,17 @@ impl Seeds {
         self.names
             .iter_mut()
             .filter(|name| name.source == source)
-            .for_each(|name| name.seen = false);
+            .for_each(|name| (name.seen, name.rank) = (false, Rank::MAX));
         // `lines::check` marks the old entries that the new list has, too. All other old entries are removed before
         // new ones are added, to make space.
-        let is_list = lines::check(text, source, &mut |target| _ = self.keep(source, target));
+        // The marked ones get their new ranks at once, so that the choice does not depend on the earlier list.
+        let (ranking, mut leading) = (self.ranking, LEADING);
+        let is_list = lines::check(text, source, &mut |target| {
+            let rank = ranking.of_entry(&mut leading, target);
+            if let Some(known) = self.keep(source, target) {
+                *known = rank.min(*known);
+            }
+        });
         if is_list {
             self.remove_unseen(source, 0);
             let is_old = |name: &Name| !name.seen && name.source == source;
@@ -517,13 +524,14 @@ impl Seeds {
             let address = ip.with_port(port);
             // Each answer may have another order. So only the positions in the first one count.
             let target = Target::Address(address);
-            let rank = match self.keep_address(source, number, address) {
-                Some(&mut FIRST) if !ranking.is_of_other_family(target) => FIRST,
-                _ if is_new => ranking.of_entry(&mut leading, target),
-                _ => ranking.of(target),
-            };
-            // Addresses that do not fit are left out.
-            let _ = self.add_address(source, number, address, rank);
+            let rank =
+                if is_new { ranking.of_entry(&mut leading, target) } else { ranking.of(target) };
+            match self.keep_address(source, number, address) {
+                Some(&mut FIRST) if !ranking.is_of_other_family(target) => {}
+                Some(known) => *known = rank,
+                // Addresses that do not fit are left out.
+                None => _ = self.add_address(source, number, address, rank),
+            }
         }
         let changed = self.changed;
         self.changed |= changed_before;

@@ -566,8 +566,7 @@ fn both_families_stay_until_the_node_has_an_address() {
     let count_v4 = |seeds: &Seeds| seeds.found.iter().filter(|it| it.address.is_v4()).count();
     assert!((4..=28).contains(&count_v4(&agent.seeds)));
     assert!(agent.seeds.set_family(true));
-    // A reading may still compare with ranks from before.
-    (0..2).for_each(|_| agent.seeds.set_lines(Source::File, list.as_bytes()));
+    agent.seeds.set_lines(Source::File, list.as_bytes());
     assert_eq!(count_v4(&agent.seeds), 0);
 }
 
@@ -584,4 +583,19 @@ fn first_addresses_of_several_names_leave_room_for_the_last_ones() {
         agent.sync().contains(&48)
     };
     assert!((0..20).filter(keeps_last).count() >= 10);
+}
+
+#[test]
+fn choice_from_a_list_does_not_depend_on_the_earlier_list() {
+    for domain in ["", ".example"] {
+        let list = lines(2..=100, domain) + &lines(2..=5, domain);
+        let choice = |earlier: &str| -> BTreeSet<_> {
+            let mut agent = Agent::new();
+            agent.seeds.set_lines(Source::File, earlier.as_bytes());
+            agent.seeds.set_lines(Source::File, list.as_bytes());
+            agent.seeds.targets().map(|target| target.to_string()).collect()
+        };
+        assert_eq!(choice(&lines(90..=100, domain)), choice(""));
+        assert_eq!(choice(&list), choice(""));
+    }
 }
