@@ -111,16 +111,27 @@ impl Socket {
 
     /// The number of datagrams that the system dropped because the receive buffer of the socket was full.
     pub(crate) fn dropped(&self) -> u32 {
+        self.memory_counts()[libc::SK_MEMINFO_DROPS as usize]
+    }
+
+    /// How many bytes of the send buffer are in use, and its size. Both count the system's own data for each datagram.
+    pub(crate) fn send_buffer(&self) -> (u32, u32) {
+        let counts = self.memory_counts();
+        (counts[libc::SK_MEMINFO_WMEM_ALLOC as usize], counts[libc::SK_MEMINFO_SNDBUF as usize])
+    }
+
+    /// All counts are 0 if the system does not tell them.
+    fn memory_counts(&self) -> [u32; libc::SK_MEMINFO_DROPS as usize + 1] {
         // `libc` has no name for this option. The kernel describes its result in include/uapi/linux/sock_diag.h.
         const SO_MEMINFO: c_int = 55;
-        let mut counts = [0_u32; libc::SK_MEMINFO_DROPS as usize + 1];
+        let mut counts = [0_u32; _];
         let mut bytes = size_of_val(&counts) as libc::socklen_t;
         // SAFETY: the system writes at most `bytes` bytes, the size of `counts`.
         unsafe {
             let counts = counts.as_mut_ptr().cast();
             libc::getsockopt(self.raw(), libc::SOL_SOCKET, SO_MEMINFO, counts, &raw mut bytes);
         }
-        counts[libc::SK_MEMINFO_DROPS as usize]
+        counts
     }
 
     pub(crate) fn raw(&self) -> RawFd {

@@ -26,8 +26,7 @@ impl Council {
         }
         let has_to_wait =
             self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        if has_to_wait || self.awaits_news(now.mono) || self.leadership.end_check_until().is_some()
-        {
+        if has_to_wait || self.awaits_news(now.mono) || self.is_checking_end() {
             return Err(NoClaim::Waiting);
         }
         let end = self.lease_end();
@@ -43,7 +42,7 @@ impl Council {
     pub fn claim_starts_at(&self, now: &Now) -> Option<Instant> {
         let waits = self.claim(now) == Err(NoClaim::Waiting);
         let leases_end_at = self.leadership.lease.earlier_end_at(&self.usable(now));
-        let checked_at = self.leadership.end_check_until().unwrap_or(Instant::ZERO);
+        let checked_at = self.leadership.end_check().map_or(Instant::ZERO, |check| check.until);
         waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
     }
 

@@ -5,6 +5,7 @@
 //!
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
+use super::local::EndCheck;
 use super::relation::origin;
 use super::{Council, Now, Record, Relation, Release, RemainingPromise, Term, relation};
 use crate::time::{Duration, Instant};
@@ -128,24 +129,33 @@ impl Council {
     /// Call this when this node is elected, before it proposes a version.
     pub(super) fn begin_end_check(&mut self, now: Instant) {
         let constants = &self.record.state.constants;
-        let may_have_ended = self.attendance.may_have_missed_the_end(now, constants);
+        let may_have_ended = self.attendance.may_have_missed_a_recovery(now, constants);
         if self.participation.checks_end && self.has_council() && may_have_ended {
-            self.leadership.set_end_check(Some(now + END_CHECK_TIME));
+            // With a long lease, an ordinary successor gets here, too. It must not wait for another promise.
+            let delays_wait =
+                self.attendance.has_been_absent_long(now, constants) || self.is_in_new_generation();
+            self.leadership
+                .set_end_check(Some(EndCheck { until: now + END_CHECK_TIME, delays_wait }));
         }
     }
 
-    /// The driver has found out that the council of this node has not ended, or has no more time for this. Only from
-    /// now on, other nodes hear of this leader, so it waits again for leases in other councils.
+    /// The driver has found out that the council of this node has not ended, or has no more time for this.
     pub(crate) fn pass_end_check(&mut self, now: &Now) {
-        if self.is_checking_end() {
+        self.delay_wait_for_end_check(now);
+        self.leadership.set_end_check(None);
+    }
+
+    /// Other nodes hear of this leader only after its check. So until then, it begins its wait for leases in other
+    /// councils again and again.
+    pub(super) fn delay_wait_for_end_check(&mut self, now: &Now) {
+        if self.leadership.end_check().is_some_and(|check| check.delays_wait) {
             self.wait_for_longest_promise(now);
-            self.leadership.set_end_check(None);
         }
     }
 
     /// Whether this node is elected, and waits until its driver knows whether the council has ended.
     pub(crate) const fn is_checking_end(&self) -> bool {
-        self.leadership.end_check_until().is_some()
+        self.leadership.end_check().is_some()
     }
 
     /// When this node was elected, if it now waits for its driver.

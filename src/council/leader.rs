@@ -15,10 +15,7 @@ const SHORTEST_RESEND_INTERVAL: Duration = Duration::from_millis(50);
 impl Council {
     pub(super) fn send_heartbeat(&mut self, now: &Now) {
         self.note_own_leadership(now);
-        if self.is_checking_end() {
-            // The other voters see that this leader still waits.
-            self.wait_for_longest_promise(now);
-        }
+        self.delay_wait_for_end_check(now);
         self.peers.send_to_all();
         self.extend_lease(now);
         self.leadership.note_heartbeat(now.mono, &self.record.state.constants);
@@ -217,7 +214,7 @@ impl Council {
             }
             return self.step_down(now);
         }
-        if self.leadership.end_check_until().is_some_and(|until| now.mono >= until) {
+        if self.leadership.end_check().is_some_and(|check| now.mono >= check.until) {
             self.pass_end_check(now);
         }
         self.advance_change(now);
@@ -283,7 +280,7 @@ impl Council {
             .min(repeat_at)
             .min(self.next_resend())
             .min(transfer_ends_at)
-            .min(self.leadership.end_check_until().unwrap_or(Instant::FAR_FUTURE))
+            .min(self.leadership.end_check().map_or(Instant::FAR_FUTURE, |check| check.until))
             .min(self.change.poll_timeout())
             .min(self.leadership_ends_at())
     }

@@ -1,6 +1,6 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::local::{FAILURE_TIME, shortest_recovery};
+use super::local::{FAILURE_TIME, NEWS_MS, shortest_recovery};
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
@@ -12,11 +12,6 @@ use crate::time::{Duration, Instant};
 /// After a recovery, the longest [promise](super::promise) of the council is at least this many milliseconds. The new
 /// leader waits for that time before it leads. So old voters that come back have time to learn of the recovery.
 const PROMISE_MS_MIN: u32 = 1_500;
-
-/// Old voters may come back and elect a leader. That leader renews its lease until it hears of this council, and the
-/// lease may be as long as the longest promise. So the leader of this council waits for that promise and this many
-/// milliseconds more.
-const NEWS_MS: u32 = 500;
 
 /// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
 const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
@@ -137,14 +132,18 @@ impl Council {
     /// `docs/council.md`. So this leader waits for the longest promise. The first version of a founded council needs no
     /// wait.
     pub(super) fn wait_for_leases_of_other_councils(&mut self, now: &Now) {
-        let is_first_commit = self.committed.term.generation() < self.record.term.generation();
         let was_disrupted = self.attendance.end_disruption();
-        if (is_first_commit || was_disrupted) && !self.is_at_first_version() {
+        if (self.is_in_new_generation() || was_disrupted) && !self.is_at_first_version() {
             self.wait_for_longest_promise(now);
         }
         if !self.has_committed_in_term() && self.may_have_missed_news(now.mono) {
             self.wait_for_news(now);
         }
+    }
+
+    /// Whether this node knows of no commit in the generation of its term.
+    pub(super) fn is_in_new_generation(&self) -> bool {
+        self.committed.term.generation() < self.record.term.generation()
     }
 
     /// Whether this leader may have been cut off or suspended between its election and its first commit, and so has to

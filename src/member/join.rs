@@ -2,7 +2,7 @@
 
 use super::row::Flags;
 use super::state::joining::{DELAY_FIRST, DELAY_MAX, ONE_HELLO};
-use super::swim::Swim;
+use super::swim::{Phase, Swim};
 use super::timers::Timer;
 use crate::address::Address;
 use crate::event::Event;
@@ -130,6 +130,17 @@ impl<const N: usize> Swim<N> {
                 }
             }
         }
+    }
+
+    /// See [`Node::contact`](crate::Node::contact).
+    pub(crate) fn contact(&mut self, now: Instant, address: Address) -> bool {
+        self.now = now;
+        let sends = self.phase == Phase::Member && address.is_usable() && !self.is_live(&address);
+        if sends {
+            self.joining.last_contacted = address;
+            self.send_first_hello(&address);
+        }
+        sends
     }
 
     /// Sends a hello to the next seed that is not a live member, and one to the next failed member.

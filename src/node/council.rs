@@ -13,8 +13,11 @@ use super::{
 use crate::address::Address;
 use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Round};
 use crate::limits::BEACON_ADDRESSES;
-use crate::time::{Instant, TimeWindow};
+use crate::time::{Duration, Instant, TimeWindow};
 use crate::wire::Token;
+
+/// See [`Node::wait_for_seeds`].
+const LONGEST_SEED_WAIT: Duration = Duration::from_secs(15);
 
 /// What this node knows about the leader and the council.
 impl<const N: usize> Node<N> {
@@ -104,10 +107,10 @@ impl<const N: usize> Node<N> {
         self.protocols.council.returned_at(&self.protocols.clocks(now))
     }
 
-    /// Keeps a node that [has returned](Self::returned_at) from leading for another 1.5 s. Has no effect 5 s after the
-    /// election, because the source of the seeds may have failed.
+    /// Keeps a node that [has returned](Self::returned_at) from leading for another 1.5 s. Has no effect 15 s after the
+    /// election, so that the cluster gets a leader even if the driver never finds its seeds.
     pub fn wait_for_seeds(&mut self, now: Instant) {
-        if self.returned_at(now).is_some_and(|at| now.since(at) < founding::DISCOVERY_TIME) {
+        if self.returned_at(now).is_some_and(|at| now.since(at) < LONGEST_SEED_WAIT) {
             let clocks = self.protocols.clocks(now);
             self.protocols.council.wait_for_news(&clocks);
         }

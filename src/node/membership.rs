@@ -16,6 +16,15 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.join(now, seed)
     }
 
+    /// Sends one hello to an address, which does not become a seed. With this, a driver can try more addresses than
+    /// [`SEEDS`](crate::limits::SEEDS). Call [`poll_transmit`](Self::poll_transmit) before the next call.
+    ///
+    /// Returns `false`, and sends nothing, if a live member has the address, if the address is not usable, or if this
+    /// node is leaving.
+    pub fn contact(&mut self, now: Instant, address: Address) -> bool {
+        self.protocols.swim.contact(now, address)
+    }
+
     /// Removes a seed. If a member has this address, it stays a member.
     pub fn drop_seed(&mut self, seed: Address) {
         if self.protocols.swim.silent_seeds().any(|silent| silent == seed) {

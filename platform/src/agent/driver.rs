@@ -15,7 +15,7 @@ use super::api_server::ApiServer;
 use super::children::Children;
 use super::claim_log::ClaimLog;
 use super::clock::ClockWatch;
-use super::joining::Joining;
+use super::joining::{Joining, is_in_a_hurry};
 use super::networks::allows;
 use super::signals::{Request, Signals};
 use super::systemd::Manager;
@@ -356,12 +356,12 @@ impl<E: Embedder> Driver<'_, E> {
         let returned_at = self.node.returned_at(now);
         if returned_at.is_some_and(|at| core::mem::replace(&mut self.returned_at, at) != at) {
             // The sources may name a cluster that has replaced this node's own while the node was away.
-            self.joining.reload();
+            self.joining.search_again(now);
             self.children.ask_for_seeds_again(now);
         }
-        self.joining.run(now, &self.poll, self.node, awaits_founders);
+        self.joining.run(now, &self.poll, self.node, &self.udp, awaits_founders);
         let awaits_command = || E::IS_PROCESS && self.children.awaits_seeds(self.joining.seeds);
-        if returned_at.is_some() && (self.joining.awaits_seeds() || awaits_command()) {
+        if is_in_a_hurry(now, self.node) && (self.joining.awaits_seeds() || awaits_command()) {
             self.node.wait_for_seeds(now);
         }
         if let Some(address) = self.joining.choose_better_address(self.node) {

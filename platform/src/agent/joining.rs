@@ -11,11 +11,13 @@ use super::former_addresses::FormerAddresses;
 use super::join_file::{Answer, JoinFile};
 use super::name_lookup::{NameLookup, Pace};
 use super::pauses::SHORTEST_PAUSE;
+use super::search::{Need, Search, Sender};
 use super::settings::{Founders, Settings};
 use super::state_dir::{self, StateDir};
+use super::udp::Udp;
 use super::voting::Voting;
 use super::{StartError, fill_random, log_lines, signals};
-use crate::address::{Target, is_wildcard};
+use crate::address::{Target, can_send_to, is_wildcard};
 use crate::dns::resolver::Resolver;
 use crate::files::FILE_BYTES;
 use crate::helper;
@@ -26,15 +28,8 @@ use crate::seeds::{Reliability, Seeds, Source};
 /// At its start, the agent waits at most this long for a name to resolve.
 const FIRST_ADDRESS_WAIT: Duration = Duration::from_secs(5);
 
-/// An elected node waits no longer than this for its seeds: see [`Node::wait_for_seeds`].
-const HURRY_TIME: Duration = Duration::from_millis(6_500);
-
-/// If a node has looked for others for this long, it tries other entries of a list that does not fit.
-const CHOICE_TIME: Duration = Duration::from_secs(5);
-
-/// A node without a council keeps its first choice for this long, because the seeds may still boot. A founder that
-/// drops a silent seed waits for a whole minute.
-const BOOT_TIME: Duration = Duration::from_secs(30);
+/// An elected node waits no longer than this for a source of seeds, because the source may have failed.
+const HURRY_TIME: Duration = Duration::from_secs(5);
 
 /// The addresses of the founders of a council.
 pub(super) type Addresses = Vec<Address, VOTERS>;
@@ -69,9 +64,7 @@ pub(super) struct Joining<'s> {
     /// `None` with `--advertise`, because the machine itself need not have that address.
     watch: Option<AddressWatch>,
     is_leaving: bool,
-    /// When the node makes another choice of seeds if it still looks for others.
-    next_choice: Instant,
-    started_at: Instant,
+    search: Search,
 }
 
 impl<'s> Joining<'s> {
@@ -88,7 +81,9 @@ impl<'s> Joining<'s> {
         start_helper: helper::Start,
     ) -> Result<Self, StartError> {
         let Space { seeds, resolver, file, answer } = space;
-        choose_seeds_anew(seeds)?;
+        let mut random = [0; 8];
+        fill_random(&mut random)?;
+        seeds.set_random(u64::from_ne_bytes(random));
         let (cluster, keeps_vote) = (settings.member.cluster, settings.council.keeps_vote);
         let state =
             settings.state_dir.map(|path| StateDir::open(path, cluster, keeps_vote, start_helper));
@@ -121,8 +116,7 @@ impl<'s> Joining<'s> {
             lacks_route: false,
             watch: settings.network.advertise.is_none().then_some(AddressWatch::NEW),
             is_leaving,
-            next_choice: os::now() + CHOICE_TIME,
-            started_at: os::now(),
+            search: Search::new(os::now()),
             token,
         };
         joining.take_voting_address();
@@ -331,7 +325,7 @@ impl<'s> Joining<'s> {
         }
         let file = self.file.as_ref().map_or(Instant::FAR_FUTURE, JoinFile::poll_timeout);
         let state = self.state.as_ref().map_or(Instant::FAR_FUTURE, StateDir::poll_timeout);
-        self.lookup.poll_timeout().min(file).min(state)
+        self.lookup.poll_timeout().min(file).min(state).min(self.search.poll_timeout())
     }
 
     /// Updates all sources of seeds, and hands new addresses to the node.
@@ -340,6 +334,7 @@ impl<'s> Joining<'s> {
         now: Instant,
         poll: &Poll,
         node: &mut Node<N>,
+        udp: &Udp<'_>,
         awaits_founders: bool,
     ) {
         let status = node.status();
@@ -347,11 +342,9 @@ impl<'s> Joining<'s> {
         let alone = is_alone(&status);
         let leads = node.council().role() == Role::Leader;
         let lacks_leader = lacks_leader(now, node);
-        let pace = if leads && !self.seeds.has_live_name(node) {
-            // All hosts behind the names may have been replaced at once. The new hosts would found another council
-            // within seconds if the leader did not contact them. So the leader looks up the names often.
-            Pace::Steady
-        } else if is_in_a_hurry(now, node) {
+        // All hosts behind the names may have been replaced at once. The new hosts would found another council within
+        // seconds if the leader did not contact them. So the leader looks up the names often.
+        let pace = if leads && !self.seeds.has_live_name(node) || is_in_a_hurry(now, node) {
             Pace::Steady
         } else if lacks_leader && node.council().has_vote() {
             Pace::Voter
@@ -366,21 +359,11 @@ impl<'s> Joining<'s> {
         if !lacks_leader {
             self.seeds.release_voters();
         }
-        // A seed that is no member may be off, and take the place of a node of a recovered council.
-        let has_silent_seed = || node.seeds().iter().any(|seed| node.member(*seed).is_none());
-        let is_looking = self.seeds.is_full()
-            && (node.knows_council() || now >= self.started_at + BOOT_TIME)
-            && (alone
-                || lacks_leader
-                || node.awaited_seeds().is_some()
-                || leads && has_silent_seed());
-        let chooses = is_looking && now >= self.next_choice;
-        if chooses || !is_looking {
-            self.next_choice = now + CHOICE_TIME;
+        let need = Need::of(now, node, awaits_founders);
+        if self.seeds.is_full() && self.search.is_due(now, need) {
+            self.search_again(now);
         }
-        if chooses && choose_seeds_anew(self.seeds).is_ok() {
-            self.reload();
-        }
+        let is_own = |seed, is_of_name| advertise::is_own(seed, is_of_name, own, bound);
         self.is_leaving = status.leaving;
         if !self.is_leaving {
             if let Some(file) = &mut self.file {
@@ -395,8 +378,10 @@ impl<'s> Joining<'s> {
             {
                 self.seeds.set_addresses(Source::Peers, &state.peers);
             }
+            let may_reach = |address| can_send_to(bound, address) && !is_own(address, false);
+            let sender = Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
+            self.search.run(now, node, self.seeds, need, &sender);
         }
-        let is_own = |seed, is_of_name| advertise::is_own(seed, is_of_name, own, bound);
         self.seeds.sync(node, now, &is_own);
     }
 
@@ -452,9 +437,16 @@ impl<'s> Joining<'s> {
 
     /// Whether the file or a name may still give seeds that the node lacks.
     pub(super) fn awaits_seeds(&self) -> bool {
-        self.lookup.is_looking()
+        self.lookup.is_refreshing()
             || self.seeds.has_failing_name()
             || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
+    }
+
+    /// Reads the file and looks up the names again. If not all entries fit, a new search asks them.
+    pub(super) fn search_again(&mut self, now: Instant) {
+        self.search = Search::new(now);
+        self.seeds.begin_search(self.state.as_ref().map_or(&[], |state| &state.peers));
+        self.reload();
     }
 
     pub(super) fn reload(&mut self) {
@@ -463,13 +455,6 @@ impl<'s> Joining<'s> {
         }
         self.lookup.refresh();
     }
-}
-
-fn choose_seeds_anew(seeds: &mut Seeds) -> Result<(), StartError> {
-    let mut random = [0; 8];
-    fill_random(&mut random)?;
-    seeds.set_random(u64::from_ne_bytes(random));
-    Ok(())
 }
 
 /// Whether the node knows no other live member, or hears from none.

@@ -41,6 +41,7 @@ mod name_lookup;
 mod networks;
 mod pauses;
 mod publish;
+mod search;
 mod settings;
 mod signals;
 mod start_error;

@@ -68,6 +68,8 @@ pub(super) struct NameLookup<'s> {
     pause: Duration,
     /// The pace at which `next_refresh` was planned.
     pace: Pace,
+    /// Not all names have been looked up since the last [`refresh`](Self::refresh).
+    is_refreshing: bool,
 }
 
 impl<'s> NameLookup<'s> {
@@ -89,6 +91,7 @@ impl<'s> NameLookup<'s> {
             next_refresh: Instant::FAR_FUTURE,
             pause: RETRY_FIRST,
             pace: Pace::Regular,
+            is_refreshing: false,
         }
     }
 
@@ -107,6 +110,11 @@ impl<'s> NameLookup<'s> {
     /// Makes the next [`run`](Self::run) look up all names. The pauses after that begin with the shortest one again.
     pub(super) fn refresh(&mut self) {
         (self.next_refresh, self.pause) = (Instant::ZERO, RETRY_FIRST);
+        self.is_refreshing = true;
+    }
+
+    pub(super) const fn is_refreshing(&self) -> bool {
+        self.is_refreshing
     }
 
     /// Looks up the names that are due, and reads answers.
@@ -124,6 +132,7 @@ impl<'s> NameLookup<'s> {
                 self.finish(now, seeds, outcome);
             }
             if !self.start(now, poll, seeds) {
+                self.is_refreshing = false;
                 return self.schedule(now, seeds, pace);
             }
         }

@@ -114,6 +114,14 @@ impl<'s> Udp<'s> {
         self.held.is_some()
     }
 
+    /// Whether the socket can take a datagram that is not urgent. A datagram to a machine on the local network that is
+    /// off stays in the buffer for 3 s, while the system asks for the machine's hardware address. Many of these would
+    /// fill the buffer, and hold up heartbeats.
+    pub(super) fn has_room_to_spare(&self) -> bool {
+        let (used, size) = self.socket.send_buffer();
+        !self.is_full() && used <= size / 3 * 2
+    }
+
     /// Sends the datagram that is in `outgoing`.
     pub(super) fn send(&mut self, transmit: Transmit, poll: &Poll) -> Sent {
         let sent = self.try_send(transmit);

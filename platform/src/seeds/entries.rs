@@ -1,10 +1,9 @@
 //! Adds and removes the addresses and names of the lists, and decides which ones give way when there is no space.
 
-use heapless::String;
 use midge::{Address, Instant, JoinError};
 
 use super::rank::Rank;
-use super::{Found, Name, Seeds, Source, Wanted, bit};
+use super::{Found, Host, Name, Seeds, Source, Wanted, bit};
 use crate::address::Target;
 
 impl Seeds {
@@ -93,7 +92,7 @@ impl Seeds {
             if is_refused {
                 return Err(JoinError::Full);
             }
-            // If the node only makes another choice from a list, the user has changed nothing.
+            // If one entry of a list replaces another one, the user has removed nothing.
             self.user_removed_some |= ![Source::Peers, source].contains(&left_out.source);
         }
         self.changed = true;
@@ -152,7 +151,7 @@ impl Seeds {
             *known = rank.min(*known);
             return Ok(());
         }
-        let host = String::try_from(host).map_err(|_| JoinError::Unusable)?;
+        let host = Host::try_from(host).map_err(|_| JoinError::Unusable)?;
         if self.names.is_full() {
             let names = self.names.iter().map(|name| (name.source, name.rank)).enumerate();
             let last = names.max_by_key(|(_, it)| *it).filter(|(_, last)| *last > (source, rank));
@@ -162,9 +161,16 @@ impl Seeds {
                 (at, _) => self.give_up_name(at),
             }
         }
+        let name = self.new_name(source, host, port, rank);
+        self.names.push(name).map_err(|_| JoinError::Full)?;
+        self.changed = true;
+        Ok(())
+    }
+
+    pub(super) fn new_name(&mut self, source: Source, host: Host, port: u16, rank: Rank) -> Name {
         let number = self.last_number.wrapping_add(1).max(1);
         self.last_number = number;
-        let name = Name {
+        Name {
             number,
             host,
             port,
@@ -177,9 +183,7 @@ impl Seeds {
             rank,
             resolved: false,
             seen: true,
-        };
-        self.names.push(name).map_err(|_| JoinError::Full)?;
-        self.changed = true;
-        Ok(())
+            has_given_spares: false,
+        }
     }
 }

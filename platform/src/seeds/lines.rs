@@ -86,19 +86,15 @@ pub(super) fn check(text: &[u8], source: Source, note: &mut dyn FnMut(Target<'_>
     is_list
 }
 
-/// Passes each host to `take`. Logs the items that are wrong, and the hosts that `take` refuses.
-pub(super) fn read(
-    text: &[u8],
-    source: Source,
-    take: &mut dyn FnMut(Target<'_>) -> Result<(), JoinError>,
-) {
+pub(super) fn each_host(text: &[u8], take: &mut dyn FnMut(Target<'_>)) {
+    each_target(text, &mut |_, _, target| _ = target.map(&mut *take));
+}
+
+/// Passes each host to `take`, and logs the items that are wrong.
+pub(super) fn read(text: &[u8], source: Source, take: &mut dyn FnMut(Target<'_>)) {
     let mut ignored = Ignored::default();
     each_target(text, &mut |number, item, target| {
-        let error: &dyn Display = match target.map(&mut *take) {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => &{ error },
-            Err(error) => error,
-        };
+        let Err(error) = target.map(&mut *take) else { return };
         if ignored.add(number) {
             let shown = Quoted(item);
             say(

@@ -4,6 +4,7 @@
 mod entries;
 mod lines;
 mod rank;
+mod spares;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use crate::address::{HOST_BYTES, Target, can_send_to, is_link_local};
 use crate::dns::resolver::Outcome;
 use crate::logger::say;
 use rank::{FIRST, Family, LEADING, Rank, Ranking};
+use spares::Spares;
 
 /// Where seeds come from, the most important source first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,12 +74,15 @@ pub(crate) enum News<'a> {
     Unresolved(&'a str),
 }
 
+/// The text of a host name, which may end with a dot.
+type Host = String<{ HOST_BYTES + 1 }>;
+
 /// A host name from the list of a source.
 #[derive(Debug)]
 pub(crate) struct Name {
     /// Identifies the name. A name that is removed and added again gets another number.
     pub(crate) number: u32,
-    pub(crate) host: String<{ HOST_BYTES + 1 }>,
+    pub(crate) host: Host,
     port: u16,
     pub(crate) wanted: Wanted,
     /// The agent has asked nameservers for this name.
@@ -94,6 +99,8 @@ pub(crate) struct Name {
     resolved: bool,
     /// [`Seeds::set_lines`] has found this name in the new list of the source.
     seen: bool,
+    /// The present search has got the addresses of this name.
+    has_given_spares: bool,
 }
 
 /// An address from the list of a source, or from the lookup of a name in that list.
@@ -127,6 +134,15 @@ const fn bit(source: Source) -> u8 {
     1 << source as u8
 }
 
+/// The usable addresses that a lookup has found, with the port of the name.
+fn with_port(addresses: &[Address], port: u16) -> impl Iterator<Item = Address> {
+    // A link-local address needs a scope, which DNS does not have.
+    addresses
+        .iter()
+        .map(move |ip| ip.with_port(port))
+        .filter(|it| it.is_usable() && !is_link_local(*it))
+}
+
 /// The lists of all sources.
 #[derive(Debug)]
 pub struct Seeds {
@@ -145,6 +161,8 @@ pub struct Seeds {
     /// resolved, or the end of a list.
     has_lost_some: bool,
     ranking: Ranking,
+    is_searching: bool,
+    spares: Spares,
 }
 
 impl Seeds {
@@ -159,6 +177,8 @@ impl Seeds {
         user_removed_some: false,
         has_lost_some: false,
         ranking: Ranking { random: 0, family: Family::Unknown },
+        is_searching: false,
+        spares: Spares::NONE,
     };
 
     /// Whether some entries of a list may have found no space.
@@ -166,7 +186,7 @@ impl Seeds {
         self.found.is_full() || self.names.is_full()
     }
 
-    /// Sets the random number that decides which entries of a long list this node keeps, when it next reads the list.
+    /// Sets the random number that decides which entries of a long list this node keeps.
     pub(crate) const fn set_random(&mut self, random: u64) {
         self.ranking.random = random;
     }
@@ -259,7 +279,6 @@ impl Seeds {
 
     /// Like [`set_lines`](Self::set_lines). Returns whether the text has replaced the old list.
     pub(crate) fn take_lines(&mut self, source: Source, text: &[u8]) -> bool {
-        let was_too_long = self.left_out.iter().any(|sources| sources & bit(source) != 0);
         self.mark_unseen(source, 0);
         self.names
             .iter_mut()
@@ -288,12 +307,12 @@ impl Seeds {
         let mut leading = LEADING;
         lines::read(text, source, &mut |target| {
             let rank = self.ranking.of_entry(&mut leading, target);
-            match self.add_with_rank(source, target, rank) {
-                // The log has said so already.
-                Err(JoinError::Full) if was_too_long => Ok(()),
-                added => added,
-            }
+            // An entry that does not fit is a spare.
+            let _ = self.add_with_rank(source, target, rank);
         });
+        if is_list {
+            self.add_spares(source, text);
+        }
         is_list
     }
 
@@ -342,7 +361,7 @@ impl Seeds {
         if core::mem::take(&mut self.has_lost_some) {
             node.note_lost_seed();
         }
-        node.set_seeking(now, self.awaited != 0 || self.has_unresolved());
+        node.set_seeking(now, self.awaited != 0 || self.has_unresolved() || self.is_searching);
         let is_found = |seed: &Address| self.found.iter().any(|found| found.address == *seed);
         // If only remembered members are dropped, the user has changed nothing. So the log reports them at `debug`.
         let by_user = core::mem::take(&mut self.user_removed_some);
@@ -471,11 +490,13 @@ impl Seeds {
 
     /// The number of planned lookups.
     pub(crate) fn wanted(&self) -> usize {
-        self.names.iter().filter(|name| name.wanted != Wanted::No).count()
+        let planned = self.names.iter().filter(|name| name.wanted != Wanted::No).count();
+        planned + self.spares.count_names()
     }
 
     pub(crate) fn next_wanted(&mut self) -> Option<&mut Name> {
-        let name = self.names.iter_mut().min_by_key(|name| name.wanted)?;
+        let names = self.names.iter_mut().chain(&mut self.spares.name);
+        let name = names.min_by_key(|name| name.wanted)?;
         (name.wanted != Wanted::No).then_some(name)
     }
 
@@ -490,15 +511,17 @@ impl Seeds {
         addresses: &[Address],
         outcome: Outcome,
     ) -> News<'_> {
-        // The name may have been removed since the lookup began.
+        if self.spares.name.first().is_some_and(|name| name.number == number) {
+            let port = self.spares.name.swap_remove(0).port;
+            with_port(addresses, port).for_each(|it| self.spares.add(Target::Address(it)));
+        }
+        // The name may be a spare, or have been removed since the lookup began.
         let Some(at) = self.names.iter().position(|name| name.number == number) else {
             return News::Nothing;
         };
         let name = &mut self.names[at];
         let (source, port) = (name.source, name.port);
-        // A link-local address needs a scope, which DNS does not have.
-        let is_usable = |ip: &&Address| ip.with_port(port).is_usable() && !is_link_local(**ip);
-        let count = addresses.iter().filter(is_usable).count();
+        let count = with_port(addresses, port).count();
         name.answers = count > 0;
         name.silent = count == 0 && matches!(outcome, Outcome::Silence | Outcome::NoTcp);
         if count == 0 {
@@ -520,8 +543,7 @@ impl Seeds {
             self.remove_unseen(source, number);
         }
         let (ranking, mut leading) = (self.ranking, LEADING / self.names.len());
-        for ip in addresses.iter().filter(is_usable) {
-            let address = ip.with_port(port);
+        for address in with_port(addresses, port) {
             // Each answer may have another order. So only the positions in the first one count.
             let target = Target::Address(address);
             let rank =
@@ -532,6 +554,9 @@ impl Seeds {
                 // Addresses that do not fit are left out.
                 None => _ = self.add_address(source, number, address, rank),
             }
+        }
+        if self.found.is_full() && !core::mem::replace(&mut self.names[at].has_given_spares, true) {
+            with_port(addresses, port).for_each(|it| self.spares.add(Target::Address(it)));
         }
         let changed = self.changed;
         self.changed |= changed_before;

@@ -1,8 +1,9 @@
 //! Decides which entries of a list a node keeps if not all of them fit.
 //!
 //! All nodes have the same list. If all kept its beginning, new machines there would never ask the old ones at its end,
-//! and would found a second cluster. So each node makes another choice. Its choice stays the same until it draws
-//! another random number.
+//! and would found a second cluster. So each node makes its own choice, which stays the same while it runs.
+
+use midge::rng::mix;
 
 use crate::address::Target;
 use crate::files::checksum;
@@ -61,8 +62,6 @@ impl Ranking {
             Target::Address(address) => (checksum(address.octets()), address.port()),
             Target::Name(host, port) => (checksum(host.as_bytes()), port),
         };
-        // Hosts of one network have similar checksums. Two rounds spread each bit over the upper half.
-        let mix = |sum: u64| (sum ^ sum >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let random = (mix(mix(host ^ self.random) ^ u64::from(port)) >> 33) as Rank;
         if self.is_of_other_family(target) { OTHER_FAMILY | random } else { random }
     }

@@ -1,7 +1,6 @@
 //! `--join-cmd`: a program that prints seeds.
 
 use std::fs;
-use std::net::UdpSocket;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -316,38 +315,4 @@ fn only_voter_that_leaves_right_after_its_start_waits_for_a_slow_command() {
     voter.council.restart(&[0]);
     voter.council.agents[0].signal(Signal::SIGINT);
     member.wait_for_log(&["event=leader ", "self=true"]);
-}
-
-#[test]
-fn agent_that_stays_alone_tries_other_entries_of_a_long_list() {
-    let (silent, directory) = (UdpSocket::bind("0.0.0.0:0").unwrap(), Directory::new());
-    let port = silent.local_addr().unwrap().port();
-    let list: String = (1..=200).map(|host| format!("127.0.1.{host}:{port}\n")).collect();
-    let file = directory.path("list");
-    fs::write(&file, list).unwrap();
-    let more = vec![format!("--join-file={}", file.display())];
-    let agent = Agent::start(&with_clock_jump(&directory, Options { more, ..Options::default() }));
-    let first = agent.get("/v1/status").unwrap()["seeds"].take();
-    assert_eq!(first.as_array().unwrap().len(), 32);
-    agent.get("/v1/status?sleep").unwrap();
-    eventually("the agent has other seeds", || {
-        let seeds = agent.get("/v1/status")?["seeds"].take();
-        let is_new = |seed| !first.as_array().unwrap().contains(seed);
-        if seeds.as_array().unwrap().iter().any(is_new) { Ok(()) } else { Err(seeds.to_string()) }
-    });
-}
-
-#[test]
-fn restarted_voters_find_each_other_although_a_long_list_has_only_machines_that_are_gone() {
-    let (silent, directory) = (UdpSocket::bind("0.0.0.0:0").unwrap(), Directory::new());
-    let (port, file) = (silent.local_addr().unwrap().port(), directory.path("list"));
-    fs::write(&file, "").unwrap();
-    let join = format!("--join-file={}", file.display());
-    let mut council = Council::found(3, &["--state-dir=STATE", &join]);
-    let first = council.leader_after(0);
-    council.agents.iter_mut().for_each(Agent::crash);
-    let list: String = (1..=40).map(|host| format!("127.0.1.{host}:{port}\n")).collect();
-    fs::write(&file, list).unwrap();
-    council.restart(&[0, 1, 2]);
-    council.leader_after(first.token);
 }

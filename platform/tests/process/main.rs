@@ -36,6 +36,7 @@ mod leader_commands;
 mod leave;
 mod lock;
 mod locks;
+mod long_lists;
 mod long_names;
 mod messages;
 mod mini;

@@ -238,7 +238,8 @@ fn octets(ip: IpAddr, kind: u8) -> Option<Vec<u8>> {
 /// An answer with these addresses. `code` is 0 without an error, 2 for SERVFAIL, and 3 for NXDOMAIN.
 fn answer(question: &[u8], code: u8, addresses: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = question.to_vec();
-    bytes[2..12].copy_from_slice(&[0x81, 0x80 | code, 0, 1, 0, addresses.len() as u8, 0, 0, 0, 0]);
+    let [high, low] = u16::try_from(addresses.len()).unwrap().to_be_bytes();
+    bytes[2..12].copy_from_slice(&[0x81, 0x80 | code, 0, 1, high, low, 0, 0, 0, 0]);
     for octets in addresses {
         // A pointer to the name in the question, the record type, the class, and a time to live of 60 s.
         bytes.extend([0xc0, 12, 0, if octets.len() == 4 { A } else { AAAA }, 0, 1, 0, 0, 0, 60, 0]);

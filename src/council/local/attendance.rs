@@ -4,8 +4,11 @@
 use crate::council::replicated::Constants;
 use crate::time::{Duration, Instant};
 
-/// The leader of a recovered council leads only after the longest promise and this time.
-const SHORT_ABSENCE: Duration = Duration::from_millis(500);
+/// Old voters may come back and elect a leader. That leader renews its lease until it hears of the recovered council,
+/// and the lease may be as long as the longest promise. So the leader of the recovered council waits for that promise
+/// and this many milliseconds more.
+pub(crate) const NEWS_MS: u32 = 500;
+const SHORT_ABSENCE: Duration = Duration::from_millis(NEWS_MS as u64);
 
 /// An operator can recover a council only when voters have failed. Gossip needs at least this long to find that.
 pub(crate) const FAILURE_TIME: Duration = Duration::from_secs(1);
@@ -77,8 +80,8 @@ impl Attendance {
         self.news_until
     }
 
-    /// Whether the council may have ended since this node last knew a leader.
-    pub(crate) fn may_have_missed_the_end(&self, now: Instant, constants: &Constants) -> bool {
+    /// Whether this node has known no leader for longer than any ordinary election takes.
+    pub(crate) fn has_been_absent_long(&self, now: Instant, constants: &Constants) -> bool {
         !self.has_known_leader || self.is_absent_for(now, constants.promise() + SHORT_ABSENCE)
     }
 

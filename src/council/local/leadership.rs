@@ -38,9 +38,17 @@ pub(crate) struct Leadership {
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
     transfer: Option<Transfer>,
-    /// This leader does not claim to lead before its driver has checked that the council has not ended, or before this
-    /// instant. `None` = there is nothing to check.
-    end_check_until: Option<Instant>,
+    /// `None` = there is nothing to check.
+    end_check: Option<EndCheck>,
+}
+
+/// An elected node does not claim to lead before its driver has checked that the council has not ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct EndCheck {
+    /// The node waits for its driver until this instant at most.
+    pub(crate) until: Instant,
+    /// Another council may have a leader, so the wait for the longest promise begins only after the check.
+    pub(crate) delays_wait: bool,
 }
 
 impl Leadership {
@@ -55,7 +63,7 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         transfer: None,
-        end_check_until: None,
+        end_check: None,
     };
 
     /// Begins the leadership of a node that was just elected. The node may not claim to lead before the earlier leases
@@ -65,15 +73,15 @@ impl Leadership {
         self.elected_at = now;
         self.has_had_lease = false;
         self.lease_lowered_at = now;
-        self.end_check_until = None;
+        self.end_check = None;
     }
 
-    pub(crate) const fn end_check_until(&self) -> Option<Instant> {
-        self.end_check_until
+    pub(crate) const fn end_check(&self) -> Option<EndCheck> {
+        self.end_check
     }
 
-    pub(crate) const fn set_end_check(&mut self, until: Option<Instant>) {
-        self.end_check_until = until;
+    pub(crate) const fn set_end_check(&mut self, check: Option<EndCheck>) {
+        self.end_check = check;
     }
 
     pub(crate) const fn elected_at(&self) -> Instant {

@@ -10,10 +10,10 @@ mod promises;
 mod replies;
 mod voter_change;
 
-pub(super) use attendance::{Attendance, FAILURE_TIME, shortest_recovery};
+pub(super) use attendance::{Attendance, FAILURE_TIME, NEWS_MS, shortest_recovery};
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
-pub(super) use leadership::{Leadership, Transfer};
+pub(super) use leadership::{EndCheck, Leadership, Transfer};
 pub(super) use participation::Participation;
 pub(crate) use peers::Gossip;
 pub use peers::PeerStatus;

@@ -175,7 +175,7 @@ fn changes_of_constants_do_not_prolong_the_wait_for_news() {
     cluster.run(10_000);
     let disk = cluster.remove(0).disk;
     let voter = cluster.start(1, disk.as_ref());
-    for round in 0..12 {
+    for round in 0..22 {
         cluster.hosts[voter].node.wait_for_seeds(cluster.now);
         let constants = Constants { heartbeat_ms: 200 + round, ..Constants::of_lease(1_000) };
         let protocols = &mut cluster.hosts[voter].node.protocols;
@@ -198,6 +198,14 @@ impl Cluster {
         self.hosts[at].node.recover(self.now).unwrap();
         self.run_until("the recovered node leads", |it| it.leader() == Some(at));
         host
+    }
+
+    /// Runs with drivers that find at once that the council has not ended.
+    fn run_with_claim(&mut self, ms: u64) {
+        for _ in 0..ms / 10 {
+            self.run(10);
+            self.hosts.iter_mut().for_each(|host| host.node.pass_end_check(self.now));
+        }
     }
 
     /// Checks that only `host` leads while the walls stand for 900 ms, and afterwards.
@@ -352,16 +360,61 @@ fn voter_with_an_uncommitted_promise_waits_for_news() {
     }
 }
 
-/// With a long lease, an ordinary successor may count as away. Its driver never reads the founding claim here.
+/// With a long lease, an ordinary successor may count as away. It leads as soon as it has read the founding claim.
 #[test]
-fn successor_of_a_killed_leader_does_not_wait_for_the_founding_claim() {
+fn successor_of_a_killed_leader_waits_no_longer_than_for_the_founding_claim() {
     for run in 0..6 {
         let mut cluster = Cluster::founded_after(10 * run, Constants::of_lease(20_000), 2);
         cluster.run(60_000 + 437 * run);
         cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
         cluster.remove(0);
-        cluster.run(21_600);
+        cluster.run_with_claim(21_600);
         assert!(cluster.leader().is_some(), "run {run}");
+    }
+}
+
+/// Three of five voters are cut off. Within two and a half leases, the others are recovered, they end their council,
+/// and a new node founds the next one.
+#[test]
+fn voters_with_a_long_lease_read_the_claim_after_a_short_absence() {
+    for run in 0..4 {
+        let constants = Constants { voters: 5, ..Constants::of_lease(10_000) };
+        let id = Some(crate::node_id(0x1234_5678_9abc_def0, false));
+        let mut cluster = Cluster { id, nodes_started: 10 * run, ..Cluster::new() };
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+        cluster.id = None;
+        (2..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(60_000 + 437 * run);
+        cluster.hosts[..3].iter_mut().for_each(|host| host.node.set_checks_end(true));
+        let apart = [4, 5, 20].map(|other| [[1, other], [2, other], [3, other]]).concat();
+        cluster.walls = [&apart[..], &[[1, 3], [2, 3]]].concat();
+        cluster.recover_as_soon_as_possible(&[5]);
+        for host in &mut cluster.hosts[3..] {
+            (1..=3).for_each(|lost| _ = host.node.forget(cluster.now, address(lost)));
+            host.node.set_ends_council(true);
+            host.node.leave(cluster.now);
+        }
+        let last =
+            |it: &Cluster| (3..5).find(|at| it.hosts[*at].node.last_of_council(it.now).is_some());
+        cluster.run_until("one node is the last", |it| last(it).is_some());
+        let at = last(&cluster).unwrap();
+        assert!(cluster.hosts[at].node.end_council(cluster.now));
+        cluster.run_until("the end", |it| it.hosts[at].node.ended_council(it.now).is_some());
+        let ended = cluster.hosts[at].node.ended_council(cluster.now).unwrap();
+        cluster.hosts.truncate(3);
+        let new = cluster.start(20, None);
+        cluster.hosts[new].node.note_ended_council(cluster.now, ended, 0);
+        cluster.hosts[new].node.found_by_claim(cluster.now, constants).unwrap();
+        cluster.run_until("the next council has a leader", |it| it.leader() == Some(new));
+        cluster.walls = apart;
+        for ms in (0..30_000).step_by(10) {
+            cluster.run(10);
+            for host in cluster.hosts.iter_mut().filter(|it| it.node.end_check_since().is_some()) {
+                host.node.note_ended_council(cluster.now, ended, 0);
+            }
+            assert_eq!(cluster.leader(), Some(new), "run {run}, after {ms} ms");
+        }
     }
 }
 
@@ -376,6 +429,6 @@ fn short_outage_does_not_cost_a_long_promise() {
     }
     cluster.run(3_000);
     cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-    cluster.run(3_000);
+    cluster.run_with_claim(3_000);
     assert!(cluster.leader().is_some());
 }

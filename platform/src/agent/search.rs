@@ -1,0 +1,158 @@
+//! The search: a node that looks for its cluster sends one hello to each entry of lists that do not fit.
+//!
+//! The node keeps only a few entries of such a list as seeds. If most machines on the list are off, none of these seeds
+//! may answer. Without a search, a founder would then miss the cluster, and returning voters a recovered council.
+
+use midge::council::Role;
+use midge::{Address, Duration, Instant, Node};
+
+use super::joining::{is_alone, lacks_leader};
+use crate::seeds::Seeds;
+
+/// The time between two hellos or lookups.
+const STEP: Duration = Duration::from_millis(2);
+
+/// The time between two checks of a socket that has no room.
+const CROWDED_STEP: Duration = Duration::from_millis(50);
+
+/// A search lasts this much longer than its last hello, so that the answer can arrive.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+
+/// The pause between two searches has this length for each hello and lookup of the first one, within [`Need::pauses`].
+const PAUSE_PER_STEP: Duration = Duration::from_millis(200);
+
+/// How much a node needs to find other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// The node follows a leader.
+    None,
+    /// The node has met members, but none that knows a council. It makes only its first search.
+    Once,
+    /// The node leads. A part of the cluster may be cut off, or new.
+    Leader,
+    /// The node is alone, or has lost its leader.
+    Member,
+    /// The node is a voter without a leader, or a founder. The cluster has no leader until such nodes find each other.
+    Urgent,
+}
+
+impl Need {
+    pub(super) fn of<const N: usize>(now: Instant, node: &Node<N>, awaits_founders: bool) -> Self {
+        let lacks_leader = lacks_leader(now, node);
+        if lacks_leader && node.council().has_vote() || node.is_founding() || awaits_founders {
+            Self::Urgent
+        } else if node.council().role() == Role::Leader {
+            Self::Leader
+        } else if lacks_leader || is_alone(&node.status()) {
+            Self::Member
+        } else if node.knows_council() {
+            Self::None
+        } else {
+            Self::Once
+        }
+    }
+
+    /// The shortest and the longest pause between two searches, in seconds.
+    const fn pauses(self) -> Option<(u64, u64)> {
+        match self {
+            Self::None | Self::Once => None,
+            Self::Leader => Some((30, 300)),
+            Self::Member => Some((5, 300)),
+            Self::Urgent => Some((5, 10)),
+        }
+    }
+}
+
+/// What the search has to know of the node's socket.
+pub(super) struct Sender<'a> {
+    /// Whether the socket has room for a hello that may stay there for seconds.
+    pub(super) has_room: &'a dyn Fn() -> bool,
+    /// Whether an address may be that of another node which the socket can reach.
+    pub(super) may_reach: &'a dyn Fn(Address) -> bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Search {
+    /// When the pause before the next search has begun.
+    pause_since: Instant,
+    /// The hellos and lookups of the last search.
+    steps: u32,
+    next_step: Instant,
+    /// Until when the answer to the last hello may arrive.
+    answers_until: Instant,
+    /// When [`run`](Self::run) is due.
+    due: Instant,
+}
+
+impl Search {
+    pub(super) const fn new(now: Instant) -> Self {
+        let never = Instant::FAR_FUTURE;
+        Self { pause_since: now, steps: 0, next_step: now, answers_until: now, due: never }
+    }
+
+    pub(super) const fn poll_timeout(&self) -> Instant {
+        self.due
+    }
+
+    /// Whether the next search has to begin.
+    pub(super) fn is_due(&self, now: Instant, need: Need) -> bool {
+        need.pauses().is_some_and(|(shortest, longest)| {
+            let (shortest, longest) = (Duration::from_secs(shortest), Duration::from_secs(longest));
+            let pause = PAUSE_PER_STEP.scale(self.steps, 1).clamp(shortest, longest);
+            now.since(self.pause_since) >= pause
+        })
+    }
+
+    /// Sends the next hello or plans the next lookup, if it is time for that.
+    pub(super) fn run<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        seeds: &mut Seeds,
+        need: Need,
+        sender: &Sender<'_>,
+    ) {
+        if need == Need::None {
+            seeds.drop_spares();
+            // An ordinary election is over before the next search begins.
+            *self = Self::new(now);
+        }
+        if seeds.has_spares() {
+            self.pause_since = now;
+            node.wait_for_seeds(now);
+            if now >= self.next_step {
+                let has_room = (sender.has_room)();
+                self.next_step = now + if has_room { STEP } else { CROWDED_STEP };
+                if has_room {
+                    self.step(now, node, seeds, sender);
+                }
+            }
+        }
+        let awaits_answer = now < self.answers_until;
+        seeds.set_searching(seeds.has_spares() || awaits_answer);
+        self.due = match (seeds.has_spares(), awaits_answer) {
+            (true, _) => self.next_step,
+            (false, true) => self.answers_until,
+            (false, false) => Instant::FAR_FUTURE,
+        };
+    }
+
+    fn step<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        seeds: &mut Seeds,
+        sender: &Sender<'_>,
+    ) {
+        while let Some(address) = seeds.take_spare_address() {
+            // `may_reach` may need system calls, and a long list may have thousands of members.
+            let is_live = node.member(address).is_some_and(|member| member.is_live());
+            if !is_live && (sender.may_reach)(address) && node.contact(now, address) {
+                self.steps += 1;
+                self.answers_until = now + ANSWER_TIME;
+                return;
+            }
+        }
+        self.steps += u32::from(seeds.want_spare_name());
+    }
+}

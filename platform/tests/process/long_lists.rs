@@ -1,0 +1,143 @@
+//! Lists of seeds that do not fit, and in which most machines are off.
+
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::path::PathBuf;
+use std::thread::sleep;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+
+use crate::electing::{Council, voter};
+use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
+use crate::nameserver::{Manner, Nameserver};
+
+/// A join file, and a port at which no machine answers.
+struct List {
+    silent: UdpSocket,
+    directory: Directory,
+}
+
+impl List {
+    fn empty() -> Self {
+        let list =
+            Self { silent: UdpSocket::bind("0.0.0.0:0").unwrap(), directory: Directory::new() };
+        list.write("");
+        list
+    }
+
+    fn path(&self) -> PathBuf {
+        self.directory.path("list")
+    }
+
+    fn option(&self) -> String {
+        format!("--join-file={}", self.path().display())
+    }
+
+    fn write(&self, text: &str) {
+        fs::write(self.directory.path("new"), text).unwrap();
+        fs::rename(self.directory.path("new"), self.path()).unwrap();
+    }
+
+    /// Lists 600 machines that are off, with this entry in the middle. `host` names the machine at an address.
+    fn hide(&self, entry: &str, host: fn(IpAddr) -> String) {
+        let port = self.silent.local_addr().unwrap().port();
+        let mut lines: Vec<_> = machines(600).map(|ip| format!("{}:{port}", host(ip))).collect();
+        lines.insert(300, entry.into());
+        self.write(&lines.join("\n"));
+    }
+}
+
+fn machines(count: u32) -> impl Iterator<Item = IpAddr> {
+    (0..count).map(|at| Ipv4Addr::from_bits(0x7f09_0001 + at).into())
+}
+
+/// Suspends an only voter for longer than its lease, and changes its seeds meanwhile. A new seed might belong to a
+/// recovered council, so the voter has to meet it before it leads again.
+fn assert_meets_a_member_before_it_leads(options: &[&str], change_seeds: impl FnOnce()) {
+    let council = Council::found(1, &[&["--state-dir=STATE"], options].concat());
+    council.leader_after(0);
+    let voter = &council.agents[0];
+    voter.signal(Signal::SIGSTOP);
+    sleep(Duration::from_secs(3));
+    change_seeds();
+    let before = voter.log().len();
+    voter.signal(Signal::SIGCONT);
+    let until_it_leads = eventually("the voter leads again", || {
+        let log = voter.log();
+        log[before..].split_once("event=leader ").map(|it| it.0.to_string()).ok_or(log)
+    });
+    assert!(until_it_leads.contains("event=member_joined"), "{}", voter.log());
+}
+
+#[test]
+fn elected_node_asks_each_address_of_a_file_before_it_leads() {
+    let (list, other) = (List::empty(), Agent::start(&Options::default()));
+    let hide = || list.hide(other.addr(), |ip| ip.to_string());
+    assert_meets_a_member_before_it_leads(&[&list.option()], hide);
+}
+
+#[test]
+fn elected_node_asks_each_address_of_a_command_before_it_leads() {
+    let (list, other) = (List::empty(), Agent::start(&Options::default()));
+    let hide = || list.hide(other.addr(), |ip| ip.to_string());
+    assert_meets_a_member_before_it_leads(
+        &[&format!("--join-cmd=cat {}", list.path().display())],
+        hide,
+    );
+}
+
+#[test]
+fn elected_node_asks_each_name_before_it_leads() {
+    let (list, other) = (List::empty(), Agent::start(&Options::default()));
+    let nameserver = Nameserver::start(Manner::Honest, &[Ipv4Addr::LOCALHOST.into()]);
+    let name = format!("other.test.:{}", other.port());
+    let hide = || list.hide(&name, |ip| format!("{}.test.", ip.to_string().replace('.', "-")));
+    assert_meets_a_member_before_it_leads(&[&list.option(), &nameserver.option()], hide);
+}
+
+#[test]
+fn elected_node_asks_each_address_of_a_name_before_it_leads() {
+    let (list, other) = (List::empty(), Agent::start(&Options::default()));
+    let mut addresses: Vec<_> = machines(600).collect();
+    addresses.insert(300, Ipv4Addr::LOCALHOST.into());
+    let nameserver = Nameserver::start(Manner::Honest, &addresses);
+    let hide = || list.write(&format!("fleet.test.:{}", other.port()));
+    assert_meets_a_member_before_it_leads(&[&list.option(), &nameserver.option()], hide);
+}
+
+#[test]
+fn founder_finds_the_only_machine_of_the_cluster() {
+    let (list, council) = (List::empty(), Council::found(1, &["--state-dir=STATE"]));
+    council.leader_after(0);
+    let leader = &council.agents[0];
+    list.hide(leader.addr(), |ip| ip.to_string());
+    let founder = Agent::start(&voter(&["--bootstrap", "--state-dir=STATE", &list.option()]));
+    wait_for_one_view(&[leader, &founder]);
+    founder.wait_for_log(&["event=leader ", "self=false"]);
+}
+
+#[test]
+fn node_that_stays_alone_searches_again() {
+    let (list, late) = (List::empty(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    let port = list.silent.local_addr().unwrap().port();
+    // `--join` fills all places, so the address in the file is no seed.
+    let join: Vec<_> = machines(32).map(|ip| format!("{ip}:{port}")).collect();
+    list.write(&late.local_addr().unwrap().to_string());
+    let _agent = Agent::start(&Options { join, more: vec![list.option()], ..Options::default() });
+    late.set_nonblocking(true).unwrap();
+    for what in ["the first hello comes", "the second hello comes"] {
+        eventually(what, || late.recv(&mut [0; 1_500]).map_err(|error| error.to_string()));
+    }
+}
+
+#[test]
+fn restarted_voters_find_each_other_although_a_long_list_has_only_machines_that_are_gone() {
+    let list = List::empty();
+    let mut council = Council::found(3, &["--state-dir=STATE", &list.option()]);
+    let first = council.leader_after(0);
+    council.agents.iter_mut().for_each(Agent::crash);
+    list.hide("", |ip| ip.to_string());
+    council.restart(&[0, 1, 2]);
+    council.leader_after(first.token);
+}
