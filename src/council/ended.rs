@@ -154,7 +154,7 @@ impl Council {
     }
 
     /// Whether this node is elected, and waits until its driver knows whether the council has ended.
-    pub(crate) const fn is_checking_end(&self) -> bool {
+    pub(crate) fn is_checking_end(&self) -> bool {
         self.leadership.end_check().is_some()
     }
 

@@ -39,12 +39,17 @@ impl Council {
         };
         let carry =
             |rule, promise| if self.follows(rule) { promise } else { RemainingPromise::NONE };
+        let mut floor = lease.earlier().remaining(now.mono);
+        if self.is_checking_end() {
+            // The other voters must not take this node for one that leads, or the next leader would not read the claim.
+            floor.hold = floor.hold.max(Duration::from_millis(1));
+        }
         Append {
             number: lease.last_heartbeat(),
             id: newest,
             committed: self.committed,
             promise: carry(Rule::CarryPromise, promise),
-            floor: carry(Rule::CarryFloor, lease.earlier().remaining(now.mono)),
+            floor: carry(Rule::CarryFloor, floor),
             stand: transfer.is_some_and(|transfer| transfer.to == to),
             state: lacks_newest.then(|| self.record.state.clone()),
         }

@@ -29,7 +29,7 @@ use crate::http::TextBuffer;
 use crate::lines::each_line;
 use crate::os::{self, Reason, Strings};
 use crate::poll::Poll;
-use crate::seeds::{Seeds, Source};
+use crate::seeds::{Seeds, Source, Spares};
 use crate::socket::SocketPath;
 
 const TIME_LIMIT: Duration = Duration::from_secs(30);
@@ -227,7 +227,12 @@ impl<'m> Children<'m> {
 
     /// Handles the programs that have ended. If the agent is process 1 of a container, it also reaps orphans, which
     /// earlier programs have started and left behind.
-    pub(super) fn handle_ends(&mut self, now: Instant, seeds: &mut Seeds, voting: &mut Voting) {
+    pub(super) fn handle_ends(
+        &mut self,
+        now: Instant,
+        (seeds, spares): (&mut Seeds, &mut Spares),
+        voting: &mut Voting,
+    ) {
         while let Some((pid, ended)) = next_ended() {
             let found = (0..PLACES).find_map(|at| {
                 let task = &mut self.places[at].task;
@@ -251,7 +256,8 @@ impl<'m> Children<'m> {
             } else if self.ends_at.is_some() {
                 // The node has left or stopped, so it does not need the output.
             } else if job == Job::Seeds {
-                if seeds.take_lines(Source::Command, &self.outputs.seeds[..outcome.written]) {
+                if spares.take_lines(seeds, Source::Command, &self.outputs.seeds[..outcome.written])
+                {
                     self.join_command.note_list(started_at);
                 }
             } else if job == Job::FoundingClaim {

@@ -356,7 +356,7 @@ impl<E: Embedder> Driver<'_, E> {
         let returned_at = self.node.returned_at(now);
         if returned_at.is_some_and(|at| core::mem::replace(&mut self.returned_at, at) != at) {
             // The sources may name a cluster that has replaced this node's own while the node was away.
-            self.joining.search_again(now);
+            self.joining.start_over(now);
             self.children.ask_for_seeds_again(now);
         }
         self.joining.run(now, &self.poll, self.node, &self.udp, awaits_founders);
@@ -431,7 +431,8 @@ impl<E: Embedder> Driver<'_, E> {
                 Request::Interrupt => self.leave("SIGINT"),
                 Request::Child => {
                     let now = os::now();
-                    self.children.handle_ends(now, self.joining.seeds, &mut self.voting);
+                    let lists = (&mut *self.joining.seeds, &mut *self.joining.spares);
+                    self.children.handle_ends(now, lists, &mut self.voting);
                 }
                 Request::Reload => {
                     say(

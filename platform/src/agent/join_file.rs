@@ -9,11 +9,11 @@ use crate::helper::{self, Helper, Work, error_byte};
 use crate::logger::say;
 use crate::os::Reason;
 use crate::poll::{Poll, Token};
-use crate::seeds::{Seeds, Source};
+use crate::seeds::{Seeds, Source, Spares};
 use crate::socket::Socket;
 
 /// The agent uses at most this many bytes of the file, and ignores the rest.
-const TEXT_BYTES: usize = 16_384;
+const TEXT_BYTES: usize = 65_536;
 
 /// An error number, the text, and one more byte. Only a file that is too long fills this last byte.
 const ANSWER_BYTES: usize = 1 + TEXT_BYTES + 1;
@@ -45,6 +45,7 @@ impl<'m> JoinFile<'m> {
         path: &'static str,
         start_helper: helper::Start,
         seeds: &mut Seeds,
+        spares: &mut Spares,
         answer: &'m mut Answer,
     ) -> Self {
         seeds.wait_for(Source::File);
@@ -59,7 +60,7 @@ impl<'m> JoinFile<'m> {
             has_list: false,
         };
         file.len = read(path, file.answer);
-        file.update_seeds(seeds);
+        file.update_seeds(seeds, spares);
         file
     }
 
@@ -84,7 +85,14 @@ impl<'m> JoinFile<'m> {
     }
 
     /// Reads the answer of a helper. Starts another helper when the file has to be read again.
-    pub(super) fn run(&mut self, now: Instant, poll: &Poll, token: Token, seeds: &mut Seeds) {
+    pub(super) fn run(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        token: Token,
+        seeds: &mut Seeds,
+        spares: &mut Spares,
+    ) {
         if let Some(helper) = &self.helper {
             match helper.read(&mut self.answer[self.len..]) {
                 // The answer is complete.
@@ -92,12 +100,12 @@ impl<'m> JoinFile<'m> {
                 // More of the answer may be there already, so read again.
                 Ok(n) => {
                     self.len += n;
-                    return self.run(now, poll, token, seeds);
+                    return self.run(now, poll, token, seeds, spares);
                 }
                 Err(_) => return,
             }
             self.helper = None;
-            self.update_seeds(seeds);
+            self.update_seeds(seeds, spares);
             // A helper that began before `refresh` may have an old text.
             if self.next_read == Instant::ZERO {
                 self.refresh();
@@ -115,7 +123,7 @@ impl<'m> JoinFile<'m> {
 
     /// Replaces the seeds if the file has changed, or if there is space for seeds that did not fit before. If the file
     /// cannot be read, the old seeds stay.
-    fn update_seeds(&mut self, seeds: &mut Seeds) {
+    fn update_seeds(&mut self, seeds: &mut Seeds, spares: &mut Spares) {
         let Some((error, text)) = self.answer[..self.len].split_first() else { return };
         let previous = core::mem::replace(&mut self.last, checksum(&self.answer[..self.len]));
         let has_changed = previous != self.last;
@@ -124,7 +132,7 @@ impl<'m> JoinFile<'m> {
         }
         let reason = Errno::from_raw((*error).into());
         let what = if reason == Errno::EFBIG {
-            "longer than 16 KiB: only the beginning counts"
+            "longer than 64 KiB: only the beginning counts"
         } else {
             "cannot read it, trying again"
         };
@@ -133,7 +141,7 @@ impl<'m> JoinFile<'m> {
             say(Level::Warn, format_args!("join_file={path} note=\"{what}: {reason}\""));
         }
         if *error == 0 || reason == Errno::EFBIG {
-            self.has_list |= seeds.take_lines(Source::File, text);
+            self.has_list |= spares.take_lines(seeds, Source::File, text);
         }
         if reason == Errno::EFBIG {
             seeds.note_cut_list();
@@ -175,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_file_of_more_than_16_kib_is_too_long() {
+    fn only_a_file_of_more_than_64_kib_is_too_long() {
         let path = env::temp_dir().join(format!("midge-long-join-file-{}", process::id()));
         for (len, error) in [(TEXT_BYTES, 0), (TEXT_BYTES + 1, Errno::EFBIG as u8)] {
             fs::write(&path, "#".repeat(len)).unwrap();
@@ -190,17 +198,17 @@ mod tests {
     fn unchanged_file_is_used_again_when_its_seeds_fit() {
         let path = env::temp_dir().join(format!("midge-join-file-{}", process::id()));
         fs::write(&path, "10.0.0.1\nseed.example\n").unwrap();
-        let mut seeds = Box::new(Seeds::EMPTY);
+        let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
         let requested: String = (1..=32).map(|host| format!("10.1.0.{host}\n")).collect();
         seeds.set_lines(Source::Request, requested.as_bytes());
         let mut answer = Box::new([0; ANSWER_BYTES]);
         let name = String::from(path.to_str().unwrap()).leak();
-        let mut file = JoinFile::new(name, helper::fork, &mut seeds, &mut answer);
+        let mut file = JoinFile::new(name, helper::fork, &mut seeds, &mut spares, &mut answer);
         fs::remove_file(path).unwrap();
-        file.update_seeds(&mut seeds);
+        file.update_seeds(&mut seeds, &mut spares);
         assert_eq!(seeds.targets().count(), 33, "only the name fits");
         seeds.set_lines(Source::Request, b"");
-        file.update_seeds(&mut seeds);
+        file.update_seeds(&mut seeds, &mut spares);
         assert_eq!(seeds.targets().count(), 2);
     }
 }

@@ -9,7 +9,7 @@ use super::address_watch::AddressWatch;
 use super::advertise::{self, Choice, Known, NoChoice};
 use super::former_addresses::FormerAddresses;
 use super::join_file::{Answer, JoinFile};
-use super::name_lookup::{NameLookup, Pace};
+use super::name_lookup::{NameLookup, Pace, Resolvers};
 use super::pauses::SHORTEST_PAUSE;
 use super::search::{Need, Search, Sender};
 use super::settings::{Founders, Settings};
@@ -18,12 +18,11 @@ use super::udp::Udp;
 use super::voting::Voting;
 use super::{StartError, fill_random, log_lines, signals};
 use crate::address::{Target, can_send_to, is_wildcard};
-use crate::dns::resolver::Resolver;
 use crate::files::FILE_BYTES;
 use crate::helper;
 use crate::os;
 use crate::poll::{Events, Poll, Token};
-use crate::seeds::{Reliability, Seeds, Source};
+use crate::seeds::{Reliability, Seeds, Source, Spares};
 
 /// At its start, the agent waits at most this long for a name to resolve.
 const FIRST_ADDRESS_WAIT: Duration = Duration::from_secs(5);
@@ -37,13 +36,15 @@ pub(super) type Addresses = Vec<Address, VOTERS>;
 /// The parts of the agent's memory that [`Joining`] uses.
 pub(super) struct Space<'m> {
     pub(super) seeds: &'m mut Seeds,
-    pub(super) resolver: &'m mut Resolver,
+    pub(super) spares: &'m mut Spares,
+    pub(super) resolvers: &'m mut Resolvers,
     pub(super) file: &'m mut [u8; FILE_BYTES],
     pub(super) answer: &'m mut Answer,
 }
 
 pub(super) struct Joining<'s> {
     pub(super) seeds: &'s mut Seeds,
+    pub(super) spares: &'s mut Spares,
     lookup: NameLookup<'s>,
     file: Option<JoinFile<'s>>,
     pub(super) state: Option<StateDir>,
@@ -80,7 +81,7 @@ impl<'s> Joining<'s> {
         token: Token,
         start_helper: helper::Start,
     ) -> Result<Self, StartError> {
-        let Space { seeds, resolver, file, answer } = space;
+        let Space { seeds, spares, resolvers, file, answer } = space;
         let mut random = [0; 8];
         fill_random(&mut random)?;
         seeds.set_random(u64::from_ne_bytes(random));
@@ -91,8 +92,9 @@ impl<'s> Joining<'s> {
         if let Some(state) = &state {
             seeds.set_addresses(Source::Peers, &state.peers);
         }
-        let lookup = NameLookup::new(&settings.network.dns, token, resolver, file);
-        let file = settings.join_file.map(|path| JoinFile::new(path, start_helper, seeds, answer));
+        let lookup = NameLookup::new(&settings.network.dns, token, resolvers, file);
+        let file =
+            settings.join_file.map(|path| JoinFile::new(path, start_helper, seeds, spares, answer));
         let fixed = settings.network.advertise;
         let former = match &state {
             Some(state) if fixed.is_none() => {
@@ -105,6 +107,7 @@ impl<'s> Joining<'s> {
         let is_leaving = false;
         let mut joining = Self {
             seeds,
+            spares,
             lookup,
             file,
             state,
@@ -305,14 +308,14 @@ impl<'s> Joining<'s> {
         let deadline = os::now() + FIRST_ADDRESS_WAIT;
         while self.may_improve && self.seeds.has_names() {
             let now = os::now();
-            self.lookup.run(now, poll, self.seeds, Pace::Urgent);
+            self.lookup.run(now, poll, self.seeds, self.spares, Pace::Urgent);
             // If all names lead to this machine, more waiting does not help.
             let is_done =
-                self.knows_others() || self.seeds.has_addresses() && !self.lookup.is_looking();
+                self.knows_others() || self.seeds.has_addresses() && !self.seeds.awaits_lookup();
             if is_done || now >= deadline || takes_signals && signals::is_told_to_end() {
                 return;
             }
-            let due = self.lookup.poll_timeout().min(deadline);
+            let due = self.lookup.poll_timeout(self.seeds, self.spares).min(deadline);
             // If a signal interrupts the wait, the loop checks again.
             let _ = poll.wait(&mut events, Some(due.since(now)));
         }
@@ -325,7 +328,11 @@ impl<'s> Joining<'s> {
         }
         let file = self.file.as_ref().map_or(Instant::FAR_FUTURE, JoinFile::poll_timeout);
         let state = self.state.as_ref().map_or(Instant::FAR_FUTURE, StateDir::poll_timeout);
-        self.lookup.poll_timeout().min(file).min(state).min(self.search.poll_timeout())
+        self.lookup
+            .poll_timeout(self.seeds, self.spares)
+            .min(file)
+            .min(state)
+            .min(self.search.poll_timeout())
     }
 
     /// Updates all sources of seeds, and hands new addresses to the node.
@@ -342,9 +349,11 @@ impl<'s> Joining<'s> {
         let alone = is_alone(&status);
         let leads = node.council().role() == Role::Leader;
         let lacks_leader = lacks_leader(now, node);
-        // All hosts behind the names may have been replaced at once. The new hosts would found another council within
-        // seconds if the leader did not contact them. So the leader looks up the names often.
-        let pace = if leads && !self.seeds.has_live_name(node) || is_in_a_hurry(now, node) {
+        let pace = if is_in_a_hurry(now, node) {
+            Pace::Elected
+        } else if leads && !self.seeds.has_live_name(node) {
+            // All hosts behind the names may have been replaced at once. The new hosts would found another council
+            // within seconds if the leader did not contact them. So the leader looks up the names often.
             Pace::Steady
         } else if lacks_leader && node.council().has_vote() {
             Pace::Voter
@@ -360,19 +369,19 @@ impl<'s> Joining<'s> {
             self.seeds.release_voters();
         }
         let need = Need::of(now, node, awaits_founders);
-        if self.seeds.is_full() && self.search.is_due(now, need) {
+        if self.seeds.is_full() && self.search.is_due(now, need, self.spares) {
             self.search_again(now);
         }
         let is_own = |seed, is_of_name| advertise::is_own(seed, is_of_name, own, bound);
         self.is_leaving = status.leaving;
         if !self.is_leaving {
             if let Some(file) = &mut self.file {
-                file.run(now, poll, self.token, self.seeds);
+                file.run(now, poll, self.token, self.seeds, self.spares);
                 if is_in_a_hurry(now, node) && file.awaits_list(self.seeds) {
                     file.read_by(now + SHORTEST_PAUSE.0);
                 }
             }
-            self.lookup.run(now, poll, self.seeds, pace);
+            self.lookup.run(now, poll, self.seeds, self.spares, pace);
             if let Some(state) = &mut self.state
                 && state.run(now, poll, self.token, node, alone)
             {
@@ -380,7 +389,7 @@ impl<'s> Joining<'s> {
             }
             let may_reach = |address| can_send_to(bound, address) && !is_own(address, false);
             let sender = Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
-            self.search.run(now, node, self.seeds, need, &sender);
+            self.search.run(now, node, self.seeds, self.spares, need, &sender);
         }
         self.seeds.sync(node, now, &is_own);
     }
@@ -437,15 +446,21 @@ impl<'s> Joining<'s> {
 
     /// Whether the file or a name may still give seeds that the node lacks.
     pub(super) fn awaits_seeds(&self) -> bool {
-        self.lookup.is_refreshing()
-            || self.seeds.has_failing_name()
+        self.seeds.has_failing_name()
+            || self.spares.has_failing_name()
             || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
     }
 
+    /// Call this when the node is elected after an absence. All that it knows of its seeds may be out of date.
+    pub(super) fn start_over(&mut self, now: Instant) {
+        self.lookup.start_over(self.seeds, self.spares);
+        self.search_again(now);
+    }
+
     /// Reads the file and looks up the names again. If not all entries fit, a new search asks them.
-    pub(super) fn search_again(&mut self, now: Instant) {
+    fn search_again(&mut self, now: Instant) {
         self.search = Search::new(now);
-        self.seeds.begin_search(self.state.as_ref().map_or(&[], |state| &state.peers));
+        self.spares.begin_search(self.seeds, self.state.as_ref().map_or(&[], |state| &state.peers));
         self.reload();
     }
 

@@ -113,7 +113,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     embedder: Option<E>,
 ) -> Result<Driver<'s, E>, StartError> {
     let Memory { seeds, node, locks, messages, events, buffers, .. } = memory;
-    let Memory { resolver, file, answer, outputs, .. } = memory;
+    let Memory { spares, resolvers, file, answer, outputs, .. } = memory;
     let mut poll = Poll::new().map_err(|error| StartError::System("start the loop", error))?;
     let start_helper = embedder.as_ref().map_or(helper::fork as _, Embedder::start_helper);
     let signals = match &embedder {
@@ -123,7 +123,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let signals = signals.map_err(|error| StartError::System("handle signals", error))?;
     // If another agent has the port, this agent ends here, before it uses the state directory or the API socket.
     let (udp, bound) = Udp::bind(settings, &poll, UDP)?;
-    let space = Space { seeds, resolver, file, answer };
+    let space = Space { seeds, spares, resolvers, file, answer };
     let mut joining = Joining::new(space, settings, bound, NAMES, start_helper)?;
     // Without `--keep-vote`, a voter that starts at another address has no vote.
     if !settings.council.keeps_vote {

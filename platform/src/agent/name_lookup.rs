@@ -1,10 +1,11 @@
-//! Looks up the names of seeds, one at a time. This module has the sockets, and [`Resolver`] makes the queries.
+//! Looks up the names of seeds, many at a time, so that a name without an answer delays no other one. This module has the sockets, and [`Resolver`] makes the queries.
 //!
 //! For each name, the agent reads `/etc/hosts` and `/etc/resolv.conf` again, and opens a new port. If the disk hangs,
 //! reading these files blocks the agent. A helper process could prevent this, but is not worth it: a machine that
 //! cannot read these files cannot run programs either.
 
 use log::Level;
+use midge::limits::SEEDS;
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 use nix::sys::socket::SockType;
@@ -13,12 +14,12 @@ use nix::sys::utsname::uname;
 use super::udp;
 use crate::dns::hosts;
 use crate::dns::message::{ANSWER_BYTES, QUERY_BYTES};
-use crate::dns::resolver::{Outcome, Resolver};
+use crate::dns::resolver::Resolver;
 use crate::files::{FILE_BYTES, read_file};
 use crate::logger::say;
 use crate::os;
 use crate::poll::{Interest, Poll, Token};
-use crate::seeds::{News, Seeds, Wanted};
+use crate::seeds::{News, Seeds, Spares};
 use crate::socket::Socket;
 
 /// How long the agent pauses after it has looked up all names.
@@ -32,8 +33,10 @@ pub(super) enum Pace {
     /// This node is a voter without a leader. As with `Urgent`, but the pause grows only up to [`VOTER_RETRY_MAX`].
     Voter,
     /// This node is the leader, but no name resolves to a member that answers. New machines may have replaced the old
-    /// ones. Or this node is elected, and waits for its seeds. Each pause is [`RETRY_FIRST`].
+    /// ones. Each pause is [`RETRY_FIRST`], and does not wait for lookups that are still running.
     Steady,
+    /// This node is elected, and waits for its seeds. As with `Steady`, but spare names that fail are repeated, too.
+    Elected,
 }
 
 const RETRY_FIRST: Duration = Duration::from_secs(1);
@@ -41,187 +44,201 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 const VOTER_RETRY_MAX: Duration = Duration::from_secs(8);
 const REFRESH_PAUSE: Duration = Duration::from_secs(300);
 
-/// The longest time for which the first lookup of a name waits for an answer, if other names have to be looked up, too.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many lookups may run at a time. Spare names get only half of these, so a seed never waits for them.
+const LOOKUPS: usize = 2 * SEEDS;
+
+pub(super) type Resolvers = [Resolver; LOOKUPS];
+
+/// The time between two lookups of spare names. Nameservers of clouds may allow only 1,024 queries a second.
+const SPARE_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The lookup of a spare name makes one attempt, of this length at most.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One round of the event loop reads at most this many datagrams.
 const BATCH: usize = 16;
 
-pub(super) struct NameLookup<'s> {
-    resolver: &'s mut Resolver,
-    /// The nameservers of `--dns`, which replace those of the system.
-    servers: &'s [Address],
-    /// The number of the name that is being looked up.
-    name: Option<u32>,
+/// A lookup that is running.
+struct Lookup {
+    /// The number of the name.
+    name: u32,
+    is_spare: bool,
     /// The socket for this name, and whether it is IPv6.
     socket: Option<(Socket, bool)>,
-    /// The connection for a query over TCP.
-    stream: Option<Stream>,
-    /// More datagrams may be waiting in the socket.
+}
+
+pub(super) struct NameLookup<'s> {
+    /// The resolver of the lookup with the same index.
+    resolvers: &'s mut Resolvers,
+    lookups: [Option<Lookup>; LOOKUPS],
+    /// The nameservers of `--dns`, which replace those of the system.
+    servers: &'s [Address],
+    /// The connection for a query over TCP, and the index of its lookup. There is only one, because it needs `buffer`.
+    stream: Option<(Stream, usize)>,
+    /// More datagrams may be waiting in a socket, or a lookup may be waiting for `stream`.
     has_more: bool,
     token: Token,
     /// Space for `/etc/hosts`, for `/etc/resolv.conf`, or for an answer over TCP.
     buffer: &'s mut [u8; FILE_BYTES],
+    /// When the next lookup of a spare name may begin.
+    next_spare: Instant,
     /// When all names are looked up again; `FAR_FUTURE` = not planned yet.
     next_refresh: Instant,
     /// The next pause with [`Pace::Urgent`].
     pause: Duration,
     /// The pace at which `next_refresh` was planned.
     pace: Pace,
-    /// Not all names have been looked up since the last [`refresh`](Self::refresh).
-    is_refreshing: bool,
 }
 
 impl<'s> NameLookup<'s> {
     pub(super) fn new(
         servers: &'s [Address],
         token: Token,
-        resolver: &'s mut Resolver,
+        resolvers: &'s mut Resolvers,
         buffer: &'s mut [u8; FILE_BYTES],
     ) -> Self {
         Self {
-            resolver,
+            resolvers,
+            lookups: [const { None }; _],
             servers,
-            name: None,
-            socket: None,
             stream: None,
             has_more: false,
             token,
             buffer,
+            next_spare: Instant::ZERO,
             next_refresh: Instant::FAR_FUTURE,
             pause: RETRY_FIRST,
             pace: Pace::Regular,
-            is_refreshing: false,
         }
     }
 
     /// When [`run`](Self::run) is due.
-    pub(super) fn poll_timeout(&self) -> Instant {
+    pub(super) fn poll_timeout(&self, seeds: &Seeds, spares: &Spares) -> Instant {
         if self.has_more {
             return Instant::ZERO;
         }
-        self.resolver.poll_timeout().unwrap_or(self.next_refresh)
-    }
-
-    pub(super) fn is_looking(&self) -> bool {
-        self.name.is_some()
+        let has_spare =
+            seeds.is_searching() && spares.wants_lookup() && self.free_place(true).is_some();
+        let next =
+            if has_spare { self.next_spare.min(self.next_refresh) } else { self.next_refresh };
+        let running = self.lookups.iter().zip(self.resolvers.iter()).filter(|(it, _)| it.is_some());
+        running.filter_map(|(_, resolver)| resolver.poll_timeout()).fold(next, Instant::min)
     }
 
     /// Makes the next [`run`](Self::run) look up all names. The pauses after that begin with the shortest one again.
     pub(super) fn refresh(&mut self) {
         (self.next_refresh, self.pause) = (Instant::ZERO, RETRY_FIRST);
-        self.is_refreshing = true;
     }
 
-    pub(super) const fn is_refreshing(&self) -> bool {
-        self.is_refreshing
+    /// Begins all lookups anew. Those that are running may have begun while the network was away.
+    pub(super) fn start_over(&mut self, seeds: &mut Seeds, spares: &mut Spares) {
+        self.lookups.fill_with(|| None);
+        self.stream = None;
+        seeds.doubt_names();
+        spares.doubt_names();
     }
 
     /// Looks up the names that are due, and reads answers.
-    pub(super) fn run(&mut self, now: Instant, poll: &Poll, seeds: &mut Seeds, pace: Pace) {
+    pub(super) fn run(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        seeds: &mut Seeds,
+        spares: &mut Spares,
+        pace: Pace,
+    ) {
         let pace = if seeds.has_unresolved() { pace.max(Pace::Urgent) } else { pace };
         self.hasten(now, seeds, pace);
         if self.next_refresh <= now {
             seeds.want_all();
+            if pace == Pace::Elected {
+                spares.want_failing_names();
+            }
             self.next_refresh = Instant::FAR_FUTURE;
         }
-        loop {
-            if self.name.is_some() {
-                self.exchange(now, poll);
-                let Some(outcome) = self.resolver.outcome() else { return };
-                self.finish(now, seeds, outcome);
-            }
-            if !self.start(now, poll, seeds) {
-                self.is_refreshing = false;
-                return self.schedule(now, seeds, pace);
-            }
+        self.has_more = false;
+        for at in 0..LOOKUPS {
+            self.advance(now, poll, seeds, spares, at);
+        }
+        while self.start(now, poll, seeds, spares, false) {}
+        if seeds.is_searching()
+            && now >= self.next_spare
+            && self.start(now, poll, seeds, spares, true)
+        {
+            self.next_spare = now + SPARE_INTERVAL;
+        }
+        if pace >= Pace::Steady || !seeds.awaits_lookup() {
+            self.schedule(now, seeds, pace);
         }
     }
 
-    /// Begins to look up the next name. Returns `false` if no name is left.
-    fn start(&mut self, now: Instant, poll: &Poll, seeds: &mut Seeds) -> bool {
-        let others_wait = seeds.wanted() > 1;
-        let Some(name) = seeds.next_wanted() else { return false };
-        let resolver = &mut *self.resolver;
+    /// The index for another lookup; `None` if it has to wait.
+    fn free_place(&self, is_spare: bool) -> Option<usize> {
+        let running = || self.lookups.iter().flatten().filter(|lookup| lookup.is_spare).count();
+        let has_to_wait = self.stream.is_some() || is_spare && running() >= LOOKUPS - SEEDS;
+        self.lookups.iter().position(Option::is_none).filter(|_| !has_to_wait)
+    }
+
+    /// Begins to look up the next name. Returns `false` if no name is left, or if the name has to wait.
+    fn start(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        seeds: &mut Seeds,
+        spares: &mut Spares,
+        is_spare: bool,
+    ) -> bool {
+        let Some(at) = self.free_place(is_spare) else { return false };
+        let name = if is_spare { spares.begin_lookup() } else { seeds.begin_lookup() };
+        let Some(name) = name else { return false };
+        let resolver = &mut self.resolvers[at];
         resolver.clear();
-        if name.wanted == Wanted::FromHostsFile {
-            // A missing file counts as empty.
-            let text = read_file("/etc/hosts", self.buffer).unwrap_or_default();
-            hosts::find(text, &name.host, &mut resolver.found);
-            if resolver.found.is_empty() {
-                // A later call asks the nameservers for this name. First, the agent looks for the other names in the
-                // hosts file, which is faster.
-                name.wanted =
-                    if name.silent { Wanted::FromSilentServers } else { Wanted::FromServers };
-                return true;
-            }
-        }
-        name.wanted = Wanted::No;
-        self.name = Some(name.number);
+        // A missing file counts as empty.
+        let text = read_file("/etc/hosts", self.buffer).unwrap_or_default();
+        hosts::find(text, &name.host, &mut resolver.found);
+        let mut lookup = Lookup { name: name.number, is_spare, socket: None };
         let mut ids = [[0; 2]; 2];
         let is_found = !resolver.found.is_empty();
         // The lookup ends here if the hosts file has the name. It also ends, as a failure, if the system gives no
         // random ids for the queries.
         if is_found || os::fill_random(ids.as_flattened_mut()).is_err() {
             resolver.end(!is_found);
-            return true;
+        } else {
+            let text = read_file("/etc/resolv.conf", self.buffer).unwrap_or_default();
+            let system = uname().ok();
+            let host = system.as_ref().and_then(|system| system.nodename().to_str());
+            resolver.config.read_on(host.unwrap_or_default(), text, self.servers);
+            if is_spare {
+                resolver.config.timeout = resolver.config.timeout.min(SPARE_TIMEOUT);
+                resolver.config.attempts = 1;
+            }
+            resolver.start(now, &name.host, ids);
+            // Without a socket, the lookup times out.
+            lookup.socket = udp::open_any(0, SockType::Datagram).ok();
+            if let Some((socket, _)) = &lookup.socket {
+                let _ = poll.add(socket, self.token, Interest::Read);
+            }
         }
-        let text = read_file("/etc/resolv.conf", self.buffer).unwrap_or_default();
-        let system = uname().ok();
-        let host = system.as_ref().and_then(|system| system.nodename().to_str());
-        resolver.config.read_on(host.unwrap_or_default(), text, self.servers);
-        if !core::mem::replace(&mut name.asked, true) && others_wait {
-            resolver.config.timeout = resolver.config.timeout.min(FIRST_TIMEOUT);
-            resolver.config.attempts = 1;
-        }
-        resolver.start(now, &name.host, ids);
-        self.socket = udp::open_any(0, SockType::Datagram).ok();
-        // Without a socket, the lookup times out.
-        let _ =
-            self.socket.as_ref().map(|(socket, _)| poll.add(socket, self.token, Interest::Read));
+        self.lookups[at] = Some(lookup);
+        self.advance(now, poll, seeds, spares, at);
         true
     }
 
-    /// Reads answers and sends queries.
-    fn exchange(&mut self, now: Instant, poll: &Poll) {
-        let Some((socket, is_v6)) = &self.socket else {
-            return self.resolver.handle_timeout(now);
-        };
-        let mut space = [0; ANSWER_BYTES];
-        // Events are edge-triggered, so the datagrams that this batch leaves cause no new event. `has_more` makes the
-        // next round read them.
-        for at in 0..BATCH {
-            let received = udp::receive_from(socket, &mut space);
-            self.has_more = at + 1 == BATCH && received.is_ok();
-            let Ok((from, len)) = received else { break };
-            self.resolver.handle_datagram(now, from, &space[..len]);
-        }
-        if let Some(stream) = &mut self.stream
-            && let Some(answer) = stream.run(self.buffer)
-        {
-            self.stream = None;
-            self.resolver.handle_stream(now, answer);
-        }
-        self.resolver.handle_timeout(now);
-        loop {
-            while let Some((to, query)) = self.resolver.poll_transmit() {
-                if udp::send_to(socket, query, to, *is_v6).is_err() {
-                    self.resolver.handle_unreachable(to);
-                }
-            }
-            let Some((to, query)) = self.resolver.poll_stream(now) else { return };
-            self.stream = Stream::open(to, query, poll, self.token).ok();
-            if self.stream.is_some() {
-                return;
-            }
-            self.resolver.handle_stream(now, &[]);
-        }
-    }
-
-    fn finish(&mut self, now: Instant, seeds: &mut Seeds, outcome: Outcome) {
-        (self.socket, self.stream, self.has_more) = (None, None, false);
-        let Some(number) = self.name.take() else { return };
-        match seeds.handle_lookup(now, number, &self.resolver.found, outcome) {
+    /// Goes on with the lookup at this index, if there is one.
+    fn advance(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        seeds: &mut Seeds,
+        spares: &mut Spares,
+        at: usize,
+    ) {
+        let Some(Lookup { name, .. }) = self.lookups[at] else { return };
+        self.exchange(now, poll, at);
+        let Some(outcome) = self.resolvers[at].outcome() else { return };
+        self.lookups[at] = None;
+        self.has_more |= self.stream.take_if(|(_, owner)| *owner == at).is_some();
+        match seeds.handle_lookup(now, name, &self.resolvers[at].found, outcome) {
             News::Nothing => {}
             News::Resolved(host, count) => {
                 say(Level::Info, format_args!("name={host} addresses={count}"));
@@ -230,6 +247,47 @@ impl<'s> NameLookup<'s> {
                 let why = outcome.why();
                 say(Level::Warn, format_args!("name={host} note=\"does not resolve: {why}\""));
             }
+        }
+        spares.handle_lookup(seeds, name, &self.resolvers[at].found, outcome);
+    }
+
+    /// Reads answers and sends queries for the lookup at this index.
+    fn exchange(&mut self, now: Instant, poll: &Poll, at: usize) {
+        let resolver = &mut self.resolvers[at];
+        let Some(Lookup { socket: Some((socket, is_v6)), .. }) = &self.lookups[at] else {
+            return resolver.handle_timeout(now);
+        };
+        let mut space = [0; ANSWER_BYTES];
+        // Events are edge-triggered, so the datagrams that this batch leaves cause no new event. `has_more` makes the
+        // next round read them.
+        for count in 1..=BATCH {
+            let Ok((from, len)) = udp::receive_from(socket, &mut space) else { break };
+            self.has_more |= count == BATCH;
+            resolver.handle_datagram(now, from, &space[..len]);
+        }
+        if let Some((stream, owner)) = &mut self.stream
+            && *owner == at
+            && let Some(answer) = stream.run(self.buffer)
+        {
+            (self.stream, self.has_more) = (None, true);
+            resolver.handle_stream(now, answer);
+        }
+        resolver.handle_timeout(now);
+        loop {
+            while let Some((to, query)) = resolver.poll_transmit() {
+                if udp::send_to(socket, query, to, *is_v6).is_err() {
+                    resolver.handle_unreachable(to);
+                }
+            }
+            if self.stream.as_ref().is_some_and(|(_, owner)| *owner != at) {
+                return;
+            }
+            let Some((to, query)) = resolver.poll_stream(now) else { return };
+            self.stream = Stream::open(to, query, poll, self.token).ok().map(|it| (it, at));
+            if self.stream.is_some() {
+                return;
+            }
+            resolver.handle_stream(now, &[]);
         }
     }
 
@@ -253,7 +311,7 @@ impl<'s> NameLookup<'s> {
             Pace::Voter => {
                 (self.pause.min(VOTER_RETRY_MAX), self.pause.scale(2, 1).min(VOTER_RETRY_MAX))
             }
-            Pace::Steady => {
+            Pace::Steady | Pace::Elected => {
                 // The pause stays short: if all seeds are replaced, the leader has to find the new machines before they
                 // start another council. The pause needs no random part, because only one node, the leader, has this
                 // pace.
@@ -335,8 +393,10 @@ mod tests {
     fn pace_that_becomes_urgent_or_steady_begins_with_the_shortest_pause() {
         let mut seeds = Box::new(Seeds::EMPTY);
         seeds.add(Source::Options, parse_target("seed.example", 6434).unwrap()).unwrap();
-        let (mut resolver, mut buffer) = (Box::new(Resolver::IDLE), Box::new([0; FILE_BYTES]));
-        let mut lookup = NameLookup::new(&[], Token(0), &mut resolver, &mut buffer);
+        let resolvers: Box<[_]> = (0..LOOKUPS).map(|_| Resolver::IDLE).collect();
+        let mut resolvers: Box<Resolvers> = resolvers.try_into().unwrap();
+        let mut buffer = Box::new([0; FILE_BYTES]);
+        let mut lookup = NameLookup::new(&[], Token(0), &mut resolvers, &mut buffer);
         let mut pause = |pace| {
             lookup.next_refresh = Instant::FAR_FUTURE;
             lookup.schedule(Instant::ZERO, &seeds, pace);

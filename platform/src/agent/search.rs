@@ -7,18 +7,18 @@ use midge::council::Role;
 use midge::{Address, Duration, Instant, Node};
 
 use super::joining::{is_alone, lacks_leader};
-use crate::seeds::Seeds;
+use crate::seeds::{Seeds, Spares};
 
-/// The time between two hellos or lookups.
+/// The time between two hellos.
 const STEP: Duration = Duration::from_millis(2);
 
-/// The time between two checks of a socket that has no room.
-const CROWDED_STEP: Duration = Duration::from_millis(50);
+/// The time between two checks while the socket has no room, or only lookups are left.
+const SLOW_STEP: Duration = Duration::from_millis(50);
 
 /// A search lasts this much longer than its last hello, so that the answer can arrive.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// The pause between two searches has this length for each hello and lookup of the first one, within [`Need::pauses`].
+/// The pause between two searches has this length for each hello and spare name of the first one, within [`Need::pauses`].
 const PAUSE_PER_STEP: Duration = Duration::from_millis(200);
 
 /// How much a node needs to find other nodes.
@@ -75,8 +75,10 @@ pub(super) struct Sender<'a> {
 pub(super) struct Search {
     /// When the pause before the next search has begun.
     pause_since: Instant,
-    /// The hellos and lookups of the last search.
-    steps: u32,
+    /// The node has followed a leader since the last search began, so that search is over.
+    is_over: bool,
+    /// How many hellos the last search has sent.
+    hellos: u32,
     next_step: Instant,
     /// Until when the answer to the last hello may arrive.
     answers_until: Instant,
@@ -87,7 +89,14 @@ pub(super) struct Search {
 impl Search {
     pub(super) const fn new(now: Instant) -> Self {
         let never = Instant::FAR_FUTURE;
-        Self { pause_since: now, steps: 0, next_step: now, answers_until: now, due: never }
+        Self {
+            pause_since: now,
+            is_over: false,
+            hellos: 0,
+            next_step: now,
+            answers_until: now,
+            due: never,
+        }
     }
 
     pub(super) const fn poll_timeout(&self) -> Instant {
@@ -95,64 +104,52 @@ impl Search {
     }
 
     /// Whether the next search has to begin.
-    pub(super) fn is_due(&self, now: Instant, need: Need) -> bool {
+    pub(super) fn is_due(&self, now: Instant, need: Need, spares: &Spares) -> bool {
         need.pauses().is_some_and(|(shortest, longest)| {
             let (shortest, longest) = (Duration::from_secs(shortest), Duration::from_secs(longest));
-            let pause = PAUSE_PER_STEP.scale(self.steps, 1).clamp(shortest, longest);
+            let steps = self.hellos.saturating_add(spares.count_names() as u32);
+            let pause = PAUSE_PER_STEP.scale(steps, 1).clamp(shortest, longest);
             now.since(self.pause_since) >= pause
         })
     }
 
-    /// Sends the next hello or plans the next lookup, if it is time for that.
+    /// Sends the next hello, if it is time for that.
     pub(super) fn run<const N: usize>(
         &mut self,
         now: Instant,
         node: &mut Node<N>,
         seeds: &mut Seeds,
+        spares: &mut Spares,
         need: Need,
         sender: &Sender<'_>,
     ) {
         if need == Need::None {
-            seeds.drop_spares();
-            // An ordinary election is over before the next search begins.
-            *self = Self::new(now);
+            // An ordinary election ends before the next search begins.
+            *self = Self { is_over: true, ..Self::new(now) };
         }
-        if seeds.has_spares() {
+        let has_work = !self.is_over && spares.has_work();
+        if has_work {
             self.pause_since = now;
             node.wait_for_seeds(now);
-            if now >= self.next_step {
-                let has_room = (sender.has_room)();
-                self.next_step = now + if has_room { STEP } else { CROWDED_STEP };
-                if has_room {
-                    self.step(now, node, seeds, sender);
-                }
+        }
+        if has_work && now >= self.next_step {
+            let mut ask = |address| {
+                // `may_reach` may need system calls, and a long list may have thousands of members.
+                let is_live = node.member(address).is_some_and(|member| member.is_live());
+                !is_live && (sender.may_reach)(address) && node.contact(now, address)
+            };
+            self.next_step = now + SLOW_STEP;
+            if (sender.has_room)() && spares.ask_next(&mut ask) {
+                self.hellos = self.hellos.saturating_add(1);
+                (self.next_step, self.answers_until) = (now + STEP, now + ANSWER_TIME);
             }
         }
         let awaits_answer = now < self.answers_until;
-        seeds.set_searching(seeds.has_spares() || awaits_answer);
-        self.due = match (seeds.has_spares(), awaits_answer) {
+        seeds.set_searching(has_work || awaits_answer);
+        self.due = match (has_work, awaits_answer) {
             (true, _) => self.next_step,
             (false, true) => self.answers_until,
             (false, false) => Instant::FAR_FUTURE,
         };
-    }
-
-    fn step<const N: usize>(
-        &mut self,
-        now: Instant,
-        node: &mut Node<N>,
-        seeds: &mut Seeds,
-        sender: &Sender<'_>,
-    ) {
-        while let Some(address) = seeds.take_spare_address() {
-            // `may_reach` may need system calls, and a long list may have thousands of members.
-            let is_live = node.member(address).is_some_and(|member| member.is_live());
-            if !is_live && (sender.may_reach)(address) && node.contact(now, address) {
-                self.steps += 1;
-                self.answers_until = now + ANSWER_TIME;
-                return;
-            }
-        }
-        self.steps += u32::from(seeds.want_spare_name());
     }
 }

@@ -3,7 +3,7 @@
 use midge::{Address, Instant, JoinError};
 
 use super::rank::Rank;
-use super::{Found, Host, Name, Seeds, Source, Wanted, bit};
+use super::{Found, Host, Lookup, Name, Seeds, Source, bit};
 use crate::address::Target;
 
 impl Seeds {
@@ -45,9 +45,7 @@ impl Seeds {
         match target {
             Target::Address(address) => self.keep_address(source, 0, address),
             Target::Name(host, port) => {
-                let is_it =
-                    |n: &&mut Name| n.source == source && n.port == port && n.host.as_str() == host;
-                let name = self.names.iter_mut().find(is_it)?;
+                let name = self.names.iter_mut().find(|name| name.is(source, host, port))?;
                 name.seen = true;
                 Some(&mut name.rank)
             }
@@ -174,16 +172,13 @@ impl Seeds {
             number,
             host,
             port,
-            wanted: Wanted::FromHostsFile,
-            asked: false,
+            lookup: Lookup::Wanted,
             answers: false,
-            silent: false,
             quiet_until: Instant::ZERO,
             source,
             rank,
             resolved: false,
             seen: true,
-            has_given_spares: false,
         }
     }
 }

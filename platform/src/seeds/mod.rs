@@ -19,10 +19,10 @@ use crate::address::{HOST_BYTES, Target, can_send_to, is_link_local};
 use crate::dns::resolver::Outcome;
 use crate::logger::say;
 use rank::{FIRST, Family, LEADING, Rank, Ranking};
-use spares::Spares;
+pub(crate) use spares::Spares;
 
 /// Where seeds come from, the most important source first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Source {
     /// `--join`
     Options,
@@ -51,17 +51,12 @@ impl fmt::Display for Source {
 /// The log reports a failed lookup of a name at most once in this time.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Where to look up a name next. The fastest lookups come first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Wanted {
-    /// In `/etc/hosts`.
-    FromHostsFile,
-    /// At the nameservers.
-    FromServers,
-    /// At the nameservers, which did not answer the last time.
-    FromSilentServers,
-    /// No lookup is planned.
-    No,
+/// The state of the lookup of a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lookup {
+    None,
+    Wanted,
+    Running,
 }
 
 /// What the log says after a lookup.
@@ -84,13 +79,9 @@ pub(crate) struct Name {
     pub(crate) number: u32,
     pub(crate) host: Host,
     port: u16,
-    pub(crate) wanted: Wanted,
-    /// The agent has asked nameservers for this name.
-    pub(crate) asked: bool,
-    /// The last lookup found an address.
+    lookup: Lookup,
+    /// The last lookup found an address, and is not [out of date](Seeds::doubt_names).
     answers: bool,
-    /// The last lookup found no address, and a query got no answer.
-    pub(crate) silent: bool,
     /// The log reports no failed lookup before this instant.
     quiet_until: Instant,
     source: Source,
@@ -99,8 +90,33 @@ pub(crate) struct Name {
     resolved: bool,
     /// [`Seeds::set_lines`] has found this name in the new list of the source.
     seen: bool,
-    /// The present search has got the addresses of this name.
-    has_given_spares: bool,
+}
+
+impl Name {
+    fn is(&self, source: Source, host: &str, port: u16) -> bool {
+        self.source == source && self.port == port && self.host.as_str() == host
+    }
+
+    /// Plans a lookup, unless one is running.
+    fn want(&mut self) {
+        if self.lookup == Lookup::None {
+            self.lookup = Lookup::Wanted;
+        }
+    }
+
+    const fn begin_lookup(&mut self) -> &Self {
+        self.lookup = Lookup::Running;
+        self
+    }
+
+    fn end_lookup(&mut self, found: &[Address]) -> &Self {
+        (self.answers, self.lookup) = (with_port(found, self.port).next().is_some(), Lookup::None);
+        self
+    }
+
+    const fn doubt(&mut self) {
+        (self.answers, self.lookup) = (false, Lookup::Wanted);
+    }
 }
 
 /// An address from the list of a source, or from the lookup of a name in that list.
@@ -162,7 +178,6 @@ pub struct Seeds {
     has_lost_some: bool,
     ranking: Ranking,
     is_searching: bool,
-    spares: Spares,
 }
 
 impl Seeds {
@@ -178,7 +193,6 @@ impl Seeds {
         has_lost_some: false,
         ranking: Ranking { random: 0, family: Family::Unknown },
         is_searching: false,
-        spares: Spares::NONE,
     };
 
     /// Whether some entries of a list may have found no space.
@@ -266,6 +280,15 @@ impl Seeds {
         self.changed = true;
     }
 
+    /// Sets whether a search of the [`Spares`] is under way. Meanwhile, the node goes on looking for a cluster.
+    pub(crate) const fn set_searching(&mut self, is_searching: bool) {
+        self.changed |= core::mem::replace(&mut self.is_searching, is_searching) != is_searching;
+    }
+
+    pub(crate) const fn is_searching(&self) -> bool {
+        self.is_searching
+    }
+
     /// Whether the list of a source is still missing.
     pub fn is_waiting(&self) -> bool {
         self.awaited != 0
@@ -310,9 +333,6 @@ impl Seeds {
             // An entry that does not fit is a spare.
             let _ = self.add_with_rank(source, target, rank);
         });
-        if is_list {
-            self.add_spares(source, text);
-        }
         is_list
     }
 
@@ -474,6 +494,11 @@ impl Seeds {
         self.names.iter().any(|name| !name.answers)
     }
 
+    /// Makes all names count as failing until their next lookup, and plans it. The caller ends all running lookups.
+    pub(crate) fn doubt_names(&mut self) {
+        self.names.iter_mut().for_each(Name::doubt);
+    }
+
     pub(crate) fn has_unresolved(&self) -> bool {
         self.unresolved().next().is_some()
     }
@@ -483,21 +508,19 @@ impl Seeds {
         unresolved.map(|name| Target::Name(&name.host, name.port))
     }
 
-    /// Plans a lookup for each name.
+    /// Plans a lookup for each name that is a seed.
     pub(crate) fn want_all(&mut self) {
-        self.names.iter_mut().for_each(|name| name.wanted = Wanted::FromHostsFile);
+        self.names.iter_mut().for_each(Name::want);
     }
 
-    /// The number of planned lookups.
-    pub(crate) fn wanted(&self) -> usize {
-        let planned = self.names.iter().filter(|name| name.wanted != Wanted::No).count();
-        planned + self.spares.count_names()
+    /// Whether a lookup of a name that is a seed is planned or running.
+    pub(crate) fn awaits_lookup(&self) -> bool {
+        self.names.iter().any(|name| name.lookup != Lookup::None)
     }
 
-    pub(crate) fn next_wanted(&mut self) -> Option<&mut Name> {
-        let names = self.names.iter_mut().chain(&mut self.spares.name);
-        let name = names.min_by_key(|name| name.wanted)?;
-        (name.wanted != Wanted::No).then_some(name)
+    /// Returns the next name to look up. The caller has to pass the result to [`handle_lookup`](Self::handle_lookup).
+    pub(crate) fn begin_lookup(&mut self) -> Option<&Name> {
+        self.names.iter_mut().find(|name| name.lookup == Lookup::Wanted).map(Name::begin_lookup)
     }
 
     /// Handles the lookup of the name with this number. The ports in `addresses` are ignored.
@@ -511,10 +534,6 @@ impl Seeds {
         addresses: &[Address],
         outcome: Outcome,
     ) -> News<'_> {
-        if self.spares.name.first().is_some_and(|name| name.number == number) {
-            let port = self.spares.name.swap_remove(0).port;
-            with_port(addresses, port).for_each(|it| self.spares.add(Target::Address(it)));
-        }
         // The name may be a spare, or have been removed since the lookup began.
         let Some(at) = self.names.iter().position(|name| name.number == number) else {
             return News::Nothing;
@@ -522,8 +541,7 @@ impl Seeds {
         let name = &mut self.names[at];
         let (source, port) = (name.source, name.port);
         let count = with_port(addresses, port).count();
-        name.answers = count > 0;
-        name.silent = count == 0 && matches!(outcome, Outcome::Silence | Outcome::NoTcp);
+        name.end_lookup(addresses);
         if count == 0 {
             if now < name.quiet_until {
                 return News::Nothing;
@@ -554,9 +572,6 @@ impl Seeds {
                 // Addresses that do not fit are left out.
                 None => _ = self.add_address(source, number, address, rank),
             }
-        }
-        if self.found.is_full() && !core::mem::replace(&mut self.names[at].has_given_spares, true) {
-            with_port(addresses, port).for_each(|it| self.spares.add(Target::Address(it)));
         }
         let changed = self.changed;
         self.changed |= changed_before;

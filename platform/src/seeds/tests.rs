@@ -1,6 +1,7 @@
 //! Tests of the seeds that a node gets from several sources.
 
 mod long_lists;
+mod spares;
 
 use core::ops::RangeInclusive;
 use std::boxed::Box;
@@ -229,7 +230,7 @@ fn unusable_address_and_port_0_are_refused() {
 /// Simulates a lookup of the first name. Returns the [`News`] as text.
 fn look_up(agent: &mut Agent, now: Instant, hosts: &[u8], outcome: Outcome) -> std::string::String {
     agent.seeds.want_all();
-    let number = agent.seeds.next_wanted().expect("a name").number;
+    let number = agent.seeds.begin_lookup().expect("a name").number;
     let addresses: std::vec::Vec<_> = hosts.iter().map(|host| address(*host)).collect();
     std::format!("{:?}", agent.seeds.handle_lookup(now, number, &addresses, outcome))
 }
@@ -373,35 +374,18 @@ fn unresolved_name_is_logged_once_a_minute() {
     assert_eq!(look_up(&mut agent, later, &[], Outcome::Whole), unresolved("first"));
 }
 
-/// A lookup in `/etc/hosts` takes no time. A lookup that no nameserver answers takes the longest.
 #[test]
-fn slow_names_are_looked_up_last() {
+fn running_lookup_is_repeated_only_if_the_names_are_doubted() {
     let mut agent = Agent::new();
-    for name in ["silent.example", "answered.example", "local.example"] {
-        agent.add(Source::Options, name).unwrap();
+    agent.add(Source::Options, "seeds.example").unwrap();
+    look_up(&mut agent, Instant::ZERO, &[2], Outcome::Whole);
+    for begins in [true, false] {
+        agent.seeds.want_all();
+        assert_eq!(agent.seeds.begin_lookup().is_some(), begins);
     }
-    let silent = agent.seeds.names[0].number;
-    agent.seeds.handle_lookup(Instant::ZERO, silent, &[], Outcome::Silence);
-    agent.seeds.want_all();
-    let mut order = std::vec::Vec::new();
-    while let Some(name) = agent.seeds.next_wanted() {
-        order.push(std::format!("{:?} {}", name.wanted, name.host));
-        // This is what the agent does after each lookup.
-        name.wanted = match name.wanted {
-            Wanted::FromHostsFile if name.host.starts_with("local") => Wanted::No,
-            Wanted::FromHostsFile if name.silent => Wanted::FromSilentServers,
-            Wanted::FromHostsFile => Wanted::FromServers,
-            _ => Wanted::No,
-        };
-    }
-    let expected = [
-        "FromHostsFile silent.example",
-        "FromHostsFile answered.example",
-        "FromHostsFile local.example",
-        "FromServers answered.example",
-        "FromSilentServers silent.example",
-    ];
-    assert_eq!(order, expected);
+    assert!(!agent.seeds.has_failing_name());
+    agent.seeds.doubt_names();
+    assert!(agent.seeds.has_failing_name() && agent.seeds.begin_lookup().is_some());
 }
 
 #[test]

@@ -87,12 +87,17 @@ fn elected_node_asks_each_address_of_a_command_before_it_leads() {
     );
 }
 
+/// Every tenth name gets no answer.
 #[test]
 fn elected_node_asks_each_name_before_it_leads() {
     let (list, other) = (List::empty(), Agent::start(&Options::default()));
-    let nameserver = Nameserver::start(Manner::Honest, &[Ipv4Addr::LOCALHOST.into()]);
+    let nameserver = Nameserver::start(Manner::SilentAboutSome, &[Ipv4Addr::LOCALHOST.into()]);
     let name = format!("other.test.:{}", other.port());
-    let hide = || list.hide(&name, |ip| format!("{}.test.", ip.to_string().replace('.', "-")));
+    let host = |ip: IpAddr| {
+        let label = ip.to_string().replace('.', "-");
+        format!("{}{label}.test.", if label.ends_with('0') { "silent" } else { "" })
+    };
+    let hide = || list.hide(&name, host);
     assert_meets_a_member_before_it_leads(&[&list.option(), &nameserver.option()], hide);
 }
 
@@ -112,7 +117,8 @@ fn founder_finds_the_only_machine_of_the_cluster() {
     council.leader_after(0);
     let leader = &council.agents[0];
     list.hide(leader.addr(), |ip| ip.to_string());
-    let founder = Agent::start(&voter(&["--bootstrap", "--state-dir=STATE", &list.option()]));
+    let state = format!("--state-dir={}", list.directory.path("state").display());
+    let founder = Agent::start(&voter(&["--bootstrap", &state, &list.option()]));
     wait_for_one_view(&[leader, &founder]);
     founder.wait_for_log(&["event=leader ", "self=false"]);
 }

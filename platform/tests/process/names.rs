@@ -401,9 +401,9 @@ fn nameserver_and_search_domains_come_from_a_resolv_conf_in_utf_16() {
     });
 }
 
-/// One name gets no answer. The names in the hosts file still resolve at once, and the other names after a short wait.
+/// One name gets no answer. All other names resolve meanwhile.
 #[test]
-fn unanswered_name_delays_the_others_only_for_a_short_time() {
+fn unanswered_name_does_not_delay_the_others() {
     let seed = Agent::start(&at(v4(1), 0));
     let port = seed.port();
     let nameserver = Nameserver::start(Manner::SilentAboutSome, &[v4(1)]);
@@ -419,10 +419,7 @@ fn unanswered_name_delays_the_others_only_for_a_short_time() {
     let log = joiner.log();
     let place = |name: &str| log.find(&format!("name={name}")).expect(name);
     assert!(place("localhost") < place("silent"), "{log}");
-    // The agent sends one query for each record type before it continues with the next name.
-    let asked = nameserver.asked();
-    let before = asked.iter().take_while(|(name, _)| name.starts_with("silent")).count();
-    assert_eq!(before, 2, "{asked:?}");
+    assert!(place("seeds") < place("silent"), "{log}");
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn long_join_file_with_garbage_is_read_in_part() {
     let agent = Agent::start(&with(&[format!("--join-file={}", path.display())]));
     wait_for_one_view(&[&agent, &first]);
     agent.wait_for_log(&["seeds=join-file more_lines_ignored="]);
-    agent.wait_for_log(&["warn join_file=", "longer than 16 KiB", "File too large"]);
+    agent.wait_for_log(&["warn join_file=", "longer than 64 KiB", "File too large"]);
     // After SIGHUP, the agent logs again what is wrong.
     agent.signal(Signal::SIGHUP);
     eventually("the file is read again", || {
@@ -121,9 +121,9 @@ fn join_file_without_a_path_is_refused() {
 fn long_join_file_is_cut_at_the_end_of_a_line() {
     let directory = Directory::new();
     let path = directory.path("seeds");
-    let mut text = format!("127.0.0.1:9\n#{}\n", "x".repeat(16_384 - 24));
+    let mut text = format!("127.0.0.1:9\n#{}\n", "x".repeat(65_536 - 24));
     text.push_str("127.0.0.123\n");
-    assert!(text[..16_384].ends_with("\n127.0.0.12"));
+    assert!(text[..65_536].ends_with("\n127.0.0.12"));
     fs::write(&path, text).unwrap();
     let agent = Agent::start(&with(&[format!("--join-file={}", path.display())]));
     agent.wait_for_log(&["joining 1 seed: 127.0.0.1:9"]);

@@ -38,8 +38,10 @@ pub(crate) struct Leadership {
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
     transfer: Option<Transfer>,
-    /// `None` = there is nothing to check.
-    end_check: Option<EndCheck>,
+    /// The two fields of an [`EndCheck`]; `None` = there is nothing to check. An `Option<EndCheck>` would have a byte
+    /// that is not zero in `Node::EMPTY`.
+    end_check_until: Option<Instant>,
+    end_check_delays_wait: bool,
 }
 
 /// An elected node does not claim to lead before its driver has checked that the council has not ended.
@@ -63,7 +65,8 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         transfer: None,
-        end_check: None,
+        end_check_until: None,
+        end_check_delays_wait: false,
     };
 
     /// Begins the leadership of a node that was just elected. The node may not claim to lead before the earlier leases
@@ -73,15 +76,17 @@ impl Leadership {
         self.elected_at = now;
         self.has_had_lease = false;
         self.lease_lowered_at = now;
-        self.end_check = None;
+        self.end_check_until = None;
     }
 
-    pub(crate) const fn end_check(&self) -> Option<EndCheck> {
-        self.end_check
+    pub(crate) fn end_check(&self) -> Option<EndCheck> {
+        self.end_check_until
+            .map(|until| EndCheck { until, delays_wait: self.end_check_delays_wait })
     }
 
-    pub(crate) const fn set_end_check(&mut self, check: Option<EndCheck>) {
-        self.end_check = check;
+    pub(crate) fn set_end_check(&mut self, check: Option<EndCheck>) {
+        self.end_check_until = check.map(|check| check.until);
+        self.end_check_delays_wait = check.is_some_and(|check| check.delays_wait);
     }
 
     pub(crate) const fn elected_at(&self) -> Instant {

@@ -373,44 +373,50 @@ fn successor_of_a_killed_leader_waits_no_longer_than_for_the_founding_claim() {
     }
 }
 
-/// Three of five voters are cut off. Within two and a half leases, the others are recovered, they end their council,
-/// and a new node founds the next one.
+/// Five of seven voters are cut off. Within two and a half leases, the others are recovered, they end their council,
+/// and a new node founds the next one. A read of the claim takes 4 s, and tells only the elected voter of the end.
+/// The other four then elect another one.
 #[test]
 fn voters_with_a_long_lease_read_the_claim_after_a_short_absence() {
     for run in 0..4 {
-        let constants = Constants { voters: 5, ..Constants::of_lease(10_000) };
+        let constants = Constants { voters: 7, heartbeat_ms: 500, ..Constants::of_lease(10_000) };
         let id = Some(crate::node_id(0x1234_5678_9abc_def0, false));
         let mut cluster = Cluster { id, nodes_started: 10 * run, ..Cluster::new() };
         cluster.start(1, None);
         cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
         cluster.id = None;
-        (2..=5).for_each(|host| _ = cluster.start(host, None));
+        (2..=7).for_each(|host| _ = cluster.start(host, None));
         cluster.run(60_000 + 437 * run);
-        cluster.hosts[..3].iter_mut().for_each(|host| host.node.set_checks_end(true));
-        let apart = [4, 5, 20].map(|other| [[1, other], [2, other], [3, other]]).concat();
-        cluster.walls = [&apart[..], &[[1, 3], [2, 3]]].concat();
-        cluster.recover_as_soon_as_possible(&[5]);
-        for host in &mut cluster.hosts[3..] {
-            (1..=3).for_each(|lost| _ = host.node.forget(cluster.now, address(lost)));
+        cluster.hosts[..5].iter_mut().for_each(|host| host.node.set_checks_end(true));
+        let apart = [6, 7, 20].map(|other| [1, 2, 3, 4, 5].map(|lost| [lost, other])).concat();
+        cluster.walls = [&apart[..], &[[1, 4], [2, 4], [3, 4], [1, 5], [2, 5], [3, 5]]].concat();
+        cluster.recover_as_soon_as_possible(&[7]);
+        for host in &mut cluster.hosts[5..] {
+            (1..=5).for_each(|lost| _ = host.node.forget(cluster.now, address(lost)));
             host.node.set_ends_council(true);
             host.node.leave(cluster.now);
         }
         let last =
-            |it: &Cluster| (3..5).find(|at| it.hosts[*at].node.last_of_council(it.now).is_some());
+            |it: &Cluster| (5..7).find(|at| it.hosts[*at].node.last_of_council(it.now).is_some());
         cluster.run_until("one node is the last", |it| last(it).is_some());
         let at = last(&cluster).unwrap();
         assert!(cluster.hosts[at].node.end_council(cluster.now));
         cluster.run_until("the end", |it| it.hosts[at].node.ended_council(it.now).is_some());
         let ended = cluster.hosts[at].node.ended_council(cluster.now).unwrap();
-        cluster.hosts.truncate(3);
+        cluster.hosts.truncate(5);
         let new = cluster.start(20, None);
         cluster.hosts[new].node.note_ended_council(cluster.now, ended, 0);
         cluster.hosts[new].node.found_by_claim(cluster.now, constants).unwrap();
         cluster.run_until("the next council has a leader", |it| it.leader() == Some(new));
         cluster.walls = apart;
-        for ms in (0..30_000).step_by(10) {
-            cluster.run(10);
-            for host in cluster.hosts.iter_mut().filter(|it| it.node.end_check_since().is_some()) {
+        for ms in (0..40_000).step_by(50) {
+            cluster.run(50);
+            let has_read = |at| cluster.now.since(at) >= Duration::from_secs(4);
+            for host in cluster
+                .hosts
+                .iter_mut()
+                .filter(|it| it.node.end_check_since().is_some_and(has_read))
+            {
                 host.node.note_ended_council(cluster.now, ended, 0);
             }
             assert_eq!(cluster.leader(), Some(new), "run {run}, after {ms} ms");

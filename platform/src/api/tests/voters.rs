@@ -248,8 +248,8 @@ as earlier leases expire, and makes other members voters again.
     assert_eq!((status, answer), (202, json!({"recovering": true})));
     world.run_ms(20);
     assert!(!world.leads(0), "earlier leases have not expired");
-    let trouble =
-        "no leader: this node is elected and waits for earlier leases to expire, for 4 s at most";
+    let trouble = "no leader: this node is elected and waits for earlier leases to expire, for 4 s at most, \
+        and until it has asked its seeds";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], trouble);
     world.run_ms(3_600);
     let (_, answer) = world.request_json("GET /v1/leader");

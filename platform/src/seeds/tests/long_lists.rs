@@ -112,49 +112,6 @@ fn choice_from_a_list_does_not_depend_on_the_earlier_list() {
     }
 }
 
-/// The last octets of the spare addresses, sorted. Each spare name resolves to the address with which it begins.
-fn take_spares(agent: &mut Agent) -> std::vec::Vec<u8> {
-    let mut hosts = std::vec::Vec::new();
-    while agent.seeds.has_spares() {
-        if agent.seeds.want_spare_name() {
-            let name = &agent.seeds.spares.name[0];
-            let found = [parse_address(name.host.trim_end_matches(".example"), 6434).unwrap()];
-            let number = name.number;
-            agent.seeds.handle_lookup(Instant::ZERO, number, &found, Outcome::Whole);
-        }
-        hosts.extend(agent.seeds.take_spare_address().map(|it| it.octets()[15]));
-    }
-    hosts.sort_unstable();
-    hosts
-}
-
-#[test]
-fn long_list_gives_its_addresses_once_in_each_search() {
-    let (mut agent, list) = (Agent::new(), lines(2..=100, ""));
-    for peers in [&[][..], &[address(101)]] {
-        agent.seeds.begin_search(peers);
-        agent.seeds.set_lines(Source::File, list.as_bytes());
-        agent.seeds.set_lines(Source::File, list.as_bytes());
-        assert!(take_spares(&mut agent).into_iter().eq(2..=100 + peers.len() as u8));
-    }
-}
-
-#[test]
-fn list_that_fits_has_no_spares() {
-    let mut agent = Agent::new();
-    agent.seeds.begin_search(&[address(101)]);
-    agent.seeds.set_lines(Source::File, lines(2..=32, "").as_bytes());
-    assert!(!agent.seeds.has_spares());
-}
-
-#[test]
-fn spare_names_give_addresses_but_no_seeds() {
-    let mut agent = Agent::new();
-    agent.seeds.set_lines(Source::File, lines(2..=100, ".example").as_bytes());
-    assert_eq!(take_spares(&mut agent).len(), 99 - 32);
-    assert!(agent.sync().is_empty());
-}
-
 #[test]
 fn founder_waits_for_the_end_of_a_search() {
     let mut agent = Agent::new();
