@@ -126,14 +126,17 @@ impl Council {
         self.participation.checks_end = checks;
     }
 
-    /// Call this when this node is elected, before it proposes a version.
+    /// Call this when this node is elected, before it proposes a version. Call it again if the node may have been away
+    /// since then.
     pub(super) fn begin_end_check(&mut self, now: Instant) {
         let constants = &self.record.state.constants;
-        let may_have_ended = self.attendance.may_have_missed_a_recovery(now, constants);
+        let may_have_ended = self.attendance.may_have_missed_a_recovery(now, constants)
+            && !self.attendance.is_overtaking(now, constants);
         if self.participation.checks_end && self.has_council() && may_have_ended {
             // With a long lease, an ordinary successor gets here, too. It must not wait for another promise.
-            let delays_wait =
-                self.attendance.has_been_absent_long(now, constants) || self.is_in_new_generation();
+            let delays_wait = self.attendance.has_been_absent_long(now, constants)
+                || self.is_in_new_generation()
+                || self.leadership.end_check().is_some_and(|earlier| earlier.delays_wait);
             self.leadership
                 .set_end_check(Some(EndCheck { until: now + END_CHECK_TIME, delays_wait }));
         }
@@ -141,8 +144,12 @@ impl Council {
 
     /// The driver has found out that the council of this node has not ended, or has no more time for this.
     pub(crate) fn pass_end_check(&mut self, now: &Now) {
-        self.delay_wait_for_end_check(now);
-        self.leadership.set_end_check(None);
+        if self.is_checking_end() {
+            self.delay_wait_for_end_check(now);
+            // The leader of an earlier council hears of this one only from now on.
+            self.wait_for_news(now);
+            self.leadership.set_end_check(None);
+        }
     }
 
     /// Other nodes hear of this leader only after its check. So until then, it begins its wait for leases in other
@@ -158,9 +165,9 @@ impl Council {
         self.leadership.end_check().is_some()
     }
 
-    /// When this node was elected, if it now waits for its driver.
+    /// Since when this elected node waits for its driver.
     pub(crate) fn end_check_since(&self) -> Option<Instant> {
-        self.elected_at().filter(|_| self.is_checking_end())
+        self.elected_at().and(self.leadership.end_check()).map(|check| check.until - END_CHECK_TIME)
     }
 
     /// Whether this node's council has ended, too, if the founding claim names this `ended` council, and `founder` as

@@ -1,6 +1,6 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::local::{FAILURE_TIME, NEWS_MS, shortest_recovery};
+use super::local::{FAILURE_TIME, NEWS_MS, shortest_recovery, usual_promise};
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
@@ -122,23 +122,38 @@ impl Council {
         let greatest = self.record.term.max(other).greatest_parts(self.greatest_announced);
         let later = greatest.recovered(self.least_term);
         if let Some(later) = later.filter(|_| self.check_may_propose(now).is_ok()) {
+            self.attendance.note_overtaking(now.mono);
             self.enter_term(now, later);
             self.start_election(now);
         }
     }
 
     /// Call this right before a commit. If this leader knows of no earlier commit in its generation, or of none since a
-    /// disruption, another council of the same origin may still have a leader: see "Forced recovery" in
-    /// `docs/council.md`. So this leader waits for the longest promise. The first version of a founded council needs no
-    /// wait.
+    /// disruption or a long absence, another council of the same origin may still have a leader: see "Forced recovery"
+    /// in `docs/council.md`. So this leader waits for the longest promise. The first version of a founded council needs
+    /// no wait.
     pub(super) fn wait_for_leases_of_other_councils(&mut self, now: &Now) {
         let was_disrupted = self.attendance.end_disruption();
-        if (self.is_in_new_generation() || was_disrupted) && !self.is_at_first_version() {
+        let is_first_commit = !self.has_committed_in_term();
+        if (self.is_in_new_generation() || was_disrupted) && !self.is_at_first_version()
+            || is_first_commit && self.may_have_let_old_voters_lead(now.mono)
+        {
             self.wait_for_longest_promise(now);
         }
-        if !self.has_committed_in_term() && self.may_have_missed_news(now.mono) {
+        if is_first_commit && self.may_have_missed_news(now.mono) {
+            self.begin_end_check(now.mono);
             self.wait_for_news(now);
         }
+    }
+
+    /// Whether this council may have replaced another one, whose voters may have had time to lead again.
+    fn may_have_let_old_voters_lead(&self, now: Instant) -> bool {
+        let Record { cluster, state, .. } = self.record();
+        let constants = &state.constants;
+        // A council that has overtaken another one keeps its id, but has raised its longest promise.
+        let may_be_successor =
+            *cluster as u32 != 0 || constants.promise() > usual_promise(constants);
+        may_be_successor && self.attendance.has_been_absent_long(now, constants)
     }
 
     /// Whether this node knows of no commit in the generation of its term.
@@ -160,12 +175,14 @@ impl Council {
     /// get a lease again after it was cut off or suspended for long enough for a recovery.
     pub(super) fn wait_for_news_if_out_of_touch(&mut self, now: &Now) {
         let constants = &self.record.state.constants;
-        let lease_end = self.lease_end().mono.max(self.leadership.elected_at() + constants.lease());
+        let lease_end =
+            || self.lease_end().mono.max(self.leadership.elected_at() + constants.lease());
         if self.has_committed_in_term()
             && self.awaits_first_writes()
-            && now.mono + constants.lease() >= lease_end + shortest_recovery(constants)
+            && now.mono + constants.lease() >= lease_end() + shortest_recovery(constants)
         {
             self.attendance.await_news(now.mono + NEWS_TIME);
+            self.begin_end_check(now.mono);
         }
     }
 

@@ -136,7 +136,8 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
-    /// When this node was elected, if it now waits for its driver: see [`set_checks_end`](Self::set_checks_end).
+    /// Since when this elected node waits for its driver: see [`set_checks_end`](Self::set_checks_end). Only a check
+    /// that begins at this instant or later counts.
     #[must_use]
     pub fn end_check_since(&self) -> Option<Instant> {
         self.protocols.council.end_check_since()

@@ -34,6 +34,7 @@ mod recovery_obstacles;
 mod requests;
 mod restarts;
 mod restored_disks;
+mod returning_voters;
 mod sealed;
 mod shutdown;
 mod shutdown_faults;

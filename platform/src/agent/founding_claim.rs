@@ -333,7 +333,7 @@ impl FoundingClaim {
         };
         // Only a program that started after the election knows whether the council had ended by then. If the claim is
         // that of another council, this node waits for as long as it can, because it may soon hear of that council.
-        if is_of_council && node.end_check_since().is_some_and(|elected_at| read_at >= elected_at) {
+        if is_of_council && node.end_check_since().is_some_and(|since| read_at >= since) {
             node.pass_end_check(now);
             self.is_elected = false;
         }

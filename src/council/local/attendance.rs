@@ -13,10 +13,20 @@ const SHORT_ABSENCE: Duration = Duration::from_millis(NEWS_MS as u64);
 /// An operator can recover a council only when voters have failed. Gossip needs at least this long to find that.
 pub(crate) const FAILURE_TIME: Duration = Duration::from_secs(1);
 
-/// How long the leader of a recovered council waits at least. It may not know a promise that has been raised far above
-/// the lease, because that version may not be committed.
+/// The longest promise that a recovered node knows for certain. It may not know one that has been raised far above the
+/// lease, because that version may not be committed.
+fn known_promise(constants: &Constants) -> Duration {
+    constants.promise().min(usual_promise(constants))
+}
+
+/// The longest promise of a council in which neither an operator nor another council has raised it.
+pub(crate) fn usual_promise(constants: &Constants) -> Duration {
+    constants.lease().scale(3, 2)
+}
+
+/// How long the leader of a recovered council waits at least.
 pub(crate) fn shortest_recovery(constants: &Constants) -> Duration {
-    constants.promise().min(constants.lease().scale(3, 2)) + SHORT_ABSENCE
+    known_promise(constants) + SHORT_ABSENCE
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -32,6 +42,8 @@ pub(crate) struct Attendance {
     news_until: Instant,
     /// When the disk last finished a write.
     written_at: Instant,
+    /// When this node, as an elected one, last started an election to overtake another council.
+    overtook_at: Option<Instant>,
 }
 
 impl Attendance {
@@ -41,6 +53,7 @@ impl Attendance {
         disrupted_at: None,
         news_until: Instant::ZERO,
         written_at: Instant::ZERO,
+        overtook_at: None,
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
@@ -72,6 +85,15 @@ impl Attendance {
         self.written_at
     }
 
+    pub(crate) const fn note_overtaking(&mut self, now: Instant) {
+        self.overtook_at = Some(now);
+    }
+
+    /// Whether this node gave up an election that it had won a moment ago, only to get a later generation.
+    pub(crate) fn is_overtaking(&self, now: Instant, constants: &Constants) -> bool {
+        self.overtook_at.is_some_and(|at| now.since(at) < shortest_recovery(constants))
+    }
+
     pub(crate) const fn await_news(&mut self, until: Instant) {
         self.news_until = until;
     }
@@ -92,7 +114,7 @@ impl Attendance {
 
     /// Whether this node has been away, and has not waited for news lately.
     pub(crate) fn has_just_returned(&self, now: Instant, constants: &Constants) -> bool {
-        self.has_been_away(now, constants) && now.since(self.news_until) >= constants.promise()
+        self.has_been_away(now, constants) && now.since(self.news_until) >= known_promise(constants)
     }
 
     /// Whether this node has known no leader for so long that a recovered council may have one by now.

@@ -10,7 +10,7 @@ mod promises;
 mod replies;
 mod voter_change;
 
-pub(super) use attendance::{Attendance, FAILURE_TIME, NEWS_MS, shortest_recovery};
+pub(super) use attendance::{Attendance, FAILURE_TIME, NEWS_MS, shortest_recovery, usual_promise};
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
 pub(super) use leadership::{EndCheck, Leadership, Transfer};

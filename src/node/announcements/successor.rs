@@ -5,6 +5,7 @@ use super::Announcements;
 use super::memory::{ELECTION_TIME, Told, time_to_elect};
 use crate::address::Address;
 use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version, Voter};
+use crate::member::State;
 use crate::node::protocols::{Protocols, may_be_live};
 use crate::time::Instant;
 
@@ -141,9 +142,12 @@ impl Announcements {
         if has_leader || knows_commit {
             let may_answer = self.ask_successor(protocols);
             let is_cut_off = may_answer && self.is_cut_off_from_successor(protocols);
+            // A suspect may be dead, and this node must not forget its state for a council without a leader.
+            let leader = protocols.swim.member(self.successor.leader);
+            let is_doubtful = is_cut_off && leader.is_some_and(|it| it.state == State::Suspect);
             let council = &mut protocols.council;
             // The successor has this time to elect a leader.
-            if waited < time_to_elect(promise_ms) {
+            if waited < time_to_elect(promise_ms) || is_doubtful {
                 // Until the leader of the successor answers, this node neither leads nor starts an election.
                 if may_answer {
                     return council.postpone_election(&clocks);

@@ -188,7 +188,7 @@ fn changes_of_constants_do_not_prolong_the_wait_for_news() {
 
 impl Cluster {
     /// Runs until midge accepts a recovery on one of these hosts, and that host leads. Returns the host.
-    fn recover_as_soon_as_possible(&mut self, hosts: &[u8]) -> u8 {
+    pub(super) fn recover_as_soon_as_possible(&mut self, hosts: &[u8]) -> u8 {
         let may_recover = |cluster: &Self, host: &u8| {
             cluster.hosts[cluster.position(*host)].node.check_recovery(cluster.now).is_ok()
         };
@@ -209,7 +209,7 @@ impl Cluster {
     }
 
     /// Checks that only `host` leads while the walls stand for 900 ms, and afterwards.
-    fn assert_only_leader_until_the_news(&mut self, host: u8, walls: &[[u8; 2]]) {
+    pub(super) fn assert_only_leader_until_the_news(&mut self, host: u8, walls: &[[u8; 2]]) {
         self.walls = walls.to_vec();
         for ms in (0..3_000).step_by(10) {
             if ms == 900 {
