@@ -222,6 +222,33 @@ fn node_joins_through_an_address_that_its_seed_does_not_advertise() {
     }
 }
 
+/// The node contacts other addresses before the answer arrives.
+#[test]
+fn node_meets_a_contact_that_advertises_another_address() {
+    let mut now = Instant::from_micros(100_000_000);
+    let mut peers = vec![
+        start("alice", "10.0.0.1:6434", 1_700_000_000_000, now),
+        start("bob", "10.0.0.2:6434", 1_700_000_001_000, now),
+        start("carol", "10.0.0.3:6434", 1_700_000_002_000, now),
+    ];
+    let (alias, [alice, bob, carol]) =
+        (address("192.0.2.1:6434"), [0, 1, 2].map(|at| peers[at].address));
+    assert!(peers[1].node.contact(now, alias) && peers[1].node.contact(now, carol));
+    let transcript = exchange(&mut peers, &mut now, Some((alias, 0)));
+    let node = &mut peers[1].node;
+    for other in [alice, carol] {
+        assert_eq!(
+            node.member(other).map(|member| member.state),
+            Some(State::Alive),
+            "{transcript}"
+        );
+    }
+    assert!(node.seeds().is_empty());
+    for needless in [alice, bob, address("0.0.0.0:6434")] {
+        assert!(!node.contact(now, needless), "{needless}");
+    }
+}
+
 /// If a hello does not come from the address that it advertises, the challenge normally contains the source address of
 /// the hello. But a challenge must not be longer than the hello, and the shortest hello leaves no room for this
 /// address.

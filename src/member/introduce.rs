@@ -55,12 +55,21 @@ impl<const N: usize> Swim<N> {
         self.joining.seeds.iter().position(|seed| self.is_token_of(token, seed))
     }
 
-    /// Whether this node has sent this token in a hello to `address`, to a seed, or to the failed member that last got
-    /// a hello. A seed or a failed member may receive the hello at one address, and advertise another in its answer.
+    /// Whether this node has sent this token in a hello to `address`, to a seed, to the failed member that last got a
+    /// hello, or for [`contact`](Self::contact). These may receive the hello at one address, and advertise another in
+    /// their answer.
     pub(super) fn has_sent_token(&self, token: Option<Token>, address: &Address) -> bool {
         self.is_token_of(token, address)
             || self.seed_of_token(token).is_some()
             || self.is_token_of(token, &self.joining.last_contacted)
+            || self.is_token_of(token, &Address::NONE)
+    }
+
+    /// The address whose token goes into a first hello to `to`. This node does not remember the addresses of
+    /// [`contact`](Self::contact). So they share a token, which proves no address.
+    pub(super) fn owner_of_first_token(&self, to: &Address) -> Address {
+        let is_known = self.find(to).is_some() || self.joining.seeds.contains(to);
+        if is_known { *to } else { Address::NONE }
     }
 
     /// Queues a reply, or the first hello to an address. Drops it if the queue is full: this node or the receiver tries

@@ -137,16 +137,17 @@ impl<const N: usize> Swim<N> {
         self.now = now;
         let sends = self.phase == Phase::Member && address.is_usable() && !self.is_live(&address);
         if sends {
-            self.joining.last_contacted = address;
             self.send_first_hello(&address);
         }
         sends
     }
 
-    /// Sends a hello to the next seed that is not a live member, and one to the next failed member.
+    /// Sends a hello to the next two seeds that are not live members, and one to the next failed member.
     pub(crate) fn contact_next_lost(&mut self, now: Instant) {
         self.now = now;
-        for to in [self.next_lost_seed(), self.next_failed_member()].into_iter().flatten() {
+        let first = self.next_lost_seed();
+        let second = self.next_lost_seed().filter(|second| Some(*second) != first);
+        for to in [first, second, self.next_failed_member()].into_iter().flatten() {
             self.send_first_hello(&to);
         }
     }

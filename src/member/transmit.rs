@@ -185,7 +185,7 @@ impl<const N: usize> Swim<N> {
         if self.needs_introduction(slot) {
             // The datagram of the hello also contains the ping. The target sends a challenge before the ack, so the
             // round trip is not measured.
-            self.encode_hello(out, &target, None);
+            self.encode_hello(out, &target);
             return true;
         }
         if self.envelope.sealing() == Some(Sealing::Accept) && !self.seals_to(&target) {
@@ -215,7 +215,7 @@ impl<const N: usize> Swim<N> {
                 self.queue_datagram(slot, Flags::default());
             }
             out.form = Some(Form::Sealed);
-            self.encode_hello(out, &address, None);
+            self.encode_hello(out, &address);
             return true;
         }
         row.flags.clear(Flags::SEND_ACK);
@@ -268,7 +268,10 @@ impl<const N: usize> Swim<N> {
         {
             out.form = form;
             match reply {
-                Reply::Hello { echo } => self.encode_hello(out, &to, echo),
+                Reply::Hello { echo } => {
+                    let owner = if echo.is_none() { self.owner_of_first_token(&to) } else { to };
+                    self.encode_hello_with(out, &to, self.token_for(&owner), echo);
+                }
                 Reply::Challenge { echo, mut observed } => {
                     let token = self.token_for(&to);
                     loop {
@@ -303,12 +306,17 @@ impl<const N: usize> Swim<N> {
         false
     }
 
+    fn encode_hello(&mut self, out: &mut Outgoing<'_>, to: &Address) {
+        self.encode_hello_with(out, to, self.token_for(to), None);
+    }
+
     /// Encodes a hello. If a ping to the same address has no answer yet, adds this ping. The receiver may have ignored
     /// the ping before, because it did not know this node.
-    fn encode_hello(
+    fn encode_hello_with(
         &mut self,
         out: &mut Outgoing<'_>,
         to: &Address,
+        token: crate::wire::Token,
         echo: Option<crate::wire::Token>,
     ) {
         // With an echo, this hello answers a challenge. If this node has no row for the challenger, it asks for a hello
@@ -316,7 +324,6 @@ impl<const N: usize> Swim<N> {
         self.start(out, to, true, echo.is_some() && self.find(to).is_none());
         let uptime_s = self.setup.uptime(self.now).as_millis() / 1_000;
         let uptime_s = uptime_s.min(u64::from(u32::MAX)) as u32;
-        let token = self.token_for(to);
         self.encode_own_details(|details, long| {
             Hello { token, echo, uptime_s, details }.encode_long(long, &mut out.builder)
         });
@@ -378,7 +385,7 @@ impl<const N: usize> Swim<N> {
                     continue;
                 }
                 let address = self.row(slot).address;
-                self.encode_hello(out, &address, None);
+                self.encode_hello(out, &address);
                 return true;
             }
             self.start(out, &self.row(slot).address, false, self.lacks_details(slot));

@@ -303,6 +303,12 @@ impl<'m> Children<'m> {
         self.commands[Job::Seeds as usize].is_some() && self.join_command.awaits_list(seeds)
     }
 
+    /// Whether `--join-cmd` is running, and has started before this instant.
+    pub(super) fn seeks_seeds_since(&self, latest: Instant) -> bool {
+        let place = &self.places[SEEDS];
+        place.task.is_busy() && place.started_at < latest
+    }
+
     /// Lets `--bootstrap-cmd` run as soon as its place is free. If this is urgent, another program that has this place
     /// has to end within [`DELAY_LIMIT`].
     pub(super) fn run_claim_soon(&mut self, now: Instant, is_urgent: bool) {

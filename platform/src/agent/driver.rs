@@ -15,7 +15,7 @@ use super::api_server::ApiServer;
 use super::children::Children;
 use super::claim_log::ClaimLog;
 use super::clock::ClockWatch;
-use super::joining::{Joining, is_in_a_hurry};
+use super::joining::{HURRY_TIME, Joining, is_in_a_hurry};
 use super::networks::allows;
 use super::signals::{Request, Signals};
 use super::systemd::Manager;
@@ -232,9 +232,9 @@ impl<E: Embedder> Driver<'_, E> {
                     self.udp.resume(&self.poll);
                 }
                 SIGNALS if E::IS_PROCESS => self.handle_signals(),
-                // Each round calls `join`, which reads the results of name look-ups, and `flush`, which reads those of
-                // disk writes.
-                NAMES | DISK => {}
+                NAMES => self.joining.lookup.handle_event(),
+                // Each round calls `flush`, which reads the results of disk writes.
+                DISK => {}
                 PROGRAM if E::IS_PROCESS => self.children.handle_output(os::now()),
                 EMBEDDER => self.api.has_work = true,
                 _ => self.api.handle_event(&event),
@@ -361,7 +361,11 @@ impl<E: Embedder> Driver<'_, E> {
         }
         self.joining.run(now, &self.poll, self.node, &self.udp, awaits_founders);
         let awaits_command = || E::IS_PROCESS && self.children.awaits_seeds(self.joining.seeds);
-        if is_in_a_hurry(now, self.node) && (self.joining.awaits_seeds() || awaits_command()) {
+        let is_failing =
+            is_in_a_hurry(now, self.node) && (self.joining.awaits_seeds() || awaits_command());
+        // A slow run of the command is no failure yet.
+        let is_slow = |at| awaits_command() && self.children.seeks_seeds_since(at + HURRY_TIME);
+        if is_failing || returned_at.is_some_and(is_slow) {
             self.node.wait_for_seeds(now);
         }
         if let Some(address) = self.joining.choose_better_address(self.node) {

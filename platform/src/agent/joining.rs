@@ -27,8 +27,8 @@ use crate::seeds::{Reliability, Seeds, Source, Spares};
 /// At its start, the agent waits at most this long for a name to resolve.
 const FIRST_ADDRESS_WAIT: Duration = Duration::from_secs(5);
 
-/// An elected node waits no longer than this for a source of seeds, because the source may have failed.
-const HURRY_TIME: Duration = Duration::from_secs(5);
+/// An elected node waits no longer than this for a source of seeds that fails.
+pub(super) const HURRY_TIME: Duration = Duration::from_secs(5);
 
 /// The addresses of the founders of a council.
 pub(super) type Addresses = Vec<Address, VOTERS>;
@@ -45,7 +45,7 @@ pub(super) struct Space<'m> {
 pub(super) struct Joining<'s> {
     pub(super) seeds: &'s mut Seeds,
     pub(super) spares: &'s mut Spares,
-    lookup: NameLookup<'s>,
+    pub(super) lookup: NameLookup<'s>,
     file: Option<JoinFile<'s>>,
     pub(super) state: Option<StateDir>,
     token: Token,
@@ -318,6 +318,7 @@ impl<'s> Joining<'s> {
             let due = self.lookup.poll_timeout(self.seeds, self.spares).min(deadline);
             // If a signal interrupts the wait, the loop checks again.
             let _ = poll.wait(&mut events, Some(due.since(now)));
+            self.lookup.handle_event();
         }
     }
 
@@ -455,11 +456,12 @@ impl<'s> Joining<'s> {
     pub(super) fn start_over(&mut self, now: Instant) {
         self.lookup.start_over(self.seeds, self.spares);
         self.search_again(now);
+        self.search = Search::new(now);
     }
 
     /// Reads the file and looks up the names again. If not all entries fit, a new search asks them.
     fn search_again(&mut self, now: Instant) {
-        self.search = Search::new(now);
+        self.search.begin(now);
         self.spares.begin_search(self.seeds, self.state.as_ref().map_or(&[], |state| &state.peers));
         self.reload();
     }

@@ -44,16 +44,13 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 const VOTER_RETRY_MAX: Duration = Duration::from_secs(8);
 const REFRESH_PAUSE: Duration = Duration::from_secs(300);
 
-/// How many lookups may run at a time. Spare names get only half of these, so a seed never waits for them.
-const LOOKUPS: usize = 2 * SEEDS;
+/// How many lookups may run at a time. Spare names leave [`SEEDS`] of these, so a seed never waits for them.
+const LOOKUPS: usize = 256;
 
 pub(super) type Resolvers = [Resolver; LOOKUPS];
 
 /// The time between two lookups of spare names. Nameservers of clouds may allow only 1,024 queries a second.
 const SPARE_INTERVAL: Duration = Duration::from_millis(5);
-
-/// The lookup of a spare name makes one attempt, of this length at most.
-const SPARE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One round of the event loop reads at most this many datagrams.
 const BATCH: usize = 16;
@@ -75,11 +72,13 @@ pub(super) struct NameLookup<'s> {
     servers: &'s [Address],
     /// The connection for a query over TCP, and the index of its lookup. There is only one, because it needs `buffer`.
     stream: Option<(Stream, usize)>,
-    /// More datagrams may be waiting in a socket, or a lookup may be waiting for `stream`.
+    /// A socket may have input, or a lookup may be waiting for `stream`.
     has_more: bool,
     token: Token,
     /// Space for `/etc/hosts`, for `/etc/resolv.conf`, or for an answer over TCP.
     buffer: &'s mut [u8; FILE_BYTES],
+    /// How many lookups of spare names may run at a time.
+    spare_places: usize,
     /// When the next lookup of a spare name may begin.
     next_spare: Instant,
     /// When all names are looked up again; `FAR_FUTURE` = not planned yet.
@@ -105,6 +104,8 @@ impl<'s> NameLookup<'s> {
             has_more: false,
             token,
             buffer,
+            // Each lookup has a socket, and the disk and the API need descriptors, too.
+            spare_places: (os::descriptor_limit() / 4).min(LOOKUPS - SEEDS),
             next_spare: Instant::ZERO,
             next_refresh: Instant::FAR_FUTURE,
             pause: RETRY_FIRST,
@@ -128,6 +129,11 @@ impl<'s> NameLookup<'s> {
     /// Makes the next [`run`](Self::run) look up all names. The pauses after that begin with the shortest one again.
     pub(super) fn refresh(&mut self) {
         (self.next_refresh, self.pause) = (Instant::ZERO, RETRY_FIRST);
+    }
+
+    /// Call this for each event with the token of the lookups.
+    pub(super) const fn handle_event(&mut self) {
+        self.has_more = true;
     }
 
     /// Begins all lookups anew. Those that are running may have begun while the network was away.
@@ -156,9 +162,12 @@ impl<'s> NameLookup<'s> {
             }
             self.next_refresh = Instant::FAR_FUTURE;
         }
-        self.has_more = false;
+        let has_input = core::mem::take(&mut self.has_more);
         for at in 0..LOOKUPS {
-            self.advance(now, poll, seeds, spares, at);
+            let is_due = || self.resolvers[at].poll_timeout().is_none_or(|due| due <= now);
+            if self.lookups[at].is_some() && (has_input || is_due()) {
+                self.advance(now, poll, seeds, spares, at);
+            }
         }
         while self.start(now, poll, seeds, spares, false) {}
         if seeds.is_searching()
@@ -175,7 +184,7 @@ impl<'s> NameLookup<'s> {
     /// The index for another lookup; `None` if it has to wait.
     fn free_place(&self, is_spare: bool) -> Option<usize> {
         let running = || self.lookups.iter().flatten().filter(|lookup| lookup.is_spare).count();
-        let has_to_wait = self.stream.is_some() || is_spare && running() >= LOOKUPS - SEEDS;
+        let has_to_wait = self.stream.is_some() || is_spare && running() >= self.spare_places;
         self.lookups.iter().position(Option::is_none).filter(|_| !has_to_wait)
     }
 
@@ -209,7 +218,7 @@ impl<'s> NameLookup<'s> {
             let host = system.as_ref().and_then(|system| system.nodename().to_str());
             resolver.config.read_on(host.unwrap_or_default(), text, self.servers);
             if is_spare {
-                resolver.config.timeout = resolver.config.timeout.min(SPARE_TIMEOUT);
+                // Other names wait for this place, and the search is repeated anyway.
                 resolver.config.attempts = 1;
             }
             resolver.start(now, &name.host, ids);

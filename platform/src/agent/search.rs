@@ -18,6 +18,14 @@ const SLOW_STEP: Duration = Duration::from_millis(50);
 /// A search lasts this much longer than its last hello, so that the answer can arrive.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
+/// An elected node repeats its hellos for this long after a search, because some may have been lost. It waits this long
+/// for news anyway.
+const REPEAT_TIME: Duration = Duration::from_millis(1_500);
+
+/// The longest pause after a node's first search, and after that of an elected node. It doubles with each search.
+const FIRST_PAUSE: Duration = Duration::from_secs(4);
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
 /// The pause between two searches has this length for each hello and spare name of the first one, within [`Need::pauses`].
 const PAUSE_PER_STEP: Duration = Duration::from_millis(200);
 
@@ -52,13 +60,14 @@ impl Need {
         }
     }
 
-    /// The shortest and the longest pause between two searches, in seconds.
-    const fn pauses(self) -> Option<(u64, u64)> {
+    /// The shortest and the longest pause between two searches.
+    const fn pauses(self) -> Option<(Duration, Duration)> {
+        let short = Duration::from_secs(5);
         match self {
             Self::None | Self::Once => None,
-            Self::Leader => Some((30, 300)),
-            Self::Member => Some((5, 300)),
-            Self::Urgent => Some((5, 10)),
+            Self::Leader => Some((Duration::from_secs(30), LONGEST_PAUSE)),
+            Self::Member => Some((short, LONGEST_PAUSE)),
+            Self::Urgent => Some((short, Duration::from_secs(10))),
         }
     }
 }
@@ -79,6 +88,8 @@ pub(super) struct Search {
     is_over: bool,
     /// How many hellos the last search has sent.
     hellos: u32,
+    /// The pause after the last search is no longer than this: see [`FIRST_PAUSE`].
+    longest_pause: Duration,
     next_step: Instant,
     /// Until when the answer to the last hello may arrive.
     answers_until: Instant,
@@ -88,15 +99,20 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) const fn new(now: Instant) -> Self {
-        let never = Instant::FAR_FUTURE;
         Self {
             pause_since: now,
             is_over: false,
             hellos: 0,
+            longest_pause: FIRST_PAUSE,
             next_step: now,
             answers_until: now,
-            due: never,
+            due: Instant::FAR_FUTURE,
         }
+    }
+
+    pub(super) fn begin(&mut self, now: Instant) {
+        let longest_pause = self.longest_pause.times(2).min(LONGEST_PAUSE);
+        *self = Self { longest_pause, ..Self::new(now) };
     }
 
     pub(super) const fn poll_timeout(&self) -> Instant {
@@ -106,10 +122,9 @@ impl Search {
     /// Whether the next search has to begin.
     pub(super) fn is_due(&self, now: Instant, need: Need, spares: &Spares) -> bool {
         need.pauses().is_some_and(|(shortest, longest)| {
-            let (shortest, longest) = (Duration::from_secs(shortest), Duration::from_secs(longest));
             let steps = self.hellos.saturating_add(spares.count_names() as u32);
             let pause = PAUSE_PER_STEP.scale(steps, 1).clamp(shortest, longest);
-            now.since(self.pause_since) >= pause
+            now.since(self.pause_since) >= pause.min(self.longest_pause)
         })
     }
 
@@ -132,21 +147,27 @@ impl Search {
             self.pause_since = now;
             node.wait_for_seeds(now);
         }
-        if has_work && now >= self.next_step {
+        let repeats = self.hellos > 0
+            && now < self.pause_since + REPEAT_TIME
+            && node.returned_at(now).is_some();
+        if (has_work || repeats) && now >= self.next_step {
             let mut ask = |address| {
                 // `may_reach` may need system calls, and a long list may have thousands of members.
                 let is_live = node.member(address).is_some_and(|member| member.is_live());
                 !is_live && (sender.may_reach)(address) && node.contact(now, address)
             };
             self.next_step = now + SLOW_STEP;
-            if (sender.has_room)() && spares.ask_next(&mut ask) {
+            let has_room = (sender.has_room)();
+            if has_room && spares.ask_next(&mut ask) {
                 self.hellos = self.hellos.saturating_add(1);
                 (self.next_step, self.answers_until) = (now + STEP, now + ANSWER_TIME);
+            } else if has_room && repeats && spares.ask_again(&mut ask) {
+                self.next_step = now + STEP;
             }
         }
         let awaits_answer = now < self.answers_until;
         seeds.set_searching(has_work || awaits_answer);
-        self.due = match (has_work, awaits_answer) {
+        self.due = match (has_work || repeats, awaits_answer) {
             (true, _) => self.next_step,
             (false, true) => self.answers_until,
             (false, false) => Instant::FAR_FUTURE,

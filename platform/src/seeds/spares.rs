@@ -36,6 +36,8 @@ pub(crate) struct Spares {
     names: Vec<Name, NAMES>,
     /// The index of the name whose turn is next. Without turns, names that fail could keep others from a lookup.
     next_name: usize,
+    /// The index of the address that [`ask_again`](Self::ask_again) passes next.
+    next_address: usize,
     /// `false` only if the present search has nothing left to do. This saves a look at all entries.
     may_have_work: bool,
     /// The log has said that some entries find no space even here.
@@ -49,6 +51,7 @@ impl Spares {
         addresses: FnvIndexMap::new(),
         names: Vec::new(),
         next_name: 0,
+        next_address: 0,
         may_have_work: false,
         has_warned: false,
     };
@@ -208,6 +211,14 @@ impl Spares {
         self.addresses.iter_mut().any(|((_, address), marks)| {
             !core::mem::replace(&mut marks.is_asked, true) && ask(*address)
         })
+    }
+
+    /// Like [`ask_next`](Self::ask_next), but all addresses take turns without end.
+    pub(crate) fn ask_again(&mut self, ask: &mut dyn FnMut(Address) -> bool) -> bool {
+        let all = || self.addresses.keys().enumerate();
+        let mut turns = all().skip(self.next_address).chain(all().take(self.next_address));
+        let asked = turns.find(|(_, (_, address))| ask(*address));
+        asked.map(|(at, _)| self.next_address = at + 1).is_some()
     }
 
     pub(crate) fn count_names(&self) -> usize {

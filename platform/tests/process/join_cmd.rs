@@ -289,6 +289,11 @@ fn elected_node_ends_a_run_of_the_command_that_hangs() {
 }
 
 #[test]
+fn elected_node_waits_for_a_slow_run_of_the_command() {
+    ReturningVoter::start(&[]).meets_the_other_agent_before_it_leads("sleep 8");
+}
+
+#[test]
 fn hook_that_hangs_does_not_delay_the_command() {
     ReturningVoter::start(&["--on-event=sleep 100"]).meets_the_other_agent_before_it_leads("");
 }

@@ -39,8 +39,8 @@ pub(crate) struct Joining {
     /// The failed member that last got a hello. Failed members take turns, from the newest failure to the oldest. When
     /// another member fails, this field becomes `None`, so that the turns begin again with the newest failure.
     pub(crate) last_turn: Option<Slot>,
-    /// The address that last got a hello as a failed member, or from `Swim::contact`. With it, this node recognises an
-    /// answer that advertises another address.
+    /// The address of the failed member that last got a hello. With it, this node recognises the answer, which may come
+    /// after `last_turn` has become `None`.
     pub(crate) last_contacted: Address,
     /// How many hellos this node may send to reconnect, in millionths of a hello. It rises in each period by this
     /// node's share of the hellos that all members together may send.

@@ -73,3 +73,19 @@ fn spares_have_a_limit_and_a_new_list_gets_all_their_space() {
         assert_eq!(search(&seeds, &mut spares, true).len(), 8_192);
     }
 }
+
+#[test]
+fn addresses_that_are_asked_again_take_turns() {
+    let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
+    spares.take_lines(&mut seeds, Source::File, lines(2..=41, "").as_bytes());
+    let mut asked = std::vec::Vec::new();
+    for _ in 0..8 {
+        assert!(spares.ask_again(&mut |address| {
+            let host = address.octets()[15];
+            asked.extend(Some(host).filter(|host| host % 10 == 0));
+            host % 10 == 0
+        }));
+    }
+    assert_eq!(asked, [10, 20, 30, 40, 10, 20, 30, 40]);
+    assert!(!spares.ask_again(&mut |_| false));
+}
