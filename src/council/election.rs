@@ -342,7 +342,7 @@ impl Council {
         let is_to_me = own.holder == self.settings.me.id;
         let own = if is_to_me { own.value.counted_from(now.mono) } else { Promise::NONE };
         self.leadership.start(now.mono, own, self.election.earlier_leases());
-        self.begin_end_check(now.mono);
+        self.begin_end_check(now.mono, None);
         self.peers.start_term();
         let keeps_joint = self.follows(Rule::InheritJoint);
         self.propose(now, &|state| {

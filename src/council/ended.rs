@@ -13,6 +13,10 @@ use crate::time::{Duration, Instant};
 /// An elected node waits at most this long until its driver knows whether the council has ended. The driver may get no
 /// answer.
 const END_CHECK_TIME: Duration = Duration::from_secs(10);
+const SHORTEST_END_CHECK: Duration = Duration::from_secs(2);
+
+/// Elected nodes that follow each other without a break share this time.
+const END_CHECKS_IN_A_ROW: Duration = Duration::from_secs(15);
 
 /// A council that has ended. Another one may be founded in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -127,19 +131,24 @@ impl Council {
     }
 
     /// Call this when this node is elected, before it proposes a version. Call it again if the node may have been away
-    /// since then.
-    pub(super) fn begin_end_check(&mut self, now: Instant) {
+    /// since then. The check ends by `deadline`, unless that leaves the driver less than [`SHORTEST_END_CHECK`].
+    pub(super) fn begin_end_check(&mut self, now: Instant, deadline: Option<Instant>) {
         let constants = &self.record.state.constants;
         let may_have_ended = self.attendance.may_have_missed_a_recovery(now, constants)
             && !self.attendance.is_overtaking(now, constants);
-        if self.participation.checks_end && self.has_council() && may_have_ended {
-            // With a long lease, an ordinary successor gets here, too. It must not wait for another promise.
-            let delays_wait = self.attendance.has_been_absent_long(now, constants)
-                || self.is_in_new_generation()
-                || self.leadership.end_check().is_some_and(|earlier| earlier.delays_wait);
-            self.leadership
-                .set_end_check(Some(EndCheck { until: now + END_CHECK_TIME, delays_wait }));
+        if !self.participation.checks_end || !self.has_council() || !may_have_ended {
+            return;
         }
+        // With a long lease, an ordinary successor gets here, too. It must not wait for another promise.
+        let delays_wait = self.attendance.has_been_absent_long(now, constants)
+            || self.is_in_new_generation()
+            || self.leadership.end_check().is_some_and(|earlier| earlier.delays_wait);
+        // If the store hangs, each of a row of elected nodes could fail before its check ends.
+        let of_row =
+            self.attendance.waiting_since(now, constants).map(|at| at + END_CHECKS_IN_A_ROW);
+        let until = deadline.into_iter().chain(of_row).fold(now + END_CHECK_TIME, Instant::min);
+        let until = until.max(now + SHORTEST_END_CHECK);
+        self.leadership.set_end_check(Some(EndCheck { since: now, until, delays_wait }));
     }
 
     /// The driver has found out that the council of this node has not ended, or has no more time for this.
@@ -167,7 +176,7 @@ impl Council {
 
     /// Since when this elected node waits for its driver.
     pub(crate) fn end_check_since(&self) -> Option<Instant> {
-        self.elected_at().and(self.leadership.end_check()).map(|check| check.until - END_CHECK_TIME)
+        self.elected_at().and(self.leadership.end_check()).map(|check| check.since)
     }
 
     /// Whether this node's council has ended, too, if the founding claim names this `ended` council, and `founder` as

@@ -141,7 +141,9 @@ impl Council {
             self.wait_for_longest_promise(now);
         }
         if is_first_commit && self.may_have_missed_news(now.mono) {
-            self.begin_end_check(now.mono);
+            // Slow disks get here, too. If the store hangs, their time and that of the check must not add up.
+            let pending = self.leadership.end_check().map(|check| check.until);
+            self.begin_end_check(now.mono, pending.filter(|until| *until > now.mono));
             self.wait_for_news(now);
         }
     }
@@ -153,7 +155,10 @@ impl Council {
         // A council that has overtaken another one keeps its id, but has raised its longest promise.
         let may_be_successor =
             *cluster as u32 != 0 || constants.promise() > usual_promise(constants);
-        may_be_successor && self.attendance.has_been_absent_long(now, constants)
+        // If an earlier elected node has begun the wait, the votes have passed on the rest of it.
+        may_be_successor
+            && self.attendance.has_been_absent_long(now, constants)
+            && self.attendance.waiting_since(now, constants).is_none()
     }
 
     /// Whether this node knows of no commit in the generation of its term.
@@ -182,7 +187,7 @@ impl Council {
             && now.mono + constants.lease() >= lease_end() + shortest_recovery(constants)
         {
             self.attendance.await_news(now.mono + NEWS_TIME);
-            self.begin_end_check(now.mono);
+            self.begin_end_check(now.mono, None);
         }
     }
 

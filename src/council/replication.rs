@@ -88,6 +88,8 @@ impl Council {
         self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.note_leading(now);
+        } else if self.committed.term == message.term {
+            self.attendance.note_waiting(now.mono, &self.record.state.constants);
         }
         self.record_promise(now, message, append, is_new);
         let is_unfit = self.participation.has_stalled_disk || !self.may_vote(now);

@@ -370,7 +370,8 @@ impl<'s> Joining<'s> {
             self.seeds.release_voters();
         }
         let need = Need::of(now, node, awaits_founders);
-        if self.seeds.is_full() && self.search.is_due(now, need, self.spares) {
+        let has_returned = self.search.has_returned(now, need) && node.council().has_vote();
+        if has_returned || self.seeds.is_full() && self.search.is_due(now, need, self.spares) {
             self.search_again(now);
         }
         let is_own = |seed, is_of_name| advertise::is_own(seed, is_of_name, own, bound);

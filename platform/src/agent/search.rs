@@ -29,12 +29,16 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// The pause between two searches has this length for each hello and spare name of the first one, within [`Need::pauses`].
 const PAUSE_PER_STEP: Duration = Duration::from_millis(200);
 
+/// A voter that has had no leader for this long may have missed a forced recovery.
+const ABSENCE: Duration = Duration::from_secs(2);
+
 /// How much a node needs to find other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// The node follows a leader.
+    /// The node follows a leader, and has no vote.
     None,
-    /// The node has met members, but none that knows a council. It makes only its first search.
+    /// The node finishes its search, but begins no other one. It has met members, but none that knows a council. Or it
+    /// is a voter that follows an elected node, which may lack the addresses of a recovered council.
     Once,
     /// The node leads. A part of the cluster may be cut off, or new.
     Leader,
@@ -53,7 +57,7 @@ impl Need {
             Self::Leader
         } else if lacks_leader || is_alone(&node.status()) {
             Self::Member
-        } else if node.knows_council() {
+        } else if node.knows_council() && !node.council().has_vote() {
             Self::None
         } else {
             Self::Once
@@ -90,6 +94,10 @@ pub(super) struct Search {
     hellos: u32,
     /// The pause after the last search is no longer than this: see [`FIRST_PAUSE`].
     longest_pause: Duration,
+    /// Since when the need has been [`Need::Urgent`].
+    urgent_since: Option<Instant>,
+    /// How many of its seeds a voter has asked in this search. The node itself needs many seconds for all of them.
+    asked_seeds: usize,
     next_step: Instant,
     /// Until when the answer to the last hello may arrive.
     answers_until: Instant,
@@ -104,6 +112,8 @@ impl Search {
             is_over: false,
             hellos: 0,
             longest_pause: FIRST_PAUSE,
+            urgent_since: None,
+            asked_seeds: 0,
             next_step: now,
             answers_until: now,
             due: Instant::FAR_FUTURE,
@@ -112,11 +122,19 @@ impl Search {
 
     pub(super) fn begin(&mut self, now: Instant) {
         let longest_pause = self.longest_pause.times(2).min(LONGEST_PAUSE);
-        *self = Self { longest_pause, ..Self::new(now) };
+        *self = Self { longest_pause, urgent_since: self.urgent_since, ..Self::new(now) };
     }
 
     pub(super) const fn poll_timeout(&self) -> Instant {
         self.due
+    }
+
+    /// Whether this node has found an elected node after an absence. Its network may have come back only now, so it has
+    /// to search again. Call this in each round.
+    pub(super) fn has_returned(&mut self, now: Instant, need: Need) -> bool {
+        let since = self.urgent_since;
+        self.urgent_since = (need == Need::Urgent).then(|| since.unwrap_or(now));
+        need == Need::Once && since.is_some_and(|since| now.since(since) >= ABSENCE)
     }
 
     /// Whether the next search has to begin.
@@ -150,7 +168,10 @@ impl Search {
         let repeats = self.hellos > 0
             && now < self.pause_since + REPEAT_TIME
             && node.returned_at(now).is_some();
-        if (has_work || repeats) && now >= self.next_step {
+        let next_seed = node.seeds().get(self.asked_seeds).copied();
+        let next_seed = next_seed.filter(|_| node.council().has_vote() && !self.is_over);
+        let goes_on = has_work || repeats || next_seed.is_some();
+        if goes_on && now >= self.next_step {
             let mut ask = |address| {
                 // `may_reach` may need system calls, and a long list may have thousands of members.
                 let is_live = node.member(address).is_some_and(|member| member.is_live());
@@ -158,7 +179,10 @@ impl Search {
             };
             self.next_step = now + SLOW_STEP;
             let has_room = (sender.has_room)();
-            if has_room && spares.ask_next(&mut ask) {
+            if let Some(seed) = next_seed.filter(|_| has_room) {
+                ask(seed);
+                (self.asked_seeds, self.next_step) = (self.asked_seeds + 1, now + STEP);
+            } else if has_room && spares.ask_next(&mut ask) {
                 self.hellos = self.hellos.saturating_add(1);
                 (self.next_step, self.answers_until) = (now + STEP, now + ANSWER_TIME);
             } else if has_room && repeats && spares.ask_again(&mut ask) {
@@ -167,7 +191,7 @@ impl Search {
         }
         let awaits_answer = now < self.answers_until;
         seeds.set_searching(has_work || awaits_answer);
-        self.due = match (has_work || repeats, awaits_answer) {
+        self.due = match (goes_on, awaits_answer) {
             (true, _) => self.next_step,
             (false, true) => self.answers_until,
             (false, false) => Instant::FAR_FUTURE,

@@ -123,6 +123,23 @@ fn founder_finds_the_only_machine_of_the_cluster() {
     founder.wait_for_log(&["event=leader ", "self=false"]);
 }
 
+/// Only one voter has the list. It follows a leader at once, long before its search reaches the other agent.
+#[test]
+fn restarted_voter_finishes_its_search_although_it_follows_a_leader() {
+    let (directory, other) = (Directory::new(), Agent::start(&Options::default()));
+    let files = format!("--join-file={}", directory.path("list#").display());
+    let path = |at: usize| directory.path(&format!("list{at}"));
+    (0..3).for_each(|at| fs::write(path(at), "").unwrap());
+    let mut council = Council::found(3, &["--state-dir=STATE", &files]);
+    let follower = (council.leader_after(0).agent + 1) % 3;
+    council.agents[follower].crash();
+    let list = List::empty();
+    list.hide(other.addr(), |ip| ip.to_string());
+    fs::copy(list.path(), path(follower)).unwrap();
+    council.restart(&[follower]);
+    other.wait_for_log(&["event=member_joined"]);
+}
+
 #[test]
 fn node_that_stays_alone_searches_again() {
     let (list, late) = (List::empty(), UdpSocket::bind("127.0.0.1:0").unwrap());

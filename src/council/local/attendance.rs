@@ -44,6 +44,8 @@ pub(crate) struct Attendance {
     written_at: Instant,
     /// When this node, as an elected one, last started an election to overtake another council.
     overtook_at: Option<Instant>,
+    /// The first and the last heartbeat of an unbroken run, from elected nodes that have committed, but still wait.
+    waiting: Option<(Instant, Instant)>,
 }
 
 impl Attendance {
@@ -54,6 +56,7 @@ impl Attendance {
         news_until: Instant::ZERO,
         written_at: Instant::ZERO,
         overtook_at: None,
+        waiting: None,
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
@@ -74,7 +77,21 @@ impl Attendance {
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
             (self.present_at, self.has_known_leader) = (Some(now), true);
+            self.waiting = None;
         }
+    }
+
+    /// Notes a heartbeat of an elected node that has committed a version, but still waits.
+    pub(crate) fn note_waiting(&mut self, now: Instant, constants: &Constants) {
+        let run = self.waiting.filter(|(_, last)| now.since(*last) < shortest_recovery(constants));
+        self.waiting = Some((run.map_or(now, |(first, _)| first), now));
+    }
+
+    /// Since when elected nodes have waited without a break. Heartbeats from a socket arrive at once, and do not count.
+    pub(crate) fn waiting_since(&self, now: Instant, constants: &Constants) -> Option<Instant> {
+        let (first, last) = self.waiting?;
+        (last.since(first) >= FAILURE_TIME && now.since(last) < shortest_recovery(constants))
+            .then_some(first)
     }
 
     pub(crate) const fn note_write(&mut self, now: Instant) {

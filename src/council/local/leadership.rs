@@ -38,15 +38,16 @@ pub(crate) struct Leadership {
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
     transfer: Option<Transfer>,
-    /// The two fields of an [`EndCheck`]; `None` = there is nothing to check. An `Option<EndCheck>` would have a byte
-    /// that is not zero in `Node::EMPTY`.
-    end_check_until: Option<Instant>,
-    end_check_delays_wait: bool,
+    /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in `Node::EMPTY`.
+    end_check: EndCheck,
+    is_checking_end: bool,
 }
 
 /// An elected node does not claim to lead before its driver has checked that the council has not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct EndCheck {
+    /// Only a check that the driver begins at this instant or later counts.
+    pub(crate) since: Instant,
     /// The node waits for its driver until this instant at most.
     pub(crate) until: Instant,
     /// Another council may have a leader, so the wait for the longest promise begins only after the check.
@@ -65,8 +66,8 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         transfer: None,
-        end_check_until: None,
-        end_check_delays_wait: false,
+        end_check: EndCheck { since: Instant::ZERO, until: Instant::ZERO, delays_wait: false },
+        is_checking_end: false,
     };
 
     /// Begins the leadership of a node that was just elected. The node may not claim to lead before the earlier leases
@@ -76,17 +77,16 @@ impl Leadership {
         self.elected_at = now;
         self.has_had_lease = false;
         self.lease_lowered_at = now;
-        self.end_check_until = None;
+        self.is_checking_end = false;
     }
 
     pub(crate) fn end_check(&self) -> Option<EndCheck> {
-        self.end_check_until
-            .map(|until| EndCheck { until, delays_wait: self.end_check_delays_wait })
+        self.is_checking_end.then_some(self.end_check)
     }
 
     pub(crate) fn set_end_check(&mut self, check: Option<EndCheck>) {
-        self.end_check_until = check.map(|check| check.until);
-        self.end_check_delays_wait = check.is_some_and(|check| check.delays_wait);
+        self.is_checking_end = check.is_some();
+        self.end_check = check.unwrap_or(Self::NONE.end_check);
     }
 
     pub(crate) const fn elected_at(&self) -> Instant {

@@ -186,3 +186,59 @@ fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
         assert!(ms < 25_000, "{ms} ms after {apart_ms} ms");
     }
 }
+
+impl Cluster {
+    /// Cuts off all hosts for `outage_ms`. After that, the elected one is cut off for 2 s in each `interval_ms`. Returns
+    /// the time from the end of the outage until a host leads, in milliseconds.
+    fn elect_while_each_winner_fails(&mut self, outage_ms: u64, interval_ms: u64) -> u64 {
+        self.hosts.iter_mut().for_each(|host| host.cut = true);
+        self.run(outage_ms);
+        for ms in (0..100_000).step_by(50) {
+            if ms % interval_ms == 2_000 || ms % interval_ms == 0 {
+                let cuts = ms > 0 && ms % interval_ms == 0;
+                self.hosts
+                    .iter_mut()
+                    .for_each(|it| it.cut = cuts && it.node.council().role() == Role::Leader);
+            }
+            self.run(50);
+            if self.leader().is_some() {
+                return ms;
+            }
+        }
+        panic!("nobody leads");
+    }
+}
+
+#[test]
+fn elected_nodes_in_a_row_wait_for_one_promise_together() {
+    let mut cluster =
+        Cluster::founded_with(Constants { promise_ms: 15_000, ..Constants::of_lease(1_000) }, 2);
+    cluster.run(60_000);
+    let ms = cluster.elect_while_each_winner_fails(50_000, 12_000);
+    assert!((15_000..17_000).contains(&ms), "{ms} ms");
+}
+
+#[test]
+fn elected_nodes_in_a_row_share_the_time_for_a_store_that_hangs() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(60_000);
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    let ms = cluster.elect_while_each_winner_fails(3_000, 9_000);
+    assert!((15_000..30_000).contains(&ms), "{ms} ms");
+}
+
+#[test]
+fn slow_first_commit_does_not_prolong_the_wait_for_a_store_that_hangs() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(60_000);
+    for (host, old) in (1..).zip(core::mem::take(&mut cluster.hosts)) {
+        let at = cluster.start(host, old.disk.as_ref());
+        cluster.hosts[at].write_time = Duration::from_secs(4);
+        cluster.hosts[at].node.set_checks_end(true);
+    }
+    let is_checking =
+        |it: &Cluster| it.hosts.iter().any(|host| host.node.end_check_since().is_some());
+    cluster.run_until("a check begins", is_checking);
+    let ms = cluster.run_until("the check ends", |it| !is_checking(it));
+    assert!(ms < 10_500, "{ms} ms");
+}
