@@ -2,7 +2,7 @@
 
 use super::local::Stage;
 use super::promise::{NO_TRUE_TIME, Promise};
-use super::{Constants, Council, LeaseEnd, Now, Round, Rule, Term, Voter};
+use super::{Constants, Council, LeaseEnd, NoClaim, Now, Round, Rule, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// While a quorum answers, a leader waits at most this long for the disks to store its first version, or a joint
@@ -23,8 +23,13 @@ impl Council {
 
     /// Notes what follows if this node has a lease. If it leads for certain, it has not been away.
     pub(super) fn note_own_leadership(&mut self, now: &Now) {
-        if self.claim(now).is_ok() {
-            self.attendance.note_leader(now.mono, &self.record.state.constants);
+        let constants = &self.record.state.constants;
+        match self.claim(now) {
+            Ok(_) => self.attendance.note_leader(now.mono, constants),
+            Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
+                self.attendance.note_waiting(now.mono, constants);
+            }
+            Err(_) => {}
         }
         if self.has_committed_in_term() && !self.leadership.has_had_lease() {
             let width = self.window_width(now);

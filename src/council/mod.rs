@@ -307,7 +307,7 @@ impl Council {
     pub fn handle_persisted(&mut self, now: &Now, change: u64) {
         self.limit_promises(now);
         self.record.confirm(change);
-        self.attendance.note_write(now.mono);
+        self.attendance.note_write(now.mono, &self.record.state.constants);
         if self.is_durable() {
             self.resume_election_timeout(now);
             self.count_votes(now);

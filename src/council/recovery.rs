@@ -16,6 +16,10 @@ const PROMISE_MS_MIN: u32 = 1_500;
 /// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
 const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
 
+/// See [`Node::wait_for_seeds`](crate::Node::wait_for_seeds).
+const LONGEST_SEED_WAIT: Duration = Duration::from_secs(15);
+const SHORTEST_SEED_WAIT: Duration = Duration::from_secs(2);
+
 /// If a new leader still lacks a quorum this long after its own write, it may have been cut off meanwhile.
 const PROMPT_COMMIT: Duration = Duration::from_millis(500);
 
@@ -224,6 +228,19 @@ impl Council {
     pub(crate) fn returned_at(&self, now: &Now) -> Option<Instant> {
         self.elected_at()
             .filter(|at| self.attendance.news_until() > *at && self.is_about_to_lead(now))
+    }
+
+    /// See [`Node::wait_for_seeds`](crate::Node::wait_for_seeds).
+    pub(crate) fn wait_for_seeds(&mut self, now: &Now) {
+        let Some(elected_at) = self.returned_at(now) else { return };
+        let constants = &self.record.state.constants;
+        let row = self.attendance.waiting_since(now.mono, constants).unwrap_or(elected_at);
+        // A node that overtakes another council has waited for its seeds before this election.
+        let has_time = now.mono.since(row.min(elected_at)) < LONGEST_SEED_WAIT
+            && !self.attendance.is_overtaking(elected_at, constants);
+        if has_time || now.mono.since(elected_at) < SHORTEST_SEED_WAIT {
+            self.wait_for_news(now);
+        }
     }
 
     /// This leader does not claim to lead before the longest promise from now has ended.

@@ -13,11 +13,8 @@ use super::{
 use crate::address::Address;
 use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Round};
 use crate::limits::BEACON_ADDRESSES;
-use crate::time::{Duration, Instant, TimeWindow};
+use crate::time::{Instant, TimeWindow};
 use crate::wire::Token;
-
-/// See [`Node::wait_for_seeds`].
-const LONGEST_SEED_WAIT: Duration = Duration::from_secs(15);
 
 /// What this node knows about the leader and the council.
 impl<const N: usize> Node<N> {
@@ -108,12 +105,11 @@ impl<const N: usize> Node<N> {
     }
 
     /// Keeps a node that [has returned](Self::returned_at) from leading for another 1.5 s. Has no effect 15 s after the
-    /// election, so that the cluster gets a leader even if the driver never finds its seeds.
+    /// election, so that the cluster gets a leader even if the driver never finds its seeds. Elected nodes that follow
+    /// each other without a break share these 15 s, but each gets at least 2 s.
     pub fn wait_for_seeds(&mut self, now: Instant) {
-        if self.returned_at(now).is_some_and(|at| now.since(at) < LONGEST_SEED_WAIT) {
-            let clocks = self.protocols.clocks(now);
-            self.protocols.council.wait_for_news(&clocks);
-        }
+        let clocks = self.protocols.clocks(now);
+        self.protocols.council.wait_for_seeds(&clocks);
     }
 
     /// Two live members with the same id, this node first if it is one of them. Neither votes while they share the id.

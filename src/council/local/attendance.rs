@@ -44,7 +44,8 @@ pub(crate) struct Attendance {
     written_at: Instant,
     /// When this node, as an elected one, last started an election to overtake another council.
     overtook_at: Option<Instant>,
-    /// The first and the last heartbeat of an unbroken run, from elected nodes that have committed, but still wait.
+    /// The first and the last heartbeat of a *row*: elected nodes that have committed, but still wait, and follow each
+    /// other without a break.
     waiting: Option<(Instant, Instant)>,
 }
 
@@ -94,7 +95,11 @@ impl Attendance {
             .then_some(first)
     }
 
-    pub(crate) const fn note_write(&mut self, now: Instant) {
+    /// A write during a row of elected nodes belongs to the next election, so the row goes on.
+    pub(crate) fn note_write(&mut self, now: Instant, constants: &Constants) {
+        if self.waiting_since(now, constants).is_some() {
+            self.note_waiting(now, constants);
+        }
         self.written_at = now;
     }
 

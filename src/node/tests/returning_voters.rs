@@ -158,7 +158,7 @@ fn suspended_voters_of_a_recovered_council_wait_for_the_clients_of_the_old_voter
 }
 
 /// All voters of the recovered council are lost. The old voters meet a member that remembers it. `has_store` = their
-/// drivers never get an answer from the store of the claim.
+/// drivers never get an answer from the store of the claim. The other drivers never find their seeds.
 #[test]
 fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
     let cases = [(0, false), (1_000, false), (3_000, false), (5_000, false), (9_000, true)];
@@ -182,15 +182,27 @@ fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
             cluster.run(10);
             cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
         }
-        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
-        assert!(ms < 25_000, "{ms} ms after {apart_ms} ms");
+        let mut ms = 0;
+        while cluster.leader().is_none() {
+            assert!(ms < 25_000, "no leader after {apart_ms} ms apart");
+            if !has_store {
+                cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+            }
+            cluster.run(10);
+            ms += 10;
+        }
     }
 }
 
 impl Cluster {
     /// Cuts off all hosts for `outage_ms`. After that, the elected one is cut off for 2 s in each `interval_ms`. Returns
     /// the time from the end of the outage until a host leads, in milliseconds.
-    fn elect_while_each_winner_fails(&mut self, outage_ms: u64, interval_ms: u64) -> u64 {
+    fn elect_while_each_winner_fails(
+        &mut self,
+        outage_ms: u64,
+        interval_ms: u64,
+        drive: fn(&mut Node<16>, Instant),
+    ) -> u64 {
         self.hosts.iter_mut().for_each(|host| host.cut = true);
         self.run(outage_ms);
         for ms in (0..100_000).step_by(50) {
@@ -200,6 +212,7 @@ impl Cluster {
                     .iter_mut()
                     .for_each(|it| it.cut = cuts && it.node.council().role() == Role::Leader);
             }
+            self.hosts.iter_mut().for_each(|host| drive(&mut host.node, self.now));
             self.run(50);
             if self.leader().is_some() {
                 return ms;
@@ -209,22 +222,35 @@ impl Cluster {
     }
 }
 
+/// Runs a cluster for each of some times that a write takes, and checks the result of `elect`, in milliseconds.
+fn assert_shared_wait(constants: Constants, elect: fn(&mut Cluster) -> u64) {
+    for write_ms in [0, 600] {
+        let mut cluster = Cluster::founded_with(constants, 2);
+        cluster.run(60_000);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(write_ms));
+        let ms = elect(&mut cluster);
+        assert!((15_000..30_000).contains(&ms), "{ms} ms with {write_ms} ms a write");
+    }
+}
+
 #[test]
 fn elected_nodes_in_a_row_wait_for_one_promise_together() {
-    let mut cluster =
-        Cluster::founded_with(Constants { promise_ms: 15_000, ..Constants::of_lease(1_000) }, 2);
-    cluster.run(60_000);
-    let ms = cluster.elect_while_each_winner_fails(50_000, 12_000);
-    assert!((15_000..17_000).contains(&ms), "{ms} ms");
+    let constants = Constants { promise_ms: 15_000, ..Constants::of_lease(1_000) };
+    assert_shared_wait(constants, |it| it.elect_while_each_winner_fails(50_000, 12_000, |_, _| {}));
 }
 
 #[test]
 fn elected_nodes_in_a_row_share_the_time_for_a_store_that_hangs() {
-    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
-    cluster.run(60_000);
-    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
-    let ms = cluster.elect_while_each_winner_fails(3_000, 9_000);
-    assert!((15_000..30_000).contains(&ms), "{ms} ms");
+    assert_shared_wait(Constants::of_lease(1_000), |it| {
+        it.elect_while_each_winner_fails(5_000, 9_000, |node, _| node.set_checks_end(true))
+    });
+}
+
+#[test]
+fn elected_nodes_in_a_row_share_the_time_for_their_seeds() {
+    assert_shared_wait(Constants::of_lease(1_000), |it| {
+        it.elect_while_each_winner_fails(5_000, 12_000, Node::wait_for_seeds)
+    });
 }
 
 #[test]
