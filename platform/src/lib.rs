@@ -137,6 +137,8 @@ pub mod poll;
 pub mod seeds;
 pub mod socket;
 mod text;
+#[cfg(test)]
+mod zeroed;
 
 use std::ffi::{c_char, c_int};
 

@@ -456,6 +456,7 @@ impl<'s> Joining<'s> {
     /// Call this when the node is elected after an absence. All that it knows of its seeds may be out of date.
     pub(super) fn start_over(&mut self, now: Instant) {
         self.lookup.start_over(self.seeds, self.spares);
+        self.lookup.refresh();
         self.search_again(now);
         self.search = Search::new(now);
     }
@@ -464,7 +465,11 @@ impl<'s> Joining<'s> {
     fn search_again(&mut self, now: Instant) {
         self.search.begin(now);
         self.spares.begin_search(self.seeds, self.state.as_ref().map_or(&[], |state| &state.peers));
-        self.reload();
+        // Unlike `reload`, this leaves the pauses between the lookups as they are.
+        self.seeds.want_all();
+        if let Some(file) = &mut self.file {
+            file.refresh();
+        }
     }
 
     pub(super) fn reload(&mut self) {

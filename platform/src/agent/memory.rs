@@ -7,7 +7,6 @@ use super::children::Outputs;
 use super::join_file::Answer;
 use super::name_lookup::Resolvers;
 use crate::api::events::Events;
-use crate::dns::resolver::Resolver;
 use crate::files::FILE_BYTES;
 use crate::http::Buffers;
 use crate::locks::Locks;
@@ -43,7 +42,7 @@ impl Memory {
         messages: Messages::EMPTY,
         events: Events::EMPTY,
         buffers: Buffers::EMPTY,
-        resolvers: [Resolver::IDLE; _],
+        resolvers: Resolvers::IDLE,
         file: [0; _],
         answer: [0; _],
         outputs: Outputs::EMPTY,

@@ -1,9 +1,11 @@
-//! Looks up the names of seeds, many at a time, so that a name without an answer delays no other one. This module has the sockets, and [`Resolver`] makes the queries.
+//! Looks up the names of seeds, many at a time, so that a name without an answer delays no other one. Only a query
+//! over TCP keeps further lookups from starting. This module has the sockets, and [`Resolver`] makes the queries.
 //!
 //! For each name, the agent reads `/etc/hosts` and `/etc/resolv.conf` again, and opens a new port. If the disk hangs,
 //! reading these files blocks the agent. A helper process could prevent this, but is not worth it: a machine that
 //! cannot read these files cannot run programs either.
 
+use heapless::Vec;
 use log::Level;
 use midge::limits::SEEDS;
 use midge::{Address, Duration, Instant};
@@ -47,7 +49,17 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(300);
 /// How many lookups may run at a time. Spare names leave [`SEEDS`] of these, so a seed never waits for them.
 const LOOKUPS: usize = 256;
 
-pub(super) type Resolvers = [Resolver; LOOKUPS];
+/// Room for the lookups.
+pub(super) struct Resolvers {
+    /// The places that have been used so far.
+    lookups: Vec<Option<Lookup>, LOOKUPS>,
+    /// The resolver of the lookup with the same index.
+    resolvers: [Resolver; LOOKUPS],
+}
+
+impl Resolvers {
+    pub(super) const IDLE: Self = Self { lookups: Vec::new(), resolvers: [Resolver::IDLE; _] };
+}
 
 /// The time between two lookups of spare names. Nameservers of clouds may allow only 1,024 queries a second.
 const SPARE_INTERVAL: Duration = Duration::from_millis(5);
@@ -65,9 +77,8 @@ struct Lookup {
 }
 
 pub(super) struct NameLookup<'s> {
-    /// The resolver of the lookup with the same index.
-    resolvers: &'s mut Resolvers,
-    lookups: [Option<Lookup>; LOOKUPS],
+    resolvers: &'s mut [Resolver],
+    lookups: &'s mut Vec<Option<Lookup>, LOOKUPS>,
     /// The nameservers of `--dns`, which replace those of the system.
     servers: &'s [Address],
     /// The connection for a query over TCP, and the index of its lookup. There is only one, because it needs `buffer`.
@@ -97,8 +108,8 @@ impl<'s> NameLookup<'s> {
         buffer: &'s mut [u8; FILE_BYTES],
     ) -> Self {
         Self {
-            resolvers,
-            lookups: [const { None }; _],
+            resolvers: &mut resolvers.resolvers,
+            lookups: &mut resolvers.lookups,
             servers,
             stream: None,
             has_more: false,
@@ -138,7 +149,7 @@ impl<'s> NameLookup<'s> {
 
     /// Begins all lookups anew. Those that are running may have begun while the network was away.
     pub(super) fn start_over(&mut self, seeds: &mut Seeds, spares: &mut Spares) {
-        self.lookups.fill_with(|| None);
+        self.lookups.clear();
         self.stream = None;
         seeds.doubt_names();
         spares.doubt_names();
@@ -163,7 +174,7 @@ impl<'s> NameLookup<'s> {
             self.next_refresh = Instant::FAR_FUTURE;
         }
         let has_input = core::mem::take(&mut self.has_more);
-        for at in 0..LOOKUPS {
+        for at in 0..self.lookups.len() {
             let is_due = || self.resolvers[at].poll_timeout().is_none_or(|due| due <= now);
             if self.lookups[at].is_some() && (has_input || is_due()) {
                 self.advance(now, poll, seeds, spares, at);
@@ -185,7 +196,8 @@ impl<'s> NameLookup<'s> {
     fn free_place(&self, is_spare: bool) -> Option<usize> {
         let running = || self.lookups.iter().flatten().filter(|lookup| lookup.is_spare).count();
         let has_to_wait = self.stream.is_some() || is_spare && running() >= self.spare_places;
-        self.lookups.iter().position(Option::is_none).filter(|_| !has_to_wait)
+        let at = self.lookups.iter().position(Option::is_none).unwrap_or(self.lookups.len());
+        (at < LOOKUPS && !has_to_wait).then_some(at)
     }
 
     /// Begins to look up the next name. Returns `false` if no name is left, or if the name has to wait.
@@ -228,7 +240,11 @@ impl<'s> NameLookup<'s> {
                 let _ = poll.add(socket, self.token, Interest::Read);
             }
         }
-        self.lookups[at] = Some(lookup);
+        match self.lookups.get_mut(at) {
+            Some(place) => *place = Some(lookup),
+            // `free_place` has checked that there is room.
+            None => _ = self.lookups.push(Some(lookup)),
+        }
         self.advance(now, poll, seeds, spares, at);
         true
     }
@@ -338,6 +354,13 @@ impl<'s> NameLookup<'s> {
     }
 }
 
+impl Drop for NameLookup<'_> {
+    /// Closes the sockets. Nothing drops the agent's memory, in which they are.
+    fn drop(&mut self) {
+        self.lookups.clear();
+    }
+}
+
 /// Over TCP, each message begins with its length (RFC 1035 section 4.2.2).
 const LENGTH_BYTES: usize = 2;
 
@@ -402,8 +425,8 @@ mod tests {
     fn pace_that_becomes_urgent_or_steady_begins_with_the_shortest_pause() {
         let mut seeds = Box::new(Seeds::EMPTY);
         seeds.add(Source::Options, parse_target("seed.example", 6434).unwrap()).unwrap();
-        let resolvers: Box<[_]> = (0..LOOKUPS).map(|_| Resolver::IDLE).collect();
-        let mut resolvers: Box<Resolvers> = resolvers.try_into().unwrap();
+        // SAFETY: the resolvers are a part of the agent's memory.
+        let mut resolvers = unsafe { crate::zeroed::boxed::<Resolvers>() };
         let mut buffer = Box::new([0; FILE_BYTES]);
         let mut lookup = NameLookup::new(&[], Token(0), &mut resolvers, &mut buffer);
         let mut pause = |pace| {

@@ -26,7 +26,7 @@ const REPEAT_TIME: Duration = Duration::from_millis(1_500);
 const FIRST_PAUSE: Duration = Duration::from_secs(4);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// The pause between two searches has this length for each hello and spare name of the first one, within [`Need::pauses`].
+/// The pause after a search has this length for each of its hellos and spare names, within [`Need::pauses`].
 const PAUSE_PER_STEP: Duration = Duration::from_millis(200);
 
 /// A voter that has had no leader for this long may have missed a forced recovery.
@@ -88,7 +88,7 @@ pub(super) struct Sender<'a> {
 pub(super) struct Search {
     /// When the pause before the next search has begun.
     pause_since: Instant,
-    /// The node has followed a leader since the last search began, so that search is over.
+    /// The need has been [`Need::None`] since the last search began, so that search is over.
     is_over: bool,
     /// How many hellos the last search has sent.
     hellos: u32,

@@ -58,13 +58,8 @@ impl Spares {
 
     #[cfg(test)]
     pub(crate) fn boxed() -> Box<Self> {
-        // `Box::new` would need several copies on the stack.
-        let mut spares = Box::<Self>::new_uninit();
-        // SAFETY: all bytes of `NONE` are zero, as the test of `Memory::EMPTY` checks.
-        unsafe {
-            spares.as_mut_ptr().write_bytes(0, 1);
-            spares.assume_init()
-        }
+        // SAFETY: the spares are a part of the agent's memory.
+        unsafe { crate::zeroed::boxed() }
     }
 
     /// Replaces the seeds and the spares of a source, as [`Seeds::take_lines`] does. A list that fits has no spares.
@@ -199,9 +194,10 @@ impl Spares {
 
     /// Whether the present search still has to ask an address, or to look up a name.
     pub(crate) fn has_work(&mut self) -> bool {
-        self.may_have_work = self.may_have_work
-            && (self.addresses.values().any(|marks| !marks.is_asked)
-                || self.names.iter().any(|name| name.lookup != Lookup::None));
+        if self.may_have_work {
+            self.may_have_work = self.addresses.values().any(|marks| !marks.is_asked)
+                || self.names.iter().any(|name| name.lookup != Lookup::None);
+        }
         self.may_have_work
     }
 

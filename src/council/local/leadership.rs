@@ -38,7 +38,8 @@ pub(crate) struct Leadership {
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
     transfer: Option<Transfer>,
-    /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in `Node::EMPTY`.
+    /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
+    /// `Node::EMPTY`.
     end_check: EndCheck,
     is_checking_end: bool,
 }

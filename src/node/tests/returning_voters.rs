@@ -195,8 +195,8 @@ fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
 }
 
 impl Cluster {
-    /// Cuts off all hosts for `outage_ms`. After that, the elected one is cut off for 2 s in each `interval_ms`. Returns
-    /// the time from the end of the outage until a host leads, in milliseconds.
+    /// Cuts off all hosts for `outage_ms`. After that, the elected one is cut off for 2 s in each `interval_ms`.
+    /// Returns the time from the end of the outage until a host leads, in milliseconds.
     fn elect_while_each_winner_fails(
         &mut self,
         outage_ms: u64,
