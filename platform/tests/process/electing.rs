@@ -3,9 +3,11 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::thread::sleep;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use midge_agent::monotonic;
+use nix::sys::signal::Signal;
 
 use crate::claims::{Claim, claims, conflict};
 use crate::harness::{Agent, Directory, Options, eventually, released, wait_for_one_view};
@@ -174,6 +176,22 @@ impl Council {
             option.starts_with("--state-dir") || option.starts_with("--bootstrap")
         };
         self.options[agent].more.retain(|option| !is_removed(option));
+    }
+
+    /// Suspends the only voter for longer than its lease, and changes its seeds meanwhile. A new seed might belong to a
+    /// recovered council, so the voter has to meet it before it leads again.
+    pub(crate) fn assert_meets_a_member_before_it_leads(&self, change_seeds: impl FnOnce()) {
+        let voter = &self.agents[0];
+        voter.signal(Signal::SIGSTOP);
+        sleep(Duration::from_secs(3));
+        change_seeds();
+        let before = voter.log().len();
+        voter.signal(Signal::SIGCONT);
+        let until_it_leads = eventually("the voter leads again", || {
+            let log = voter.log();
+            log[before..].split_once("event=leader ").map(|it| it.0.to_string()).ok_or(log)
+        });
+        assert!(until_it_leads.contains("event=member_joined"), "{}", voter.log());
     }
 
     /// Kills these agents if they still run, and starts them again at their old addresses.

@@ -1,8 +1,6 @@
 //! `--join-cmd`: a program that prints seeds.
 
 use std::fs;
-use std::thread::sleep;
-use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
@@ -254,17 +252,8 @@ impl ReturningVoter {
     /// Suspends the voter for longer than its lease. Afterwards, the script runs `first`, and prints the address of the
     /// other agent. That agent might belong to a recovered council, so the voter has to meet it before it leads again.
     fn meets_the_other_agent_before_it_leads(&self, first: &str) {
-        let voter = &self.council.agents[0];
-        voter.signal(Signal::SIGSTOP);
-        sleep(Duration::from_secs(3));
-        self.set_script(&format!("{first}\necho {}", self.other.addr()));
-        let before = voter.log().len();
-        voter.signal(Signal::SIGCONT);
-        let until_it_leads = eventually("the voter leads again", || {
-            let log = voter.log();
-            log[before..].split_once("event=leader ").map(|it| it.0.to_string()).ok_or(log)
-        });
-        assert!(until_it_leads.contains("event=member_joined"), "{}", voter.log());
+        let script = format!("{first}\necho {}", self.other.addr());
+        self.council.assert_meets_a_member_before_it_leads(|| self.set_script(&script));
     }
 }
 

@@ -3,10 +3,6 @@
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
-use std::thread::sleep;
-use std::time::Duration;
-
-use nix::sys::signal::Signal;
 
 use crate::electing::{Council, voter};
 use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
@@ -52,22 +48,11 @@ fn machines(count: u32) -> impl Iterator<Item = IpAddr> {
     (0..count).map(|at| Ipv4Addr::from_bits(0x7f09_0001 + at).into())
 }
 
-/// Suspends an only voter for longer than its lease, and changes its seeds meanwhile. A new seed might belong to a
-/// recovered council, so the voter has to meet it before it leads again.
+/// Founds a council of one voter with these options: see [`Council::assert_meets_a_member_before_it_leads`].
 fn assert_meets_a_member_before_it_leads(options: &[&str], change_seeds: impl FnOnce()) {
     let council = Council::found(1, &[&["--state-dir=STATE"], options].concat());
     council.leader_after(0);
-    let voter = &council.agents[0];
-    voter.signal(Signal::SIGSTOP);
-    sleep(Duration::from_secs(3));
-    change_seeds();
-    let before = voter.log().len();
-    voter.signal(Signal::SIGCONT);
-    let until_it_leads = eventually("the voter leads again", || {
-        let log = voter.log();
-        log[before..].split_once("event=leader ").map(|it| it.0.to_string()).ok_or(log)
-    });
-    assert!(until_it_leads.contains("event=member_joined"), "{}", voter.log());
+    council.assert_meets_a_member_before_it_leads(change_seeds);
 }
 
 #[test]
