@@ -500,11 +500,24 @@ impl<T> Slot<T> {
     }
 }
 
-/// How many descriptors this process may have open.
-pub(crate) fn descriptor_limit() -> usize {
+/// A resource that `ulimit` limits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Resource {
+    /// The number of open descriptors.
+    Descriptors,
+    /// The real-time priority that a process may take.
+    RealTimePriority,
+}
+
+/// The soft limit of this process.
+pub(crate) fn limit(resource: Resource) -> usize {
+    let resource = match resource {
+        Resource::Descriptors => libc::RLIMIT_NOFILE,
+        Resource::RealTimePriority => libc::RLIMIT_RTPRIO,
+    };
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the kernel writes one `rlimit`.
-    unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
+    unsafe { libc::getrlimit(resource, &raw mut limit) };
     usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX)
 }
 

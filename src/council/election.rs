@@ -328,7 +328,8 @@ impl Council {
     /// Rule 4: this node is elected, and proposes its replicated state again, as a version of the new term. The node
     /// claims to lead only when this version is committed.
     fn become_leader(&mut self, now: &Now) {
-        if self.attendance.may_have_missed_a_recovery(now.mono, &self.record.state.constants) {
+        let has_returned = self.has_returned(now.mono);
+        if has_returned {
             self.wait_for_news(now);
         }
         self.role = Role::Leader;
@@ -342,7 +343,9 @@ impl Council {
         let is_to_me = own.holder == self.settings.me.id;
         let own = if is_to_me { own.value.counted_from(now.mono) } else { Promise::NONE };
         self.leadership.start(now.mono, own, self.election.earlier_leases());
-        self.begin_end_check(now.mono, None);
+        if has_returned {
+            self.inquire(now.mono);
+        }
         self.peers.start_term();
         let keeps_joint = self.follows(Rule::InheritJoint);
         self.propose(now, &|state| {
@@ -408,6 +411,9 @@ impl Council {
             && self.is_durable()
             && now.mono.since(since) >= self.record.state.constants.change_timeout()
             && self.follows(Rule::DoubtLeader);
+        if known.is_none() {
+            self.inquiry.note_advance(now.mono);
+        }
         let heard_at = now.mono;
         self.election.follow(LastLeader { voter: leader, term, heard_at, since }, is_in_doubt);
         self.election.give_up();

@@ -5,18 +5,8 @@
 //!
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
-use super::local::EndCheck;
 use super::relation::origin;
 use super::{Council, Now, Record, Relation, Release, RemainingPromise, Term, relation};
-use crate::time::{Duration, Instant};
-
-/// An elected node waits at most this long until its driver knows whether the council has ended. The driver may get no
-/// answer.
-const END_CHECK_TIME: Duration = Duration::from_secs(10);
-const SHORTEST_END_CHECK: Duration = Duration::from_secs(2);
-
-/// Elected nodes that follow each other without a break share this time.
-const END_CHECKS_IN_A_ROW: Duration = Duration::from_secs(15);
 
 /// A council that has ended. Another one may be founded in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -124,61 +114,6 @@ impl Council {
         });
     }
 
-    /// Sets whether this node waits for its driver when it is elected after it has known no leader. The wait ends with
-    /// [`pass_end_check`](Self::pass_end_check), or after [`END_CHECK_TIME`].
-    pub(crate) const fn set_checks_end(&mut self, checks: bool) {
-        self.participation.checks_end = checks;
-    }
-
-    /// Call this when this node is elected, before it proposes a version. Call it again if the node may have been away
-    /// since then. The check ends by `deadline`, unless that leaves the driver less than [`SHORTEST_END_CHECK`].
-    pub(super) fn begin_end_check(&mut self, now: Instant, deadline: Option<Instant>) {
-        let constants = &self.record.state.constants;
-        let may_have_ended = self.attendance.may_have_missed_a_recovery(now, constants)
-            && !self.attendance.is_overtaking(now, constants);
-        if !self.participation.checks_end || !self.has_council() || !may_have_ended {
-            return;
-        }
-        // With a long lease, an ordinary successor gets here, too. It must not wait for another promise.
-        let delays_wait = self.attendance.has_been_absent_long(now, constants)
-            || self.is_in_new_generation()
-            || self.leadership.end_check().is_some_and(|earlier| earlier.delays_wait);
-        // If the store hangs, each of a row of elected nodes could fail before its check ends.
-        let of_row =
-            self.attendance.waiting_since(now, constants).map(|at| at + END_CHECKS_IN_A_ROW);
-        let until = deadline.into_iter().chain(of_row).fold(now + END_CHECK_TIME, Instant::min);
-        let until = until.max(now + SHORTEST_END_CHECK);
-        self.leadership.set_end_check(Some(EndCheck { since: now, until, delays_wait }));
-    }
-
-    /// The driver has found out that the council of this node has not ended, or has no more time for this.
-    pub(crate) fn pass_end_check(&mut self, now: &Now) {
-        if self.is_checking_end() {
-            self.delay_wait_for_end_check(now);
-            // The leader of an earlier council hears of this one only from now on.
-            self.wait_for_news(now);
-            self.leadership.set_end_check(None);
-        }
-    }
-
-    /// Other nodes hear of this leader only after its check. So until then, it begins its wait for leases in other
-    /// councils again and again.
-    pub(super) fn delay_wait_for_end_check(&mut self, now: &Now) {
-        if self.leadership.end_check().is_some_and(|check| check.delays_wait) {
-            self.wait_for_longest_promise(now);
-        }
-    }
-
-    /// Whether this node is elected, and waits until its driver knows whether the council has ended.
-    pub(crate) fn is_checking_end(&self) -> bool {
-        self.leadership.end_check().is_some()
-    }
-
-    /// Since when this elected node waits for its driver.
-    pub(crate) fn end_check_since(&self) -> Option<Instant> {
-        self.elected_at().and(self.leadership.end_check()).map(|check| check.since)
-    }
-
     /// Whether this node's council has ended, too, if the founding claim names this `ended` council, and `founder` as
     /// the founder of the next one.
     pub(crate) fn has_ended_with(&self, ended: &EndedCouncil, founder: u64) -> bool {
@@ -220,6 +155,7 @@ impl Record {
 mod tests {
     use super::*;
     use crate::council::{Configuration, Settings, Version, Voter};
+    use crate::time::Instant;
 
     /// The claim names an ended council with the origin 1, and a founder whose council has the origin 2. `recovered` =
     /// the node's council is a successor of the one that it was founded as.

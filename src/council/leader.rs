@@ -27,7 +27,7 @@ impl Council {
         match self.claim(now) {
             Ok(_) => self.attendance.note_leader(now.mono, constants),
             Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
-                self.attendance.note_waiting(now.mono, constants);
+                self.inquiry.note_waiting(now.mono);
             }
             Err(_) => {}
         }
@@ -220,7 +220,7 @@ impl Council {
             return self.step_down(now);
         }
         if self.leadership.end_check().is_some_and(|check| now.mono >= check.until) {
-            self.pass_end_check(now);
+            self.stop_waiting_for_claim(now);
         }
         self.advance_change(now);
         if now.mono >= self.leadership.heartbeat_at() {

@@ -1,5 +1,6 @@
 //! Which council a node belongs to, and what it does when it learns of another one.
 
+use super::local::OpenInquiry;
 use super::recovery::OtherPromise;
 use super::{
     Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
@@ -196,6 +197,7 @@ impl Council {
         self.participation.is_replaced = false;
         self.participation.has_removed_itself = false;
         self.other_promise = OtherPromise::NONE;
+        self.inquiry = OpenInquiry::NONE;
         self.election.set_earliest(Instant::ZERO);
         self.update_peers();
         self.restart_election_timeout(now);

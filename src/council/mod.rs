@@ -17,6 +17,7 @@
 //! - `transfer`: how a leader transfers its leadership; `confirm`: how a leader confirms that it still leads
 //! - `choice`: which members the leader makes voters
 //! - `founding`, `recovery`, `ended`, `membership`: how a council begins and ends, and how a node joins one
+//! - `inquiry`: how voters that were away find out whether their council still counts
 //! - `local`: the parts of a [`Council`]
 
 pub mod codec;
@@ -43,6 +44,7 @@ mod election;
 mod ended;
 mod founding;
 mod identity;
+mod inquiry;
 mod leader;
 mod membership;
 mod reconfigure;
@@ -60,6 +62,7 @@ pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, vot
 pub use configuration::{Configuration, Voter, Voters};
 pub use ended::EndedCouncil;
 pub(crate) use ended::{OF_CLAIMANT, cluster_of_claimant, is_of_other_claimant};
+pub use inquiry::Inquiry;
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub(crate) use local::Gossip;
@@ -85,8 +88,8 @@ use crate::address::Address;
 use crate::time::{Duration, Instant};
 use configuration::is_majority;
 use local::{
-    Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, Participation,
-    Peers, Replies, VoterChange,
+    Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
+    Participation, Peers, Replies, VoterChange,
 };
 use recovery::OtherPromise;
 
@@ -170,6 +173,7 @@ pub struct Council {
     replies: Replies,
     participation: Participation,
     attendance: Attendance,
+    inquiry: OpenInquiry,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -202,6 +206,7 @@ impl Council {
         replies: Replies::NONE,
         participation: Participation::FULL,
         attendance: Attendance::NONE,
+        inquiry: OpenInquiry::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,
@@ -245,6 +250,7 @@ impl Council {
     /// [`Refused`] tells why the message was refused.
     pub fn handle_message(&mut self, now: &Now, message: &Message) -> Result<(), Refused> {
         self.limit_promises(now);
+        self.update_inquiry(now);
         let me = self.settings.me.id;
         if me == NOBODY
             || message.to.id != me
@@ -258,6 +264,10 @@ impl Council {
         }
         self.check_cluster(now, message)?;
         self.peers.note_elsewhere(message.from.id, false);
+        if matches!(message.body, Body::Append(_) | Body::Ack(_)) {
+            // Voters of the first release take part in no inquiry.
+            self.note_touch(now.mono, message.from.id);
+        }
         match &message.body {
             Body::PreVote { id } => self.receive_pre_vote_request(now, message, *id),
             Body::PreVoted { granted, id } => self.receive_pre_vote(now, message, *granted, *id),
@@ -293,6 +303,7 @@ impl Council {
     /// Does what is due. It is harmless to call this early, late or twice.
     pub fn handle_timeout(&mut self, now: &Now) {
         self.limit_promises(now);
+        self.update_inquiry(now);
         match self.role {
             Role::Leader => self.handle_leader_timeout(now),
             _ if now.mono >= self.election.timeout_at() => self.start_pre_vote(now),
@@ -306,8 +317,9 @@ impl Council {
     /// The disk has the record that [`poll_persist`](Self::poll_persist) returned with the number `change`.
     pub fn handle_persisted(&mut self, now: &Now, change: u64) {
         self.limit_promises(now);
+        self.update_inquiry(now);
         self.record.confirm(change);
-        self.attendance.note_write(now.mono, &self.record.state.constants);
+        self.attendance.note_write(now.mono);
         if self.is_durable() {
             self.resume_election_timeout(now);
             self.count_votes(now);
@@ -320,6 +332,7 @@ impl Council {
     pub fn handle_disruption(&mut self, now: &Now) {
         self.step_down(now);
         self.attendance = Attendance::after_disruption(now.mono);
+        self.inquiry = OpenInquiry::NONE;
         self.assume_longest_promise(now);
     }
 

@@ -1,6 +1,6 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::local::{FAILURE_TIME, NEWS_MS, shortest_recovery, usual_promise};
+use super::local::{FAILURE_TIME, NEWS_MS, OpenInquiry, shortest_recovery, usual_promise};
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
@@ -16,9 +16,8 @@ const PROMISE_MS_MIN: u32 = 1_500;
 /// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
 const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
 
-/// See [`Node::wait_for_seeds`](crate::Node::wait_for_seeds).
-const LONGEST_SEED_WAIT: Duration = Duration::from_secs(15);
-const SHORTEST_SEED_WAIT: Duration = Duration::from_secs(2);
+/// For the longest promise and this time after its election, a node waits for predecessors that it hears of.
+const PREDECESSOR_TIME: Duration = Duration::from_secs(15);
 
 /// If a new leader still lacks a quorum this long after its own write, it may have been cut off meanwhile.
 const PROMPT_COMMIT: Duration = Duration::from_millis(500);
@@ -124,11 +123,13 @@ impl Council {
     /// later generation than those of both councils. So its council becomes the successor of the other one.
     pub(crate) fn overtake(&mut self, now: &Now, other: Term) {
         let greatest = self.record.term.max(other).greatest_parts(self.greatest_announced);
-        let later = greatest.recovered(self.least_term);
-        if let Some(later) = later.filter(|_| self.check_may_propose(now).is_ok()) {
-            self.attendance.note_overtaking(now.mono);
+        let Some(later) = greatest.recovered(self.least_term) else { return };
+        if self.check_may_propose(now).is_ok() {
             self.enter_term(now, later);
             self.start_election(now);
+        } else if self.is_about_to_lead(now) {
+            // Until this node can start that election, its token is lower than those of the other council.
+            self.wait_for_longest_promise(now);
         }
     }
 
@@ -145,9 +146,7 @@ impl Council {
             self.wait_for_longest_promise(now);
         }
         if is_first_commit && self.may_have_missed_news(now.mono) {
-            // Slow disks get here, too. If the store hangs, their time and that of the check must not add up.
-            let pending = self.leadership.end_check().map(|check| check.until);
-            self.begin_end_check(now.mono, pending.filter(|until| *until > now.mono));
+            self.inquire(now.mono);
             self.wait_for_news(now);
         }
     }
@@ -162,7 +161,7 @@ impl Council {
         // If an earlier elected node has begun the wait, the votes have passed on the rest of it.
         may_be_successor
             && self.attendance.has_been_absent_long(now, constants)
-            && self.attendance.waiting_since(now, constants).is_none()
+            && !self.inquiry.has_waiting_node()
     }
 
     /// Whether this node knows of no commit in the generation of its term.
@@ -191,13 +190,14 @@ impl Council {
             && now.mono + constants.lease() >= lease_end() + shortest_recovery(constants)
         {
             self.attendance.await_news(now.mono + NEWS_TIME);
-            self.begin_end_check(now.mono, None);
+            self.inquire(now.mono);
         }
     }
 
     /// Call this for a heartbeat of a leader that no longer waits. If this node has been away, it may have been paused,
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
+        self.inquiry = OpenInquiry::NONE;
         let constants = self.record.state.constants;
         if self.attendance.has_just_returned(now.mono, &constants) {
             self.wait_for_news(now);
@@ -224,22 +224,15 @@ impl Council {
         matches!(self.claim(now), Err(NoClaim::NotCommitted | NoClaim::Waiting))
     }
 
-    /// When this node was elected, if it has been away before, and does not lead yet.
-    pub(crate) fn returned_at(&self, now: &Now) -> Option<Instant> {
-        self.elected_at()
-            .filter(|at| self.attendance.news_until() > *at && self.is_about_to_lead(now))
-    }
-
-    /// See [`Node::wait_for_seeds`](crate::Node::wait_for_seeds).
-    pub(crate) fn wait_for_seeds(&mut self, now: &Now) {
-        let Some(elected_at) = self.returned_at(now) else { return };
-        let constants = &self.record.state.constants;
-        let row = self.attendance.waiting_since(now.mono, constants).unwrap_or(elected_at);
-        // A node that overtakes another council has waited for its seeds before this election.
-        let has_time = now.mono.since(row.min(elected_at)) < LONGEST_SEED_WAIT
-            && !self.attendance.is_overtaking(elected_at, constants);
-        if has_time || now.mono.since(elected_at) < SHORTEST_SEED_WAIT {
-            self.wait_for_news(now);
+    /// A voter of a predecessor has told this node of a leader there. A client may still rely on that leader, so an
+    /// elected node that does not lead yet begins its wait for the longest promise again. It does so for a limited time,
+    /// because the voter may be unable to hear of this council.
+    pub(crate) fn wait_for_predecessor(&mut self, now: &Now) {
+        let limit = self.record.state.constants.promise() + PREDECESSOR_TIME;
+        if self.elected_at().is_some_and(|at| now.mono.since(at) < limit)
+            && self.is_about_to_lead(now)
+        {
+            self.wait_for_longest_promise(now);
         }
     }
 

@@ -89,7 +89,7 @@ impl Council {
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.note_leading(now);
         } else if self.committed.term == message.term {
-            self.attendance.note_waiting(now.mono, &self.record.state.constants);
+            self.inquiry.note_waiting(now.mono);
         }
         self.record_promise(now, message, append, is_new);
         let is_unfit = self.participation.has_stalled_disk || !self.may_vote(now);

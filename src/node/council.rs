@@ -96,22 +96,6 @@ impl<const N: usize> Node<N> {
         waits.then(|| self.protocols.swim.silent_seeds())
     }
 
-    /// When this node was elected, if it does not lead yet, and has restarted or known no leader for a while before.
-    /// An operator may have recovered the council by force meanwhile, on nodes that this one does not know. So the
-    /// driver should look for seeds again, and call [`wait_for_seeds`](Self::wait_for_seeds) until it has them.
-    #[must_use]
-    pub fn returned_at(&self, now: Instant) -> Option<Instant> {
-        self.protocols.council.returned_at(&self.protocols.clocks(now))
-    }
-
-    /// Keeps a node that [has returned](Self::returned_at) from leading for another 1.5 s. Has no effect 15 s after the
-    /// election, so that the cluster gets a leader even if the driver never finds its seeds. Elected nodes that follow
-    /// each other without a break share these 15 s, but each gets at least 2 s.
-    pub fn wait_for_seeds(&mut self, now: Instant) {
-        let clocks = self.protocols.clocks(now);
-        self.protocols.council.wait_for_seeds(&clocks);
-    }
-
     /// Two live members with the same id, this node first if it is one of them. Neither votes while they share the id.
     #[must_use]
     pub fn id_conflict(&self) -> Option<[Address; 2]> {

@@ -120,14 +120,14 @@ impl<const N: usize> Node<N> {
         council.ended().filter(|_| is_over)
     }
 
-    /// Sets whether the driver can read the founding claim. With `true`, a node that has known no leader for a while
-    /// waits for its driver when it is elected, because its council may have ended meanwhile. It leads only after
-    /// [`pass_end_check`](Self::pass_end_check), or after 10 s.
+    /// Sets whether the driver can read the founding claim. With `true`, a voter needs the claim in each
+    /// [inquiry](Self::inquires_since), because its council may have ended. An elected node leads only after
+    /// [`pass_end_check`](Self::pass_end_check), or after 10 s, or 15 s after the start of the inquiry.
     pub const fn set_checks_end(&mut self, checks: bool) {
         self.protocols.council.set_checks_end(checks);
     }
 
-    /// Call this when the driver has read the founding claim after the election of this node, and has called
+    /// Call this when the driver has read the founding claim for [`end_check_since`](Self::end_check_since), and has called
     /// [`note_ended_council`](Self::note_ended_council) if the claim names an ended council. Do not call this if
     /// [`handle_claimed_founder`](Self::handle_claimed_founder) has returned `false`: the node then waits for 10 s.
     pub fn pass_end_check(&mut self, now: Instant) {
@@ -136,7 +136,7 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
-    /// Since when this elected node waits for its driver: see [`set_checks_end`](Self::set_checks_end). Only a check
+    /// Since when this voter needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
     /// that begins at this instant or later counts.
     #[must_use]
     pub fn end_check_since(&self) -> Option<Instant> {
@@ -154,8 +154,8 @@ impl<const N: usize> Node<N> {
     ///
     /// - This node belongs to any other council.
     /// - It already knows of this end or a later one.
-    /// - It has a leader. But if a member belongs to an [unrelated council](Self::other_council), that one replaces the
-    ///   ended council.
+    /// - It has a leader, and no [inquiry](Self::inquires_since) is open. But if a member belongs to an [unrelated
+    ///   council](Self::other_council), that one replaces the ended council.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;
@@ -166,6 +166,7 @@ impl<const N: usize> Node<N> {
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| known.term >= ended.term);
         let has_leader = announcements.known_leader(protocols, now).is_some()
+            && council.inquires_since().is_none()
             && announcements.unrelated_council(protocols, now).is_none();
         let forgets = !is_other && !is_known && !has_leader;
         if forgets {

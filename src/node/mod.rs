@@ -6,6 +6,7 @@
 //!
 //! - `protocols`: membership, the council, and their clocks
 //! - `announcements`: how all members learn of the leader
+//! - `inquiry`: how the members help a node that is elected after an absence
 //! - [`requests`]: requests to the leader
 //! - `parts`: what a driver can add to a node: `locks` and `messages`
 //! - `tasks`: periodic work for the council, in `founding`, `seed_wait`, `voters` and `shutdown`
@@ -16,7 +17,7 @@
 //! - `recovery`: what to do when too few voters remain
 //! - `reports`, `id_conflicts`: events about the council
 //!
-//! The other methods of [`Node`] are in `membership`, `council`, `ending`, `keys`, `locks` and `messages`.
+//! The other methods of [`Node`] are in `membership`, `council`, `ending`, `inquiry`, `keys`, `locks` and `messages`.
 
 mod announcements;
 mod clock;
@@ -25,6 +26,7 @@ mod deprecated;
 mod ending;
 mod founding;
 mod id_conflicts;
+mod inquiry;
 mod keys;
 mod leadership;
 mod locks;
@@ -62,6 +64,7 @@ use clock::Reading;
 pub use deprecated::{Beacon, Seen, ask};
 pub use founding::FoundError;
 use id_conflicts::IdConflicts;
+use inquiry::InquiryRounds;
 pub use leadership::{Leadership, Validity, VoterStatus};
 pub use locks::WithLocks;
 pub use messages::WithMessages;
@@ -95,6 +98,7 @@ pub struct Node<const N: usize> {
     now: Instant,
     protocols: Protocols<N>,
     announcements: Announcements,
+    inquiry_rounds: InquiryRounds,
     requests: Requests,
     answers: Answers,
     tasks: Tasks,
@@ -119,6 +123,7 @@ impl<const N: usize> Node<N> {
         now: Instant::ZERO,
         protocols: Protocols::EMPTY,
         announcements: Announcements::NONE,
+        inquiry_rounds: InquiryRounds::NONE,
         requests: Requests::NONE,
         answers: Answers::NONE,
         tasks: Tasks::EMPTY,
@@ -153,6 +158,7 @@ impl<const N: usize> Node<N> {
             self.protocols.council.leave_council(&self.protocols.clocks(now));
         }
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
+        self.inquiry_rounds = InquiryRounds::NONE;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
         let after = Duration::from_millis(config.eligible_after_ms.into());
@@ -265,6 +271,7 @@ impl<const N: usize> Node<N> {
         let council = self.protocols.council.poll_timeout().unwrap_or(Instant::FAR_FUTURE);
         let parts = self.tasks.poll_timeout().min(self.requests.poll_timeout());
         let parts = parts.min(self.announcements.poll_timeout()).min(self.lease_check_at);
+        let parts = parts.min(self.inquiry_rounds.poll_timeout(&self.protocols));
         Some(membership.min(council).min(parts))
     }
 
@@ -408,6 +415,9 @@ impl<const N: usize> Node<N> {
                 self.handle_answer(now, from, token, answer);
                 true
             }
+            kind::INQUIRY => section.inquiry().is_some_and(|told| {
+                self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, &told)
+            }),
             _ => self.handle_message(now, from, section),
         }
     }
@@ -525,6 +535,7 @@ impl<const N: usize> Node<N> {
             // The requests that have just run may have caused a message.
             || has_run && self.encode_message(now, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
+            || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

@@ -17,6 +17,7 @@ mod broken_links;
 mod distant_voters;
 mod failed_disks;
 mod founders;
+mod inquiries;
 mod known_leader;
 mod last_node;
 mod leases_elsewhere;

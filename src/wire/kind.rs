@@ -48,6 +48,8 @@ pub const ANSWER: u8 = 40;
 /// Council: sent with an [`ASK`] that changes the constants. Contains the constants that the sender knows. If these are
 /// outdated, the leader changes nothing.
 pub const CHANGE_FROM: u8 = 41;
+/// Council: the sender takes part in an inquiry, because a node was elected after an absence.
+pub const INQUIRY: u8 = 42;
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -76,7 +78,7 @@ pub const MESSAGE_ACK: u8 = 59;
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=CHANGE_FROM;
+pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=INQUIRY;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

@@ -2,7 +2,7 @@
 //! and random ones.
 
 use midge::Address;
-use midge::council::{Constants, NOBODY};
+use midge::council::{Constants, Inquiry, NOBODY};
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
 use midge::node::requests::{Answered, LeaderRequest, Outcome};
@@ -13,6 +13,9 @@ use crate::model::{OwnedSection, RECEIVER, SENDER};
 
 /// The token of a request. The answer has the same token. This is not a fencing token.
 const TOKEN: [u8; 4] = [0x11, 0x12, 0x13, 0x14];
+
+const INQUIRY: Inquiry =
+    Inquiry { cluster: 7 << 32, from: 9, age_ms: 1_250, is_elected: true, is_seeking: false };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
 pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
@@ -69,6 +72,16 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
         ("ask_transfer", ask(LeaderRequest::Transfer { to: C })),
         ("ask_change", ask(LeaderRequest::Change(constants))),
         ("change_from", OwnedSection::ChangeFrom(Constants::DEFAULT)),
+        ("inquiry", OwnedSection::Inquiry(INQUIRY)),
+        (
+            "inquiry_seeking",
+            OwnedSection::Inquiry(Inquiry {
+                cluster: 0,
+                is_elected: false,
+                is_seeking: true,
+                ..INQUIRY
+            }),
+        ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -135,5 +148,10 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
+        (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool)>()).prop_map(
+            |(cluster, from, (age_ms, is_elected, is_seeking))| {
+                OwnedSection::Inquiry(Inquiry { cluster, from, age_ms, is_elected, is_seeking })
+            }
+        ),
     ]
 }

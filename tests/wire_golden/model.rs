@@ -68,6 +68,7 @@ pub(crate) enum OwnedSection {
     Ask([u8; 4], LeaderRequest),
     Answer([u8; 4], Answered),
     ChangeFrom(Constants),
+    Inquiry(council::Inquiry),
     Unknown(u8, Vec<u8>),
 }
 
@@ -99,6 +100,7 @@ impl OwnedSection {
             Self::Ask(..) => kind::ASK,
             Self::Answer(..) => kind::ANSWER,
             Self::ChangeFrom(_) => kind::CHANGE_FROM,
+            Self::Inquiry(_) => kind::INQUIRY,
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -136,7 +138,8 @@ impl OwnedSection {
         let ask = section.ask().map(|(Token(token), ask)| Self::Ask(token, ask));
         let answer = section.answer().map(|(Token(token), answer)| Self::Answer(token, answer));
         let from = section.change_from().map(Self::ChangeFrom);
-        let mut results = [message, beacon, ask, answer, from].into_iter().flatten();
+        let inquiry = section.inquiry().map(Self::Inquiry);
+        let mut results = [message, beacon, ask, answer, from, inquiry].into_iter().flatten();
         let decoded = results.next();
         assert_eq!(results.next(), None, "two decoders accept one section");
         decoded
@@ -178,6 +181,7 @@ impl OwnedSection {
             Self::Ask(token, ask) => leader::encode_ask(Token(*token), ask, builder),
             Self::Answer(token, answer) => leader::encode_answer(Token(*token), answer, builder),
             Self::ChangeFrom(from) => leader::encode_change_from(from, builder),
+            Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }

@@ -101,8 +101,8 @@ pub(crate) struct Driver<'s, E> {
     pub(super) leaves_on_sigterm: bool,
     pub(super) asked: Asked,
     pub(super) claim_log: ClaimLog,
-    /// The last value of [`Node::returned_at`].
-    pub(super) returned_at: Instant,
+    /// The last value of [`Node::inquires_since`].
+    pub(super) inquires_since: Instant,
     /// The node has left or stopped. The agent only waits for its programs to end.
     pub(super) has_stopped: bool,
     /// The log has a warning about a member that cannot read the whole name or all tags of this node.
@@ -353,8 +353,8 @@ impl<E: Embedder> Driver<'_, E> {
     fn join(&mut self) -> Result<(), StartError> {
         let awaits_founders = self.voting.awaits_founders();
         let now = os::now();
-        let returned_at = self.node.returned_at(now);
-        if returned_at.is_some_and(|at| core::mem::replace(&mut self.returned_at, at) != at) {
+        let inquires_since = self.node.inquires_since();
+        if inquires_since.is_some_and(|at| core::mem::replace(&mut self.inquires_since, at) != at) {
             // The sources may name a cluster that has replaced this node's own while the node was away.
             self.joining.start_over(now);
             self.children.ask_for_seeds_again(now);
@@ -365,7 +365,7 @@ impl<E: Embedder> Driver<'_, E> {
             is_in_a_hurry(now, self.node) && (self.joining.awaits_seeds() || awaits_command());
         // A slow run of the command is no failure yet.
         let is_slow = |at| awaits_command() && self.children.seeks_seeds_since(at + HURRY_TIME);
-        if is_failing || returned_at.is_some_and(is_slow) {
+        if is_failing || inquires_since.is_some_and(is_slow) {
             self.node.wait_for_seeds(now);
         }
         if let Some(address) = self.joining.choose_better_address(self.node) {

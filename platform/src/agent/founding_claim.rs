@@ -105,8 +105,8 @@ pub(super) struct FoundingClaim {
     leaves_as_founder: bool,
     /// Since when this node has known a council, or has heard of one from a member that remembers it, but no leader.
     leaderless_since: Option<Instant>,
-    /// This node is elected, and has to read the claim before it leads.
-    is_elected: bool,
+    /// This node is a voter in an inquiry, and has to read the claim before a node leads.
+    is_awaited: bool,
     doubts: Doubts,
 }
 
@@ -131,7 +131,7 @@ impl FoundingClaim {
             has_begun: false,
             leaves_as_founder: false,
             leaderless_since: None,
-            is_elected: false,
+            is_awaited: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
         }
     }
@@ -139,7 +139,7 @@ impl FoundingClaim {
     /// Whether this node is giving the claim back, or has to read it before it leads or leaves. Meanwhile, the agent
     /// starts no program that could delay `--bootstrap-cmd`.
     pub(super) const fn is_urgent(&self) -> bool {
-        self.is_elected
+        self.is_awaited
             || self.leaves_as_founder && self.has_begun
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
     }
@@ -176,7 +176,7 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: 0, ended });
                 Due::Now(Run { kind: END, new_entry, replaces: self.entry })
             }
-            Step::None if self.is_elected => Due::Now(match node.council().claimant() {
+            Step::None if self.is_awaited => Due::Now(match node.council().claimant() {
                 // Without a claim, a new node that reaches nobody would found a second cluster.
                 Some(founder) => {
                     let new_entry = Some(Entry { founder, ended: None });
@@ -331,20 +331,21 @@ impl FoundingClaim {
                 true
             }
         };
-        // Only a program that started after the election knows whether the council had ended by then. If the claim is
+        // Only a program that started during the inquiry knows whether the council had ended by then. If the claim is
         // that of another council, this node waits for as long as it can, because it may soon hear of that council.
         if is_of_council && node.end_check_since().is_some_and(|since| read_at >= since) {
             node.pass_end_check(now);
-            self.is_elected = false;
+            self.is_awaited = false;
         }
     }
 
     /// Checks whether the council of this node may have ended. Returns `true` if this has changed, so that the program
     /// has to run at once.
     fn update_doubts<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> bool {
-        let is_elected = node.end_check_since().is_some();
-        let was_elected = core::mem::replace(&mut self.is_elected, is_elected);
-        if was_elected && !is_elected && node.council().role() == Role::Leader {
+        let is_awaited = node.end_check_since().is_some();
+        let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
+        let leads = node.leader(now, None).leader == Some(node.status().own.address);
+        if was_awaited && !is_awaited && leads {
             let note = "--bootstrap-cmd has not read the claim in time, or the claim is that of another cluster. This node leads now, even if its cluster has ended";
             say(Level::Warn, format_args!("bootstrap_claim=unknown note=\"{note}\""));
         }
@@ -355,7 +356,7 @@ impl FoundingClaim {
         let before = core::mem::replace(&mut self.doubts, doubts);
         doubts.lacks_leader && !before.lacks_leader
             || doubts.hears_other && !before.hears_other
-            || is_elected && !was_elected
+            || is_awaited && !was_awaited
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.

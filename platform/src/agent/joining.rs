@@ -453,7 +453,7 @@ impl<'s> Joining<'s> {
             || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
     }
 
-    /// Call this when the node is elected after an absence. All that it knows of its seeds may be out of date.
+    /// Call this when the node joins an inquiry. All that it knows of its seeds may be out of date.
     pub(super) fn start_over(&mut self, now: Instant) {
         self.lookup.start_over(self.seeds, self.spares);
         self.lookup.refresh();
@@ -490,7 +490,7 @@ pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool
     node.knows_council() && node.leader(now, None).leader.is_none()
 }
 
-/// Whether the node is elected, and waits for present seeds before it leads. It waits for a few seconds only.
+/// Whether an inquiry has just begun, so that an elected node waits for the seeds of this one even if their source fails.
 pub(super) fn is_in_a_hurry<const N: usize>(now: Instant, node: &Node<N>) -> bool {
-    node.returned_at(now).is_some_and(|at| now.since(at) < HURRY_TIME)
+    node.inquires_since().is_some_and(|at| now.since(at) < HURRY_TIME)
 }

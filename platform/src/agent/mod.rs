@@ -180,7 +180,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
         embedder,
         leaves_on_sigterm,
         asked: Asked::default(),
-        returned_at: Instant::ZERO,
+        inquires_since: Instant::ZERO,
         claim_log: ClaimLog::EMPTY,
         has_stopped: false,
         has_warned_of_truncated_name: false,

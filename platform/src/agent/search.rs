@@ -18,8 +18,7 @@ const SLOW_STEP: Duration = Duration::from_millis(50);
 /// A search lasts this much longer than its last hello, so that the answer can arrive.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// An elected node repeats its hellos for this long after a search, because some may have been lost. It waits this long
-/// for news anyway.
+/// In an inquiry, a node repeats its hellos for this long after a search, because some may have been lost.
 const REPEAT_TIME: Duration = Duration::from_millis(1_500);
 
 /// The longest pause after a node's first search, and after that of an elected node. It doubles with each search.
@@ -38,7 +37,7 @@ pub(super) enum Need {
     /// The node follows a leader, and has no vote.
     None,
     /// The node finishes its search, but begins no other one. It has met members, but none that knows a council. Or it
-    /// is a voter that follows an elected node, which may lack the addresses of a recovered council.
+    /// is a voter, or takes part in an inquiry: the elected node may lack the addresses of a recovered council.
     Once,
     /// The node leads. A part of the cluster may be cut off, or new.
     Leader,
@@ -57,7 +56,10 @@ impl Need {
             Self::Leader
         } else if lacks_leader || is_alone(&node.status()) {
             Self::Member
-        } else if node.knows_council() && !node.council().has_vote() {
+        } else if node.knows_council()
+            && !node.council().has_vote()
+            && node.inquires_since().is_none()
+        {
             Self::None
         } else {
             Self::Once
@@ -96,7 +98,7 @@ pub(super) struct Search {
     longest_pause: Duration,
     /// Since when the need has been [`Need::Urgent`].
     urgent_since: Option<Instant>,
-    /// How many of its seeds a voter has asked in this search. The node itself needs many seconds for all of them.
+    /// How many of its seeds this node has asked in this search. The node itself needs many seconds for all of them.
     asked_seeds: usize,
     next_step: Instant,
     /// Until when the answer to the last hello may arrive.
@@ -165,11 +167,11 @@ impl Search {
             self.pause_since = now;
             node.wait_for_seeds(now);
         }
-        let repeats = self.hellos > 0
-            && now < self.pause_since + REPEAT_TIME
-            && node.returned_at(now).is_some();
+        let inquires = node.inquires_since().is_some();
+        let repeats = inquires && self.hellos > 0 && now < self.pause_since + REPEAT_TIME;
         let next_seed = node.seeds().get(self.asked_seeds).copied();
-        let next_seed = next_seed.filter(|_| node.council().has_vote() && !self.is_over);
+        let next_seed =
+            next_seed.filter(|_| (inquires || node.council().has_vote()) && !self.is_over);
         let goes_on = has_work || repeats || next_seed.is_some();
         if goes_on && now >= self.next_step {
             let mut ask = |address| {

@@ -220,8 +220,9 @@ impl<const N: usize> Summary<'_, N> {
             let seconds = at.since(self.now.mono).as_millis() / 1_000 + 1;
             let reads_claim = self.node.end_check_since().is_some();
             let what = if reads_claim { "--bootstrap-cmd" } else { "earlier leases to expire" };
-            let has_returned = self.node.returned_at(self.now.mono).is_some();
-            let seeds = if has_returned { ", and until it has asked its seeds" } else { "" };
+            let has_returned = self.node.inquires_since().is_some();
+            let seeds =
+                if has_returned { ", and until the members have asked their seeds" } else { "" };
             return write!(f, "waits for {what}, for {seconds} s at most{seeds}");
         }
         f.write_str(match council.claim(&self.now) {

@@ -30,7 +30,7 @@ impl Priority {
         let former = Self::read();
         // With `CONFIG_RT_GROUP_SCHED`, a real-time process keeps others from enabling the CPU controller of cgroups.
         // So even root needs a limit that allows this priority.
-        let wants_real_time = real_time_limit() > 0;
+        let wants_real_time = os::limit(os::Resource::RealTimePriority) > 0;
         let is_real_time = matches!(former.policy, libc::SCHED_FIFO | libc::SCHED_RR);
         // A filter may kill a process that changes its priority, as `SystemCallFilter=~@resources` of systemd does.
         // The kernel logs such a death, so midge tries only if the user has asked for a real-time priority.
@@ -105,14 +105,6 @@ impl Priority {
                 .map(drop)
         }
     }
-}
-
-/// The value of `ulimit -r`.
-fn real_time_limit() -> libc::rlim_t {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the kernel writes one `rlimit`.
-    unsafe { libc::getrlimit(libc::RLIMIT_RTPRIO, &raw mut limit) };
-    limit.rlim_cur
 }
 
 fn has_system_call_filter() -> bool {

@@ -283,6 +283,19 @@ fn elected_node_waits_for_a_slow_run_of_the_command() {
 }
 
 #[test]
+fn elected_node_waits_for_the_command_of_a_member_without_a_vote() {
+    let (directory, other) = (Directory::new(), Agent::start(&Options::default()));
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    let script = directory.path("script");
+    fs::write(&script, format!("echo {}", council.agents[0].addr())).unwrap();
+    council.join(vec![voter(&[&format!("--join-cmd=sh {}", script.display())])]);
+    council.leader_after(0);
+    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
+    let change = || fs::write(&script, format!("sleep 4; echo {}", other.addr())).unwrap();
+    council.assert_meets_a_member_before_it_leads(change);
+}
+
+#[test]
 fn hook_that_hangs_does_not_delay_the_command() {
     ReturningVoter::start(&["--on-event=sleep 100"]).meets_the_other_agent_before_it_leads("");
 }

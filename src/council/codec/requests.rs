@@ -1,11 +1,12 @@
-//! Encodes and decodes the council announcement (*beacon*), requests to the leader (*ask*), and its answers.
-//! `docs/wire.md` has their bytes (1.9) and rules (2.12 and 2.13).
+//! Encodes and decodes the council announcement (*beacon*), requests to the leader (*ask*), its answers, and inquiries.
+//! `docs/wire.md` has their bytes (1.9) and rules (2.12, 2.13 and 2.16).
 
 use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, Constants, LeaderRequest, Outcome, PROMISE_MS_MAX, Term,
+    Announcement, Answered, Constants, Inquiry, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX,
+    Term,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -18,6 +19,10 @@ mod tests;
 const CONFIRM: u8 = 0;
 const TRANSFER: u8 = 1;
 const CHANGE: u8 = 2;
+
+// The flags of an inquiry; the other bits are 0.
+const ELECTED: u8 = 1;
+const SEEKING: u8 = 2;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -46,6 +51,12 @@ impl PartSection<'_> {
     pub fn change_from(&self) -> Option<Constants> {
         self.read_as(kind::CHANGE_FROM, read_constants)
     }
+
+    /// What the sender tells of its inquiry; `None` if the section has no inquiry.
+    #[must_use]
+    pub fn inquiry(&self) -> Option<Inquiry> {
+        self.read_as(kind::INQUIRY, read_inquiry)
+    }
 }
 
 /// Reads a section to check whether it is valid. If not, [`Reader::failure`] then says why.
@@ -54,6 +65,7 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::BEACON => read_beacon(r, &mut Announcement::NONE.clone()),
         kind::ASK => drop((r.token(), read_ask(r))),
         kind::ANSWER => drop((r.token(), read_answer(r))),
+        kind::INQUIRY => drop(read_inquiry(r)),
         _ => drop(read_constants(r)),
     }
 }
@@ -98,6 +110,15 @@ fn read_answer(r: &mut Reader<'_>) -> Answered {
         term: read_term(r),
         constants: read_constants(r),
     }
+}
+
+fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
+    let (cluster, from) = (r.u64(), r.u64());
+    r.check(from != NOBODY);
+    let (age_ms, flags) = (r.varint(), r.byte());
+    let (is_elected, is_seeking) = (flags & ELECTED != 0, flags & SEEKING != 0);
+    r.check(flags & !(ELECTED | SEEKING) == 0 && (cluster != 0 || !is_elected));
+    Inquiry { cluster, from, age_ms, is_elected, is_seeking }
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -152,6 +173,17 @@ pub fn encode_answer(Token(token): Token, answer: &Answered, builder: &mut Build
 pub fn encode_change_from(from: &Constants, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::CHANGE_FROM, |b| {
         put_constants(b, from);
+        true
+    })
+}
+
+/// Appends an inquiry, or returns `false` if there is no room.
+pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::INQUIRY, |b| {
+        let flag = |is_set, bit| if is_set { bit } else { 0 };
+        put_ids(b, [inquiry.cluster, inquiry.from]);
+        b.put_varint(inquiry.age_ms);
+        b.put(&[flag(inquiry.is_elected, ELECTED) | flag(inquiry.is_seeking, SEEKING)]);
         true
     })
 }

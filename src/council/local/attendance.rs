@@ -21,7 +21,7 @@ fn known_promise(constants: &Constants) -> Duration {
 
 /// The longest promise of a council in which neither an operator nor another council has raised it.
 pub(crate) fn usual_promise(constants: &Constants) -> Duration {
-    constants.lease().scale(3, 2)
+    Constants::of_lease(constants.lease_ms).promise()
 }
 
 /// How long the leader of a recovered council waits at least.
@@ -42,11 +42,6 @@ pub(crate) struct Attendance {
     news_until: Instant,
     /// When the disk last finished a write.
     written_at: Instant,
-    /// When this node, as an elected one, last started an election to overtake another council.
-    overtook_at: Option<Instant>,
-    /// The first and the last heartbeat of a *row*: elected nodes that have committed, but still wait, and follow each
-    /// other without a break.
-    waiting: Option<(Instant, Instant)>,
 }
 
 impl Attendance {
@@ -56,8 +51,6 @@ impl Attendance {
         disrupted_at: None,
         news_until: Instant::ZERO,
         written_at: Instant::ZERO,
-        overtook_at: None,
-        waiting: None,
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
@@ -78,42 +71,15 @@ impl Attendance {
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
             (self.present_at, self.has_known_leader) = (Some(now), true);
-            self.waiting = None;
         }
     }
 
-    /// Notes a heartbeat of an elected node that has committed a version, but still waits.
-    pub(crate) fn note_waiting(&mut self, now: Instant, constants: &Constants) {
-        let run = self.waiting.filter(|(_, last)| now.since(*last) < shortest_recovery(constants));
-        self.waiting = Some((run.map_or(now, |(first, _)| first), now));
-    }
-
-    /// Since when elected nodes have waited without a break. Heartbeats from a socket arrive at once, and do not count.
-    pub(crate) fn waiting_since(&self, now: Instant, constants: &Constants) -> Option<Instant> {
-        let (first, last) = self.waiting?;
-        (last.since(first) >= FAILURE_TIME && now.since(last) < shortest_recovery(constants))
-            .then_some(first)
-    }
-
-    /// A write during a row of elected nodes belongs to the next election, so the row goes on.
-    pub(crate) fn note_write(&mut self, now: Instant, constants: &Constants) {
-        if self.waiting_since(now, constants).is_some() {
-            self.note_waiting(now, constants);
-        }
+    pub(crate) const fn note_write(&mut self, now: Instant) {
         self.written_at = now;
     }
 
     pub(crate) const fn written_at(&self) -> Instant {
         self.written_at
-    }
-
-    pub(crate) const fn note_overtaking(&mut self, now: Instant) {
-        self.overtook_at = Some(now);
-    }
-
-    /// Whether this node gave up an election that it had won a moment ago, only to get a later generation.
-    pub(crate) fn is_overtaking(&self, now: Instant, constants: &Constants) -> bool {
-        self.overtook_at.is_some_and(|at| now.since(at) < shortest_recovery(constants))
     }
 
     pub(crate) const fn await_news(&mut self, until: Instant) {

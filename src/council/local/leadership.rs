@@ -47,8 +47,6 @@ pub(crate) struct Leadership {
 /// An elected node does not claim to lead before its driver has checked that the council has not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct EndCheck {
-    /// Only a check that the driver begins at this instant or later counts.
-    pub(crate) since: Instant,
     /// The node waits for its driver until this instant at most.
     pub(crate) until: Instant,
     /// Another council may have a leader, so the wait for the longest promise begins only after the check.
@@ -67,7 +65,7 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         transfer: None,
-        end_check: EndCheck { since: Instant::ZERO, until: Instant::ZERO, delays_wait: false },
+        end_check: EndCheck { until: Instant::ZERO, delays_wait: false },
         is_checking_end: false,
     };
 

@@ -3,6 +3,7 @@
 mod attendance;
 mod durable;
 mod election;
+mod inquiry;
 mod leadership;
 mod participation;
 mod peers;
@@ -13,6 +14,7 @@ mod voter_change;
 pub(super) use attendance::{Attendance, FAILURE_TIME, NEWS_MS, shortest_recovery, usual_promise};
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
+pub(super) use inquiry::OpenInquiry;
 pub(super) use leadership::{EndCheck, Leadership, Transfer};
 pub(super) use participation::Participation;
 pub(crate) use peers::Gossip;

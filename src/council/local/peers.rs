@@ -34,6 +34,8 @@ pub(crate) struct Peer {
     pub(crate) is_silent: bool,
     /// It belongs to another council.
     pub(crate) is_elsewhere: bool,
+    /// During an inquiry: this node has heard from it since it last heard from a quorum.
+    pub(crate) is_in_touch: bool,
     /// When it answered last.
     pub(crate) heard_at: Instant,
 }
@@ -74,6 +76,7 @@ impl Peer {
             gossip: Gossip { seems_dead: false, lacks_locks: false },
             is_silent: false,
             is_elsewhere: false,
+            is_in_touch: false,
             heard_at: Instant::ZERO,
         }
     }
@@ -153,6 +156,16 @@ impl Peers {
         if let Some(peer) = self.get_mut(id) {
             peer.is_elsewhere = is_elsewhere;
         }
+    }
+
+    pub(crate) fn note_touch(&mut self, id: u64) {
+        if let Some(peer) = self.get_mut(id) {
+            peer.is_in_touch = true;
+        }
+    }
+
+    pub(crate) fn clear_touches(&mut self) {
+        self.peers.iter_mut().for_each(|peer| peer.is_in_touch = false);
     }
 
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.

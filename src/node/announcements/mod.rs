@@ -177,6 +177,7 @@ impl Announcements {
             }
             return;
         }
+        let had_vote = protocols.council.has_vote();
         let mut relation = self.handle_council(protocols, &clocks, &announcement);
         if relation == Relation::Unrelated
             && let Some(member) = protocols.swim.member(from)
@@ -236,6 +237,10 @@ impl Announcements {
                     && let Some(leader) = self.latest.leader()
                 {
                     self.former_leader = leader;
+                    if had_vote {
+                        // The new leader may not know yet that clients rely on the former one.
+                        self.passed_on = announcement.leader().map(|to| (to, self.latest.clone()));
+                    }
                 }
                 self.store_received(protocols, now, from, announcement);
             }
@@ -244,6 +249,9 @@ impl Announcements {
                 self.sent = 0;
                 if announcement.leader() == Some(from) {
                     self.former_leader = from;
+                }
+                if announcement.addresses.contains(&from) {
+                    protocols.council.wait_for_predecessor(&clocks);
                 }
                 // Until this council has a leader, `latest` is of the predecessor, too. Two nodes could then answer
                 // each other with it for ever. A former leader answers with its record instead.

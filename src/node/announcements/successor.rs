@@ -150,7 +150,7 @@ impl Announcements {
             if waited < time_to_elect(promise_ms) || is_doubtful {
                 // Until the leader of the successor answers, this node neither leads nor starts an election.
                 if may_answer {
-                    return council.postpone_election(&clocks);
+                    return council.wait_for_successor(&clocks);
                 }
                 // A new leader does not claim to lead meanwhile: its token is lower than those of the successor.
                 // It stays elected, so that restarted voters do not give up their council.

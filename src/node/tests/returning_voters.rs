@@ -51,7 +51,8 @@ fn old_leader_has_time_to_hear_of_a_node_that_has_read_the_claim() {
         cluster.distant = [4, 5].map(|host| (host, Duration::from_millis(20))).to_vec();
         cluster.run(1_000);
         cluster.walls.clear();
-        for _ in 0..4_000 {
+        // The election, the check and the wait for the clients of the old leader take up to 20 s, 10 s and 31 s.
+        for _ in 0..6_100 {
             cluster.run(10);
             // This fails if two hosts lead.
             let _ = cluster.leader();
@@ -140,10 +141,13 @@ fn old_heartbeat_with_a_raised_promise_is_no_sign_of_a_leader() {
 
 #[test]
 fn suspended_voters_of_a_recovered_council_wait_for_the_clients_of_the_old_voters() {
-    for lease_ms in [3_000, 10_000] {
+    // An absence of 11 s or 14 s is shorter than the longest promise.
+    for (lease_ms, absent_ms) in
+        [(3_000, 40_000), (10_000, 40_000), (10_000, 11_000), (10_000, 14_000)]
+    {
         let (mut cluster, lost) = Cluster::recovered_with_three_voters(0, lease_ms);
         let away = core::mem::replace(&mut cluster.hosts, lost);
-        cluster.run(40_000);
+        cluster.run(absent_ms);
         let old = cluster.leader().unwrap();
         let for_ms = lease_ms * 7 / 10;
         cluster.run_until("a client lease", |it| {
@@ -161,110 +165,39 @@ fn suspended_voters_of_a_recovered_council_wait_for_the_clients_of_the_old_voter
 /// drivers never get an answer from the store of the claim. The other drivers never find their seeds.
 #[test]
 fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
-    let cases = [(0, false), (1_000, false), (3_000, false), (5_000, false), (9_000, true)];
-    for (apart_ms, has_store) in cases {
+    let without_store = [0, 1_000, 3_000, 5_000, 12_000].map(|apart_ms| (apart_ms, false, 0));
+    let with_store = [0, 1_000, 2_000].map(|write_ms| (9_000, true, write_ms));
+    for (apart_ms, has_store, write_ms) in without_store.into_iter().chain(with_store) {
         let (mut cluster, mut lost) = Cluster::recovered_with_three_voters(0, 1_000);
         cluster.start(6, None);
         cluster.run(10_000);
+        let last_term = cluster.hosts[0].node.council().record().term;
         cluster.hosts.drain(..3);
         cluster.run(30_000);
         cluster.hosts[0].node.join(cluster.now, address(1)).unwrap();
         for host in &mut lost {
             host.node.set_checks_end(has_store);
+            host.write_time = Duration::from_millis(write_ms);
             host.node.join(cluster.now, address(6)).unwrap();
         }
         cluster.hosts.extend(lost);
         cluster.walls = walls_between(&[1, 2], &[6]);
-        for ms in (0..apart_ms + 1_000).step_by(10) {
+        let mut ms = 0;
+        let leader = loop {
             if ms == apart_ms {
                 cluster.walls.clear();
             }
-            cluster.run(10);
-            cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
-        }
-        let mut ms = 0;
-        while cluster.leader().is_none() {
-            assert!(ms < 25_000, "no leader after {apart_ms} ms apart");
             if !has_store {
                 cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
             }
             cluster.run(10);
             ms += 10;
-        }
-    }
-}
-
-impl Cluster {
-    /// Cuts off all hosts for `outage_ms`. After that, the elected one is cut off for 2 s in each `interval_ms`.
-    /// Returns the time from the end of the outage until a host leads, in milliseconds.
-    fn elect_while_each_winner_fails(
-        &mut self,
-        outage_ms: u64,
-        interval_ms: u64,
-        drive: fn(&mut Node<16>, Instant),
-    ) -> u64 {
-        self.hosts.iter_mut().for_each(|host| host.cut = true);
-        self.run(outage_ms);
-        for ms in (0..100_000).step_by(50) {
-            if ms % interval_ms == 2_000 || ms % interval_ms == 0 {
-                let cuts = ms > 0 && ms % interval_ms == 0;
-                self.hosts
-                    .iter_mut()
-                    .for_each(|it| it.cut = cuts && it.node.council().role() == Role::Leader);
+            let case = (apart_ms, write_ms);
+            assert!(ms < apart_ms + 22_000 + 4 * write_ms, "no leader: {case:?}");
+            if let Some(leader) = cluster.leader() {
+                break &cluster.hosts[leader].node;
             }
-            self.hosts.iter_mut().for_each(|host| drive(&mut host.node, self.now));
-            self.run(50);
-            if self.leader().is_some() {
-                return ms;
-            }
-        }
-        panic!("nobody leads");
+        };
+        assert!(leader.leader(cluster.now, None).term > last_term, "{apart_ms}, {write_ms}");
     }
-}
-
-/// Runs a cluster for each of some times that a write takes, and checks the result of `elect`, in milliseconds.
-fn assert_shared_wait(constants: Constants, elect: fn(&mut Cluster) -> u64) {
-    for write_ms in [0, 600] {
-        let mut cluster = Cluster::founded_with(constants, 2);
-        cluster.run(60_000);
-        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(write_ms));
-        let ms = elect(&mut cluster);
-        assert!((15_000..30_000).contains(&ms), "{ms} ms with {write_ms} ms a write");
-    }
-}
-
-#[test]
-fn elected_nodes_in_a_row_wait_for_one_promise_together() {
-    let constants = Constants { promise_ms: 15_000, ..Constants::of_lease(1_000) };
-    assert_shared_wait(constants, |it| it.elect_while_each_winner_fails(50_000, 12_000, |_, _| {}));
-}
-
-#[test]
-fn elected_nodes_in_a_row_share_the_time_for_a_store_that_hangs() {
-    assert_shared_wait(Constants::of_lease(1_000), |it| {
-        it.elect_while_each_winner_fails(5_000, 9_000, |node, _| node.set_checks_end(true))
-    });
-}
-
-#[test]
-fn elected_nodes_in_a_row_share_the_time_for_their_seeds() {
-    assert_shared_wait(Constants::of_lease(1_000), |it| {
-        it.elect_while_each_winner_fails(5_000, 12_000, Node::wait_for_seeds)
-    });
-}
-
-#[test]
-fn slow_first_commit_does_not_prolong_the_wait_for_a_store_that_hangs() {
-    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
-    cluster.run(60_000);
-    for (host, old) in (1..).zip(core::mem::take(&mut cluster.hosts)) {
-        let at = cluster.start(host, old.disk.as_ref());
-        cluster.hosts[at].write_time = Duration::from_secs(4);
-        cluster.hosts[at].node.set_checks_end(true);
-    }
-    let is_checking =
-        |it: &Cluster| it.hosts.iter().any(|host| host.node.end_check_since().is_some());
-    cluster.run_until("a check begins", is_checking);
-    let ms = cluster.run_until("the check ends", |it| !is_checking(it));
-    assert!(ms < 10_500, "{ms} ms");
 }

@@ -249,7 +249,7 @@ as earlier leases expire, and makes other members voters again.
     world.run_ms(20);
     assert!(!world.leads(0), "earlier leases have not expired");
     let trouble = "no leader: this node is elected and waits for earlier leases to expire, for 4 s at most, \
-        and until it has asked its seeds";
+        and until the members have asked their seeds";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], trouble);
     world.run_ms(3_600);
     let (_, answer) = world.request_json("GET /v1/leader");

@@ -28,6 +28,12 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         constants(output, &answer.constants);
     } else if let Some(from) = section.change_from() {
         constants(output, &from);
+    } else if let Some(inquiry) = section.inquiry() {
+        output.hex("cluster", inquiry.cluster, 16);
+        output.hex("from", inquiry.from, 16);
+        output.number("age_ms", inquiry.age_ms.into());
+        output.flag("elected", inquiry.is_elected);
+        output.flag("seeking", inquiry.is_seeking);
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

@@ -21,6 +21,7 @@ enum Content {
     Answer(Token, Answered),
     /// The constants that a change is to replace.
     ChangeFrom(Constants),
+    Inquiry(Inquiry),
 }
 
 fn term(token: u64) -> Term {
@@ -66,6 +67,9 @@ fn all() -> Vec<Content> {
         .map(|ask| Content::Ask(TOKEN, ask)),
     );
     all.push(Content::ChangeFrom(Constants::DEFAULT));
+    all.extend([(true, false), (false, true)].map(|(is_elected, is_seeking)| {
+        Content::Inquiry(Inquiry { cluster: 7 << 32, from: 9, age_ms: 300, is_elected, is_seeking })
+    }));
     all
 }
 
@@ -82,6 +86,7 @@ fn encode(content: &Content, builder: &mut Builder<'_>) -> bool {
         Content::Ask(token, ask) => encode_ask(*token, ask, builder),
         Content::Answer(token, answer) => encode_answer(*token, answer, builder),
         Content::ChangeFrom(from) => encode_change_from(from, builder),
+        Content::Inquiry(inquiry) => encode_inquiry(inquiry, builder),
     }
 }
 
@@ -98,7 +103,9 @@ fn decoded(bytes: &[u8]) -> Option<Content> {
     let ask = section.ask().map(|(token, ask)| Content::Ask(token, ask));
     let answer = section.answer().map(|(token, answer)| Content::Answer(token, answer));
     let from = section.change_from().map(Content::ChangeFrom);
-    let contents: Vec<Content> = [beacon, ask, answer, from].into_iter().flatten().collect();
+    let inquiry = section.inquiry().map(Content::Inquiry);
+    let contents: Vec<Content> =
+        [beacon, ask, answer, from, inquiry].into_iter().flatten().collect();
     let count = contents.len() + usize::from(message.is_some());
     assert_eq!(count, usize::from(failure(&section).is_none()), "{bytes:02x?}");
     contents.into_iter().next()

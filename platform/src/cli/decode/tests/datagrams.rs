@@ -21,8 +21,9 @@ fn every_golden_datagram_is_decoded() {
     seen.sort_unstable();
     seen.dedup();
     let kinds = "a number,ack,answer,append,append-ack,ask,beacon,buckets,challenge,\
-                 change-from,details,hello,message-accept,message-ack,message-chunk,message-connect,nack,page,\
-                 page-request,ping,ping-req,pre-vote,pre-voted,refused,rumours,vote,voted";
+                 change-from,details,hello,inquiry,message-accept,message-ack,message-chunk,\
+                 message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,refused,\
+                 rumours,vote,voted";
     assert_eq!(seen.join(","), kinds);
     // The text has one line for each datagram, section and row.
     let (_, text) = run(vectors().as_bytes(), None, false);
@@ -115,6 +116,7 @@ fn council_announcements_and_requests_show_all_fields() {
             ", term 7, lease_ms 2000, longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, \
              voters 0",
         ),
+        ("inquiry, cluster 0000000700000000", ", from 0000000000000009, age_ms 1250, elected yes"),
         (
             "change-from, lease_ms 2000",
             ", longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, voters 0",

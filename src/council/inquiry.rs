@@ -1,0 +1,199 @@
+//! The inquiry: before a node leads that was elected after an absence, the fleet finds out whether the council has been
+//! replaced or has ended. All members ask their seeds, and all voters read the founding claim.
+//!
+//! An inquiry belongs to the council, and not to one election. If an elected node fails, the next one goes on with it,
+//! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
+
+use super::local::{EndCheck, OpenInquiry};
+use super::{Council, Now, Role, Voter};
+use crate::time::{Duration, Instant};
+
+/// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Inquiry {
+    /// The sender's cluster id; 0 if it knows none.
+    pub cluster: u64,
+    /// The sender's node id.
+    pub from: u64,
+    /// For how many milliseconds the inquiry has lasted, as far as the sender knows.
+    pub age_ms: u32,
+    /// The sender is elected, and asks the receiver to take part.
+    pub is_elected: bool,
+    /// The sender is still asking its seeds.
+    pub is_seeking: bool,
+}
+
+impl Council {
+    /// Call this when this node is elected after an absence, and again if it may have been away since then.
+    pub(super) fn inquire(&mut self, now: Instant) {
+        if !self.has_council() {
+            return;
+        }
+        self.join_inquiry(now);
+        self.inquiry.note_advance(now);
+        if !self.participation.checks_end {
+            return;
+        }
+        self.inquiry.ask_for_claim(now);
+        if !self.inquiry.is_settled() {
+            // With a long lease, an ordinary successor gets here, too. It must not wait for another promise.
+            let delays_wait =
+                self.attendance.has_been_absent_long(now, &self.record.state.constants)
+                    || self.is_in_new_generation()
+                    || self.leadership.end_check().is_some_and(|earlier| earlier.delays_wait);
+            let until = self.inquiry.claim_deadline().max(now);
+            self.leadership.set_end_check(Some(EndCheck { until, delays_wait }));
+        }
+    }
+
+    /// This voter starts no election, because the leader of a successor may still answer. The inquiry goes on meanwhile.
+    pub(crate) fn wait_for_successor(&mut self, now: &Now) {
+        self.postpone_election(now);
+        self.update_inquiry(now);
+        if self.has_vote() && self.has_returned(now.mono) {
+            self.join_inquiry(now.mono);
+            self.inquiry.note_advance(now.mono);
+        }
+    }
+
+    /// Whether this node needs an inquiry if it is elected now.
+    pub(super) fn has_returned(&self, now: Instant) -> bool {
+        self.inquiry.is_open()
+            || self.attendance.may_have_missed_a_recovery(now, &self.record.state.constants)
+    }
+
+    fn join_inquiry(&mut self, now: Instant) {
+        if self.inquiry.is_open() {
+            return;
+        }
+        self.inquiry = OpenInquiry::new(now);
+        self.peers.clear_touches();
+        if self.participation.checks_end && self.has_vote() {
+            self.inquiry.ask_for_claim(now);
+        }
+    }
+
+    /// Ends the inquiry if it has lapsed, or if this node leads. Call this before anything else happens at `now`.
+    pub(crate) fn update_inquiry(&mut self, now: &Now) {
+        let constants = &self.record.state.constants;
+        if !self.inquiry.is_open() {
+            return;
+        }
+        if self.inquiry.has_lapsed(now.mono, constants) || self.claim(now).is_ok() {
+            self.inquiry = OpenInquiry::NONE;
+        } else {
+            // An only voter is a quorum by itself.
+            self.note_touch(now.mono, self.settings.me.id);
+        }
+    }
+
+    /// Notes that this node has heard from the node `id` during an inquiry.
+    pub(super) fn note_touch(&mut self, now: Instant, id: u64) {
+        if !self.inquiry.is_open() {
+            return;
+        }
+        self.peers.note_touch(id);
+        let is_in_touch = |id| self.peers.get(id).is_some_and(|peer| peer.is_in_touch);
+        if self.has_quorum(&|id| id == self.settings.me.id || is_in_touch(id)) {
+            self.inquiry.note_touch(now);
+            self.peers.clear_touches();
+        }
+    }
+
+    /// Handles what the member `from` tells of its inquiry. Returns `false` if that member belongs to another council,
+    /// or has the id of this node or of a voter at another address.
+    pub(crate) fn handle_inquiry(&mut self, now: &Now, from: &Voter, told: &Inquiry) -> bool {
+        let own = self.record.cluster;
+        let is_of_other_council = own != told.cluster && own != 0 && told.cluster != 0;
+        if is_of_other_council || from.id == self.settings.me.id || self.is_voter_elsewhere(from) {
+            return false;
+        }
+        self.update_inquiry(now);
+        if told.is_elected && self.role != Role::Leader {
+            self.join_inquiry(now.mono);
+        }
+        if told.is_elected && !self.has_vote() {
+            // This node hears neither heartbeats nor the other voters.
+            self.inquiry.note_touch(now.mono);
+            self.inquiry.note_advance(now.mono);
+        }
+        self.note_touch(now.mono, from.id);
+        if told.is_elected || self.record.state.configuration.contains(from.id) {
+            self.inquiry.note_age(now.mono, Duration::from_millis(told.age_ms.into()));
+        }
+        if let Some(check) = self.leadership.end_check().filter(|_| self.inquiry.is_open()) {
+            let until = check.until.min(self.inquiry.claim_deadline().max(now.mono));
+            self.leadership.set_end_check(Some(EndCheck { until, ..check }));
+        }
+        if told.is_seeking {
+            self.wait_for_seeds(now);
+        }
+        true
+    }
+
+    /// What this node tells others; `None` if it takes part in no inquiry.
+    pub(crate) fn inquiry(&self, now: Instant, is_seeking: bool) -> Option<Inquiry> {
+        self.inquiry.is_open().then(|| Inquiry {
+            cluster: self.record.cluster,
+            from: self.settings.me.id,
+            age_ms: self.inquiry.age(now).as_millis() as u32,
+            is_elected: self.role == Role::Leader,
+            is_seeking,
+        })
+    }
+
+    /// Since when this node takes part in an inquiry.
+    pub(crate) fn inquires_since(&self) -> Option<Instant> {
+        self.inquiry.joined_at()
+    }
+
+    /// Whether there is an inquiry in which an elected node still waits for seeds.
+    pub(crate) fn may_wait_for_seeds(&self, now: Instant) -> bool {
+        self.inquiry.has_time(now)
+    }
+
+    /// This node or another member is still asking its seeds.
+    pub(crate) fn wait_for_seeds(&mut self, now: &Now) {
+        if self.role == Role::Leader && self.may_wait_for_seeds(now.mono) {
+            self.wait_for_news(now);
+        }
+    }
+
+    /// Sets whether the driver can read the founding claim. It answers with [`pass_end_check`](Self::pass_end_check).
+    pub(crate) const fn set_checks_end(&mut self, checks: bool) {
+        self.participation.checks_end = checks;
+    }
+
+    /// Since when the driver has to find out whether the council has ended.
+    pub(crate) fn end_check_since(&self) -> Option<Instant> {
+        self.inquiry.claim_since()
+    }
+
+    /// The driver has found out that the council of this node has not ended.
+    pub(crate) fn pass_end_check(&mut self, now: &Now) {
+        self.inquiry.note_claim();
+        self.stop_waiting_for_claim(now);
+    }
+
+    pub(super) fn stop_waiting_for_claim(&mut self, now: &Now) {
+        if self.is_checking_end() {
+            self.delay_wait_for_end_check(now);
+            // The leader of an earlier council hears of this one only from now on.
+            self.wait_for_news(now);
+            self.leadership.set_end_check(None);
+        }
+    }
+
+    /// Other nodes hear of this leader only after its check. So until then, it begins its wait for leases in other
+    /// councils again and again.
+    pub(super) fn delay_wait_for_end_check(&mut self, now: &Now) {
+        if self.leadership.end_check().is_some_and(|check| check.delays_wait) {
+            self.wait_for_longest_promise(now);
+        }
+    }
+
+    /// Whether this node is elected, and waits until its driver knows whether the council has ended.
+    pub(crate) fn is_checking_end(&self) -> bool {
+        self.role == Role::Leader && self.leadership.end_check().is_some()
+    }
+}

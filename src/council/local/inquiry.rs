@@ -1,0 +1,141 @@
+//! What a node knows of the present inquiry. `council/inquiry.rs` has the rules.
+
+use super::attendance::{FAILURE_TIME, shortest_recovery};
+use crate::council::replicated::Constants;
+use crate::time::{Duration, Instant};
+
+/// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
+const LONGEST_WAIT: Duration = Duration::from_secs(15);
+
+/// An elected node waits at most this long for one reading of the founding claim. The store may hang.
+const CLAIM_TIME: Duration = Duration::from_secs(10);
+
+/// An inquiry lapses if it has not advanced for this long. The voters may be cut off together, with stalled disks.
+const LONGEST_STALL: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct OpenInquiry {
+    /// The other fields count only while this is `true`. An `Option` would have a byte that is not zero in
+    /// `Node::EMPTY`.
+    is_open: bool,
+    /// When this node began to take part.
+    joined_at: Instant,
+    /// For how long the inquiry had lasted by then.
+    age_at_joining: Duration,
+    /// When a voter last heard from a quorum, or another member from the elected node.
+    in_touch_at: Instant,
+    /// When a node was last elected, or sent a heartbeat after its first commit, or this one waited for a successor.
+    advanced_at: Instant,
+    /// The last heartbeat of an elected node that had committed a version, and still waited. Zero = there was none.
+    waited_at: Instant,
+    /// The driver has to read the founding claim, in a run that begins at `claim_since` or later.
+    needs_claim: bool,
+    claim_since: Instant,
+}
+
+impl OpenInquiry {
+    pub(crate) const NONE: Self = Self {
+        is_open: false,
+        joined_at: Instant::ZERO,
+        age_at_joining: Duration::ZERO,
+        in_touch_at: Instant::ZERO,
+        advanced_at: Instant::ZERO,
+        waited_at: Instant::ZERO,
+        needs_claim: false,
+        claim_since: Instant::ZERO,
+    };
+
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self { is_open: true, joined_at: now, in_touch_at: now, advanced_at: now, ..Self::NONE }
+    }
+
+    pub(crate) const fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    pub(crate) fn joined_at(&self) -> Option<Instant> {
+        self.is_open.then_some(self.joined_at)
+    }
+
+    /// Whether the inquiry has to begin anew: this node has been out of touch for long enough for a forced recovery, or
+    /// the elections do not advance.
+    pub(crate) fn has_lapsed(&self, now: Instant, constants: &Constants) -> bool {
+        let longest_break = FAILURE_TIME + shortest_recovery(constants);
+        now.since(self.in_touch_at) >= longest_break
+            || now.since(self.advanced_at) >= LONGEST_STALL.max(longest_break)
+    }
+
+    pub(crate) const fn note_touch(&mut self, now: Instant) {
+        self.in_touch_at = now;
+    }
+
+    pub(crate) const fn note_advance(&mut self, now: Instant) {
+        self.advanced_at = now;
+    }
+
+    /// Notes a heartbeat of an elected node that has committed a version, but still waits.
+    pub(crate) fn note_waiting(&mut self, now: Instant) {
+        self.advanced_at = now;
+        if self.is_news(now) {
+            self.waited_at = now;
+        }
+    }
+
+    /// Notes for how long another voter has known the inquiry.
+    pub(crate) fn note_age(&mut self, now: Instant, age: Duration) {
+        if self.is_news(now) {
+            let before = (self.joined_at + age).since(now);
+            self.age_at_joining = self.age_at_joining.max(before);
+        }
+    }
+
+    /// Whether a datagram that arrives now is of this inquiry. After a pause, old ones arrive at once from the socket.
+    fn is_news(&self, now: Instant) -> bool {
+        self.is_open && now.since(self.joined_at) >= FAILURE_TIME
+    }
+
+    /// For how long the inquiry has lasted, but no more than [`LONGEST_WAIT`].
+    pub(crate) fn age(&self, now: Instant) -> Duration {
+        (self.age_at_joining + now.since(self.joined_at)).min(LONGEST_WAIT)
+    }
+
+    /// Until when elected nodes wait for the founding claim and for seeds.
+    fn deadline(&self) -> Instant {
+        self.joined_at + LONGEST_WAIT - self.age_at_joining
+    }
+
+    pub(crate) fn has_time(&self, now: Instant) -> bool {
+        self.is_open && now < self.deadline()
+    }
+
+    /// Whether an elected node has begun its waits in this inquiry, so that the votes pass on the rest of them.
+    pub(crate) fn has_waiting_node(&self) -> bool {
+        self.is_open && self.waited_at != Instant::ZERO
+    }
+
+    /// Like [`has_waiting_node`](Self::has_waiting_node), but that node has also had all the time for the claim.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.has_waiting_node() && self.waited_at >= self.deadline()
+    }
+
+    /// Asks the driver for the founding claim. A reading that is under way still counts.
+    pub(crate) const fn ask_for_claim(&mut self, now: Instant) {
+        if !self.needs_claim {
+            (self.needs_claim, self.claim_since) = (true, now);
+        }
+    }
+
+    pub(crate) const fn note_claim(&mut self) {
+        self.needs_claim = false;
+    }
+
+    /// Since when the driver has to read the founding claim.
+    pub(crate) fn claim_since(&self) -> Option<Instant> {
+        self.needs_claim.then_some(self.claim_since)
+    }
+
+    /// Until when an elected node waits for the founding claim.
+    pub(crate) fn claim_deadline(&self) -> Instant {
+        self.deadline().min(self.claim_since + CLAIM_TIME)
+    }
+}

@@ -1,0 +1,219 @@
+//! Inquiries: what the fleet finds out before a node leads that was elected after an absence, and how long that takes.
+
+use super::*;
+use crate::council::EndedCouncil;
+
+impl Cluster {
+    /// Cuts off all hosts for `outage_ms`. After that, the elected one is cut off for 2 s in each `interval_ms`.
+    /// Returns the time from the end of the outage until a host leads, in milliseconds.
+    fn elect_while_each_winner_fails(
+        &mut self,
+        outage_ms: u64,
+        interval_ms: u64,
+        drive: fn(&mut Node<16>, Instant),
+    ) -> u64 {
+        self.hosts.iter_mut().for_each(|host| host.cut = true);
+        self.run(outage_ms);
+        for ms in (0..100_000).step_by(50) {
+            if ms % interval_ms == 2_000 || ms % interval_ms == 0 {
+                let cuts = ms > 0 && ms % interval_ms == 0;
+                self.hosts
+                    .iter_mut()
+                    .for_each(|it| it.cut = cuts && it.node.council().role() == Role::Leader);
+            }
+            self.hosts.iter_mut().for_each(|host| drive(&mut host.node, self.now));
+            self.run(50);
+            if self.leader().is_some() {
+                return ms;
+            }
+        }
+        panic!("nobody leads");
+    }
+}
+
+/// Runs a cluster for each of some times that a write takes. `elect` has to return `wait_ms`, and the time for a few
+/// elections.
+fn assert_shared_wait(constants: Constants, wait_ms: u64, elect: fn(&mut Cluster) -> u64) {
+    for write_ms in [0, 600, 1_000, 2_000] {
+        let mut cluster = Cluster::founded_with(constants, 2);
+        cluster.run(60_000);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(write_ms));
+        let ms = elect(&mut cluster);
+        assert!(
+            (wait_ms..wait_ms + 3_000 + 6 * write_ms).contains(&ms),
+            "{ms} ms with {write_ms} ms a write"
+        );
+    }
+}
+
+#[test]
+fn elected_nodes_in_a_row_wait_for_one_promise_together() {
+    let constants = Constants { promise_ms: 15_000, ..Constants::of_lease(1_000) };
+    assert_shared_wait(constants, 15_000, |it| {
+        it.elect_while_each_winner_fails(50_000, 12_000, |_, _| {})
+    });
+}
+
+#[test]
+fn elected_nodes_in_a_row_share_the_time_for_a_store_that_hangs() {
+    assert_shared_wait(Constants::of_lease(1_000), 11_500, |it| {
+        it.elect_while_each_winner_fails(5_000, 9_000, |node, _| node.set_checks_end(true))
+    });
+}
+
+#[test]
+fn elected_nodes_in_a_row_share_the_time_for_their_seeds() {
+    assert_shared_wait(Constants::of_lease(1_000), 16_000, |it| {
+        it.elect_while_each_winner_fails(5_000, 12_000, Node::wait_for_seeds)
+    });
+}
+
+#[test]
+fn slow_first_commit_does_not_prolong_the_wait_for_a_store_that_hangs() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+    cluster.run(60_000);
+    for (host, old) in (1..).zip(core::mem::take(&mut cluster.hosts)) {
+        let at = cluster.start(host, old.disk.as_ref());
+        cluster.hosts[at].write_time = Duration::from_secs(4);
+        cluster.hosts[at].node.set_checks_end(true);
+    }
+    let is_checking =
+        |it: &Cluster| it.hosts.iter().any(|host| host.node.council().is_checking_end());
+    cluster.run_until("a check begins", is_checking);
+    let ms = cluster.run_until("the check ends", |it| !is_checking(it));
+    assert!(ms < 10_500, "{ms} ms");
+}
+
+/// The voters restart in turn, so none of them need see the whole inquiry.
+#[test]
+fn restarted_voters_go_on_with_the_inquiry() {
+    for interval_ms in [3_000, 4_000, 5_000] {
+        let mut cluster = Cluster::after_an_outage(2);
+        let mut ms = 0;
+        while cluster.leader().is_none() {
+            assert!(ms < 20_000, "no leader with a restart in each {interval_ms} ms");
+            cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+            cluster.run(50);
+            ms += 50;
+            if ms % interval_ms == 0 {
+                let old = cluster.remove(0);
+                cluster.start(old.address.octets()[15], old.disk.as_ref());
+            }
+        }
+        assert!(ms >= 11_500, "{ms} ms");
+    }
+}
+
+impl Cluster {
+    /// Three voters and further members, none of which has reached another one in the last 3 s.
+    fn after_an_outage(others: u8) -> Self {
+        let mut cluster =
+            Self::founded_with(Constants { voters: 3, ..Constants::of_lease(1_000) }, others);
+        cluster.run(30_000);
+        cluster.cut_all_for(3_000);
+        cluster
+    }
+
+    fn cut_all_for(&mut self, ms: u64) {
+        self.hosts.iter_mut().for_each(|host| host.cut = true);
+        self.run(ms);
+        self.hosts.iter_mut().for_each(|host| host.cut = false);
+    }
+
+    fn elected(&self) -> Option<usize> {
+        self.hosts.iter().position(|host| host.node.council().role() == Role::Leader)
+    }
+
+    /// Runs until a node is elected, and all members have had time to hear of it.
+    fn run_until_inquiry(&mut self) -> usize {
+        self.run_until("an election", |it| it.elected().is_some());
+        self.run(1_000);
+        self.elected().unwrap()
+    }
+}
+
+#[test]
+fn elected_node_waits_for_the_seeds_of_each_member() {
+    for seeker in 0..12 {
+        let mut cluster = Cluster::after_an_outage(11);
+        cluster.run_until("an election", |it| it.elected().is_some());
+        for _ in 0..100 {
+            cluster.hosts[seeker].node.wait_for_seeds(cluster.now);
+            cluster.run(50);
+            assert_eq!(cluster.leader(), None, "host at {seeker}");
+        }
+        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(ms <= 2_000, "{ms} ms");
+        cluster.run(5_000);
+        assert!(cluster.hosts.iter().all(|host| host.node.inquires_since().is_none()));
+    }
+}
+
+#[test]
+fn ordinary_election_needs_no_inquiry() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 4);
+    cluster.run(30_000);
+    cluster.remove(cluster.leader().unwrap());
+    for _ in 0..300 {
+        cluster.run(10);
+        assert!(cluster.hosts.iter().all(|host| host.node.inquires_since().is_none()));
+    }
+    assert!(cluster.leader().is_some());
+}
+
+/// The elected node gets no answer from the store. The other voters get one after 5 s.
+#[test]
+fn voters_that_follow_read_the_claim_too() {
+    let mut cluster = Cluster::after_an_outage(2);
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    let elected = cluster.run_until_inquiry();
+    cluster.run(4_000);
+    let Record { cluster: id, term, .. } = *cluster.hosts[elected].node.council().record();
+    for at in (0..3).filter(|at| *at != elected) {
+        let node = &mut cluster.hosts[at].node;
+        assert!(node.end_check_since().is_some());
+        assert!(node.note_ended_council(cluster.now, EndedCouncil { cluster: id, term }, 0));
+    }
+    for _ in 0..300 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+    }
+}
+
+/// The council may have been recovered and have ended during the break, whether the voters were cut off or paused.
+#[test]
+fn inquiry_begins_anew_after_a_break() {
+    for is_paused in [false, true] {
+        let mut cluster = Cluster::after_an_outage(2);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.run_until_inquiry();
+        cluster.run(8_000);
+        if is_paused {
+            // Datagrams of the old inquiry wait in the sockets.
+            cluster.distant = [1, 2, 3].map(|host| (host, Duration::from_millis(200))).to_vec();
+            cluster.run(400);
+            cluster.now += Duration::from_secs(4);
+            cluster.distant.clear();
+        } else {
+            cluster.cut_all_for(4_000);
+        }
+        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!((11_500..14_000).contains(&ms), "{ms} ms");
+    }
+}
+
+#[test]
+fn inquiry_begins_anew_after_disks_have_stalled() {
+    let mut cluster = Cluster::after_an_outage(2);
+    cluster.hosts.iter_mut().for_each(|host| {
+        host.node.set_checks_end(true);
+        host.write_time = Duration::from_millis(100);
+    });
+    cluster.run_until("an election", |it| it.elected().is_some());
+    for (end, ..) in cluster.hosts.iter_mut().filter_map(|host| host.write.as_mut()) {
+        *end += Duration::from_secs(14);
+    }
+    cluster.run(14_000);
+    let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!((11_000..14_000).contains(&ms), "{ms} ms");
+}
