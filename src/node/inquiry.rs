@@ -25,7 +25,8 @@ pub(super) struct InquiryRounds {
     next_at: Instant,
     /// The slot in the member table where the search for the next receiver begins; 0 = a new round is next.
     next_slot: usize,
-    sent_in_batch: u32,
+    /// How many datagrams the present batch may still have.
+    left: u32,
     /// The last elected node that has asked this node to take part.
     elected: Address,
     /// The driver has looked for seeds since the present round began.
@@ -39,7 +40,7 @@ impl InquiryRounds {
         began_at: Instant::ZERO,
         next_at: Instant::ZERO,
         next_slot: 0,
-        sent_in_batch: 0,
+        left: 0,
         elected: Address::NONE,
         has_sought: false,
         is_seeking: false,
@@ -66,33 +67,43 @@ impl InquiryRounds {
         protocols.council.inquires_since().map_or(Instant::FAR_FUTURE, |at| self.next_at.max(at))
     }
 
-    /// Encodes the next datagram of the inquiry; returns `false` if none is due.
+    /// Begins the next batch, if it is due.
+    pub(super) fn handle_timeout<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+    ) {
+        if now < self.poll_timeout(protocols) {
+            return;
+        }
+        protocols.council.update_inquiry(&protocols.clocks(now));
+        if self.next_slot == 0 {
+            (self.began_at, self.is_seeking) = (now, core::mem::take(&mut self.has_sought));
+        }
+        self.left = SMALLEST_BATCH.max(protocols.swim.live() / MOST_BATCHES);
+        self.next_at = now + PAUSE;
+    }
+
+    /// Encodes the next datagram of the present batch; returns `false` if there is none.
     pub(super) fn encode_next<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        if now < self.poll_timeout(protocols) {
+        if self.left == 0 {
             return false;
-        }
-        protocols.council.update_inquiry(&protocols.clocks(now));
-        if self.next_slot == 0 {
-            (self.began_at, self.is_seeking) = (now, core::mem::take(&mut self.has_sought));
         }
         let inquiry = protocols.council.inquiry(now, self.is_seeking);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| self.is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);
         let (Some(inquiry), Some((slot, Member { address, .. }))) = (inquiry, next) else {
-            (self.next_slot, self.sent_in_batch) = (0, 0);
-            self.next_at = (self.began_at + INTERVAL).max(now + PAUSE);
+            (self.next_slot, self.left) = (0, 0);
+            self.next_at = self.next_at.max(self.began_at + INTERVAL);
             return false;
         };
-        (self.next_slot, self.sent_in_batch) = (slot + 1, self.sent_in_batch + 1);
-        if self.sent_in_batch >= SMALLEST_BATCH.max(protocols.swim.live() / MOST_BATCHES) {
-            (self.sent_in_batch, self.next_at) = (0, now + PAUSE);
-        }
+        (self.next_slot, self.left) = (slot + 1, self.left - 1);
         protocols.swim.start_datagram(&address, out)
             && leader::encode_inquiry(&inquiry, &mut out.builder)
     }

@@ -213,6 +213,7 @@ impl<const N: usize> Node<N> {
             self.run_tasks(now);
             self.follow_council(now);
         }
+        self.inquiry_rounds.handle_timeout(&mut self.protocols, now);
         // Membership is last, because a task may have told it to leave.
         self.protocols.swim.handle_timeout(now);
         self.handle_introduction(now);

@@ -229,7 +229,7 @@ impl Announcements {
             }
             return;
         }
-        self.note_leaderless_council(protocols, now, &announcement);
+        self.note_leaderless_council(protocols, now, from, &announcement);
         if member == Some(from) {
             self.note_state_holder(protocols, from, &announcement);
             self.note_replaced_voter(protocols, now, from, &announcement);
@@ -267,6 +267,7 @@ impl Announcements {
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
+        from: Address,
         announcement: &Announcement,
     ) -> bool {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
@@ -274,7 +275,7 @@ impl Announcements {
         let council = &mut protocols.council;
         match council.relation_to(cluster, id.term) {
             Relation::Successor => {
-                self.note_successor(protocols, now, announcement);
+                self.note_successor(protocols, now, from, announcement);
                 true
             }
             Relation::Rival => {

@@ -170,7 +170,7 @@ impl Announcements {
         // without a leader.
         if protocols.council.has_council()
             && !Self::believes(protocols, from, &announcement)
-            && self.note_leaderless_council(protocols, now, &announcement)
+            && self.note_leaderless_council(protocols, now, from, &announcement)
         {
             if is_rival {
                 reports.report(now, Event::OtherCouncil { from, rival: true });

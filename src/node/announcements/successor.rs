@@ -67,6 +67,7 @@ impl Announcements {
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
+        from: Address,
         announcement: &Announcement,
     ) {
         let Announcement { cluster, id, promise_ms, leader_id, .. } = *announcement;
@@ -88,7 +89,9 @@ impl Announcements {
             }
         }
         if council.has_vote() {
-            if let Some((own_leader, ..)) = council.last_leader() {
+            // If the former leader has told this node, the two would answer each other without end.
+            if let Some((own_leader, ..)) = council.last_leader().filter(|it| it.0.address != from)
+            {
                 self.successor.leader_to_tell = Some(own_leader.address);
             }
             self.ask_successor(protocols);
