@@ -4,7 +4,7 @@ use midge::wire::{Datagram, PartSection, Section, kind};
 use midge::{Address, lock, message};
 
 /// All types of sections, with their names.
-pub const SECTIONS: [(u8, &str); 34] = [
+pub const SECTIONS: [(u8, &str); 35] = [
     (kind::PING, "ping"),
     (kind::ACK, "ack"),
     (kind::PING_REQ, "ping-req"),
@@ -28,6 +28,7 @@ pub const SECTIONS: [(u8, &str); 34] = [
     (kind::ANSWER, "answer"),
     (kind::CHANGE_FROM, "change-from"),
     (kind::INQUIRY, "inquiry"),
+    (kind::ENDED, "ended"),
     (kind::LOCK_REQUEST, "lock-request"),
     (kind::LOCK_ANSWER, "lock-answer"),
     (kind::LOCK_GRANT, "lock-grant"),
@@ -109,6 +110,7 @@ fn is_valid_council_section(section: &PartSection<'_>) -> bool {
         || section.answer().is_some()
         || section.change_from().is_some()
         || section.inquiry().is_some()
+        || section.ended().is_some()
 }
 
 /// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list

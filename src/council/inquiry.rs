@@ -17,10 +17,12 @@ pub struct Inquiry {
     pub from: u64,
     /// For how many milliseconds the inquiry has lasted, as far as the sender knows.
     pub age_ms: u32,
-    /// The sender is elected, and asks the receiver to take part.
-    pub is_elected: bool,
-    /// The sender is still asking its seeds.
+    /// The sender is a candidate or elected, and asks the receiver to take part.
+    pub is_asking: bool,
+    /// The sender is still asking its seeds, or reading the founding claim for a node that cannot.
     pub is_seeking: bool,
+    /// The sender can read the founding claim.
+    pub reads_claim: bool,
 }
 
 impl Council {
@@ -63,9 +65,12 @@ impl Council {
     }
 
     fn join_inquiry(&mut self, now: Instant) {
-        if self.inquiry.is_open() {
-            return;
+        if !self.inquiry.is_open() {
+            self.begin_inquiry(now);
         }
+    }
+
+    fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
         self.peers.clear_touches();
         if self.participation.checks_end && self.has_vote() {
@@ -73,17 +78,33 @@ impl Council {
         }
     }
 
-    /// Ends the inquiry if it has lapsed, or if this node leads. Call this before anything else happens at `now`.
+    /// Opens or ends an inquiry if it is time for that. Call this before anything else happens at `now`.
     pub(crate) fn update_inquiry(&mut self, now: &Now) {
-        let constants = &self.record.state.constants;
         if !self.inquiry.is_open() {
-            return;
-        }
-        if self.inquiry.has_lapsed(now.mono, constants) || self.claim(now).is_ok() {
-            self.inquiry = OpenInquiry::NONE;
-        } else {
-            // An only voter is a quorum by itself.
+            // The inquiry can run while slow disks store the votes. An only voter has no sign that its network works.
+            let is_new = |since| self.inquiry.is_new_for(now.mono, since);
+            if self.election.candidate_since().is_some_and(is_new)
+                && self.has_council()
+                && !self.is_only_voter()
+                && self.has_returned(now.mono)
+            {
+                self.begin_inquiry(now.mono);
+            }
+        } else if self.is_inquiry_over(now) {
+            self.inquiry.close();
+        } else if self.is_durable() {
+            // An only voter is a quorum by itself. But if its disk stalls, its network may be away, too.
             self.note_touch(now.mono, self.settings.me.id);
+        }
+    }
+
+    fn is_inquiry_over(&self, now: &Now) -> bool {
+        if self.has_vote() || self.role != Role::Follower {
+            let constants = &self.record.state.constants;
+            self.inquiry.has_lapsed(now.mono, constants) || self.claim(now).is_ok()
+        } else {
+            // Between two elections, a member without a vote hears from nobody.
+            !self.inquiry.has_time(now.mono)
         }
     }
 
@@ -95,40 +116,43 @@ impl Council {
         self.peers.note_touch(id);
         let is_in_touch = |id| self.peers.get(id).is_some_and(|peer| peer.is_in_touch);
         if self.has_quorum(&|id| id == self.settings.me.id || is_in_touch(id)) {
-            self.inquiry.note_touch(now);
+            self.inquiry.note_touch(now, &self.record.state.constants);
             self.peers.clear_touches();
         }
     }
 
-    /// Handles what the member `from` tells of its inquiry. Returns `false` if that member belongs to another council,
-    /// or has the id of this node or of a voter at another address.
-    pub(crate) fn handle_inquiry(&mut self, now: &Now, from: &Voter, told: &Inquiry) -> bool {
+    /// Whether this node believes what the member `from` tells of its inquiry. That member must not belong to another
+    /// council, or have the id of this node or of a voter at another address.
+    pub(crate) fn accepts_inquiry(&self, from: &Voter, told: &Inquiry) -> bool {
         let own = self.record.cluster;
         let is_of_other_council = own != told.cluster && own != 0 && told.cluster != 0;
-        if is_of_other_council || from.id == self.settings.me.id || self.is_voter_elsewhere(from) {
-            return false;
-        }
+        !is_of_other_council && from.id != self.settings.me.id && !self.is_voter_elsewhere(from)
+    }
+
+    /// Handles an [accepted](Self::accepts_inquiry) inquiry. `is_seeking` = this node is still asking its seeds.
+    pub(crate) fn handle_inquiry(&mut self, now: &Now, told: &Inquiry, is_seeking: bool) {
         self.update_inquiry(now);
-        if told.is_elected && self.role != Role::Leader {
-            self.join_inquiry(now.mono);
+        let age = Duration::from_millis(told.age_ms.into());
+        let is_member = !self.has_vote() && self.role == Role::Follower;
+        // A member without a vote takes part for a fixed time, in which the next inquiry may begin.
+        let is_next = is_member && !is_seeking && self.inquiry.is_before(now.mono, age);
+        if told.is_asking && self.role != Role::Leader && (is_next || !self.inquiry.is_open()) {
+            self.begin_inquiry(now.mono);
+            if self.participation.checks_end && !told.reads_claim {
+                self.inquiry.ask_for_claim(now.mono);
+            }
         }
-        if told.is_elected && !self.has_vote() {
-            // This node hears neither heartbeats nor the other voters.
-            self.inquiry.note_touch(now.mono);
-            self.inquiry.note_advance(now.mono);
+        if is_member {
+            return;
         }
-        self.note_touch(now.mono, from.id);
-        if told.is_elected || self.record.state.configuration.contains(from.id) {
-            self.inquiry.note_age(now.mono, Duration::from_millis(told.age_ms.into()));
+        self.note_touch(now.mono, told.from);
+        if told.is_asking || self.record.state.configuration.contains(told.from) {
+            self.inquiry.note_age(now.mono, age);
         }
         if let Some(check) = self.leadership.end_check().filter(|_| self.inquiry.is_open()) {
             let until = check.until.min(self.inquiry.claim_deadline().max(now.mono));
             self.leadership.set_end_check(Some(EndCheck { until, ..check }));
         }
-        if told.is_seeking {
-            self.wait_for_seeds(now);
-        }
-        true
     }
 
     /// What this node tells others; `None` if it takes part in no inquiry.
@@ -137,9 +161,20 @@ impl Council {
             cluster: self.record.cluster,
             from: self.settings.me.id,
             age_ms: self.inquiry.age(now).as_millis() as u32,
-            is_elected: self.role == Role::Leader,
+            is_asking: self.asks_members(),
             is_seeking,
+            reads_claim: self.participation.checks_end,
         })
+    }
+
+    /// Whether this node is a candidate or elected.
+    pub(crate) fn asks_members(&self) -> bool {
+        self.role == Role::Leader || self.election.candidate_since().is_some()
+    }
+
+    /// Whether the driver is still reading the founding claim, and has had less than its time for that.
+    pub(crate) fn awaits_claim(&self, now: Instant) -> bool {
+        self.end_check_since().is_some() && now < self.inquiry.claim_deadline()
     }
 
     /// Since when this node takes part in an inquiry.

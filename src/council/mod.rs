@@ -320,6 +320,7 @@ impl Council {
         self.update_inquiry(now);
         self.record.confirm(change);
         self.attendance.note_write(now.mono);
+        self.inquiry.note_advance(now.mono);
         if self.is_durable() {
             self.resume_election_timeout(now);
             self.count_votes(now);
@@ -332,7 +333,7 @@ impl Council {
     pub fn handle_disruption(&mut self, now: &Now) {
         self.step_down(now);
         self.attendance = Attendance::after_disruption(now.mono);
-        self.inquiry = OpenInquiry::NONE;
+        self.inquiry.close();
         self.assume_longest_promise(now);
     }
 

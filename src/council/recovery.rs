@@ -1,6 +1,8 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
-use super::local::{FAILURE_TIME, NEWS_MS, OpenInquiry, shortest_recovery, usual_promise};
+use super::local::{
+    FAILURE_TIME, NEWS_MS, NEWS_TIME, shortest_recovery, time_for_old_voters, usual_promise,
+};
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
 use super::{
@@ -11,10 +13,7 @@ use crate::time::{Duration, Instant};
 
 /// After a recovery, the longest [promise](super::promise) of the council is at least this many milliseconds. The new
 /// leader waits for that time before it leads. So old voters that come back have time to learn of the recovery.
-const PROMISE_MS_MIN: u32 = 1_500;
-
-/// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
-const NEWS_TIME: Duration = Duration::from_millis(PROMISE_MS_MIN as u64);
+const PROMISE_MS_MIN: u32 = NEWS_TIME.as_millis() as u32;
 
 /// For the longest promise and this time after its election, a node waits for predecessors that it hears of.
 const PREDECESSOR_TIME: Duration = Duration::from_secs(15);
@@ -140,10 +139,12 @@ impl Council {
     pub(super) fn wait_for_leases_of_other_councils(&mut self, now: &Now) {
         let was_disrupted = self.attendance.end_disruption();
         let is_first_commit = !self.has_committed_in_term();
-        if (self.is_in_new_generation() || was_disrupted) && !self.is_at_first_version()
-            || is_first_commit && self.may_have_let_old_voters_lead(now.mono)
-        {
+        if (self.is_in_new_generation() || was_disrupted) && !self.is_at_first_version() {
             self.wait_for_longest_promise(now);
+        }
+        // If an earlier elected node has begun this wait, the votes have passed on the rest of it.
+        if is_first_commit && !self.inquiry.has_waiting_node() {
+            self.wait_for_clients_of_old_voters(now);
         }
         if is_first_commit && self.may_have_missed_news(now.mono) {
             self.inquire(now.mono);
@@ -151,17 +152,23 @@ impl Council {
         }
     }
 
-    /// Whether this council may have replaced another one, whose voters may have had time to lead again.
-    fn may_have_let_old_voters_lead(&self, now: Instant) -> bool {
+    /// This council may have replaced another one, whose voters may have had time to lead again.
+    fn wait_for_clients_of_old_voters(&mut self, now: &Now) {
         let Record { cluster, state, .. } = self.record();
-        let constants = &state.constants;
+        let (constants, attendance) = (state.constants, &self.attendance);
+        let is_recovered = *cluster as u32 != 0;
         // A council that has overtaken another one keeps its id, but has raised its longest promise.
-        let may_be_successor =
-            *cluster as u32 != 0 || constants.promise() > usual_promise(constants);
-        // If an earlier elected node has begun the wait, the votes have passed on the rest of it.
-        may_be_successor
-            && self.attendance.has_been_absent_long(now, constants)
-            && !self.inquiry.has_waiting_node()
+        let may_have_overtaken = constants.promise() > usual_promise(&constants);
+        let is_long = attendance.has_been_absent_long(now.mono, &constants);
+        if !is_long && !attendance.is_absent_for(now.mono, time_for_old_voters(&constants)) {
+            return;
+        }
+        if is_recovered || may_have_overtaken && is_long {
+            self.wait_for_longest_promise(now);
+        } else if may_have_overtaken {
+            // More likely, an operator has raised the promise. A short outage must not cost all of it.
+            self.attendance.await_news(now.mono + usual_promise(&constants));
+        }
     }
 
     /// Whether this node knows of no commit in the generation of its term.
@@ -197,7 +204,7 @@ impl Council {
     /// Call this for a heartbeat of a leader that no longer waits. If this node has been away, it may have been paused,
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
-        self.inquiry = OpenInquiry::NONE;
+        self.inquiry.close();
         let constants = self.record.state.constants;
         if self.attendance.has_just_returned(now.mono, &constants) {
             self.wait_for_news(now);
@@ -224,13 +231,14 @@ impl Council {
         matches!(self.claim(now), Err(NoClaim::NotCommitted | NoClaim::Waiting))
     }
 
-    /// A voter of a predecessor has told this node of a leader there. A client may still rely on that leader, so an
+    /// A node that a predecessor's announcement names has sent it to this node. A client may still rely on the leader there, so an
     /// elected node that does not lead yet begins its wait for the longest promise again. It does so for a limited time,
     /// because the voter may be unable to hear of this council.
     pub(crate) fn wait_for_predecessor(&mut self, now: &Now) {
         let limit = self.record.state.constants.promise() + PREDECESSOR_TIME;
         if self.elected_at().is_some_and(|at| now.mono.since(at) < limit)
             && self.is_about_to_lead(now)
+            && self.follows(Rule::AwaitPredecessor)
         {
             self.wait_for_longest_promise(now);
         }

@@ -72,6 +72,10 @@ pub enum Rule {
     SharedIdAbstains,
     /// Voters that have been away leave time for the news of a forced recovery, before one of them leads.
     AwaitNews,
+    /// In an inquiry, an elected node waits for other members that are still asking their seeds.
+    AwaitMembers,
+    /// An elected node waits for the clients of a predecessor of which it hears.
+    AwaitPredecessor,
 }
 
 impl From<Rule> for u32 {

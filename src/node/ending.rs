@@ -5,10 +5,11 @@
 
 use super::Node;
 use super::announcements::Announcements;
+use super::end_news::EndNews;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{EndedCouncil, NOBODY};
+use crate::council::{EndedCouncil, NOBODY, Record, Term};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -122,7 +123,8 @@ impl<const N: usize> Node<N> {
 
     /// Sets whether the driver can read the founding claim. With `true`, a voter needs the claim in each
     /// [inquiry](Self::inquires_since), because its council may have ended. An elected node leads only after
-    /// [`pass_end_check`](Self::pass_end_check), or after 10 s, or 15 s after the start of the inquiry.
+    /// [`pass_end_check`](Self::pass_end_check), or after 10 s, or 15 s after the start of the inquiry. If it leads
+    /// without the claim, the voters still need it.
     pub const fn set_checks_end(&mut self, checks: bool) {
         self.protocols.council.set_checks_end(checks);
     }
@@ -136,7 +138,7 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
-    /// Since when this voter needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
+    /// Since when this node needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
     /// that begins at this instant or later counts.
     #[must_use]
     pub fn end_check_since(&self) -> Option<Instant> {
@@ -154,7 +156,7 @@ impl<const N: usize> Node<N> {
     ///
     /// - This node belongs to any other council.
     /// - It already knows of this end or a later one.
-    /// - It has a leader, and no [inquiry](Self::inquires_since) is open. But if a member belongs to an [unrelated
+    /// - It has a leader, and does not [need the claim](Self::end_check_since). But if a member belongs to an [unrelated
     ///   council](Self::other_council), that one replaces the ended council.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
@@ -166,14 +168,36 @@ impl<const N: usize> Node<N> {
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| known.term >= ended.term);
         let has_leader = announcements.known_leader(protocols, now).is_some()
-            && council.inquires_since().is_none()
+            && council.end_check_since().is_none()
             && announcements.unrelated_council(protocols, now).is_none();
         let forgets = !is_other && !is_known && !has_leader;
         if forgets {
+            self.spread_end(now, ended.term);
             self.forget_ended(now, ended, founder);
         }
         self.announcements.note_claimed_end(&ended);
         forgets
+    }
+
+    /// Another member has read in the founding claim that this council has ended.
+    pub(super) fn handle_ended(&mut self, now: Instant, ended: EndedCouncil) {
+        let Record { cluster, term, .. } = *self.protocols.council.record();
+        // In a later generation, this council has overtaken the one that has ended.
+        if cluster == ended.cluster && term.generation() <= ended.term.generation() {
+            self.spread_end(now, ended.term);
+            self.forget_ended(now, ended, NOBODY);
+            self.announcements.note_claimed_end(&ended);
+        }
+    }
+
+    /// Call this before this node forgets its council. The claim has this `term`.
+    fn spread_end(&mut self, now: Instant, term: Term) {
+        let cluster = self.protocols.council.record().cluster;
+        let leader =
+            self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
+        if cluster != 0 {
+            self.end_news = EndNews::new(now, EndedCouncil { cluster, term }, leader);
+        }
     }
 
     /// Call this when the founding claim names a `founder`, but no ended council. Returns `false` if the claim shows

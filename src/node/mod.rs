@@ -11,7 +11,7 @@
 //! - `parts`: what a driver can add to a node: `locks` and `messages`
 //! - `tasks`: periodic work for the council, in `founding`, `seed_wait`, `voters` and `shutdown`
 //! - `moved_voters`: voters that have other addresses than before
-//! - `ending`: how the last node ends the council
+//! - `ending`, `end_news`: how the last node ends the council, and how voters that return learn of that
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
 //! - `leadership`: the leader and the voters, as this node sees them
 //! - `recovery`: what to do when too few voters remain
@@ -23,6 +23,7 @@ mod announcements;
 mod clock;
 mod council;
 mod deprecated;
+mod end_news;
 mod ending;
 mod founding;
 mod id_conflicts;
@@ -62,6 +63,7 @@ use announcements::Announcements;
 use clock::Reading;
 #[allow(deprecated, reason = "these are the names of the last release")]
 pub use deprecated::{Beacon, Seen, ask};
+use end_news::EndNews;
 pub use founding::FoundError;
 use id_conflicts::IdConflicts;
 use inquiry::InquiryRounds;
@@ -99,6 +101,7 @@ pub struct Node<const N: usize> {
     protocols: Protocols<N>,
     announcements: Announcements,
     inquiry_rounds: InquiryRounds,
+    end_news: EndNews,
     requests: Requests,
     answers: Answers,
     tasks: Tasks,
@@ -124,6 +127,7 @@ impl<const N: usize> Node<N> {
         protocols: Protocols::EMPTY,
         announcements: Announcements::NONE,
         inquiry_rounds: InquiryRounds::NONE,
+        end_news: EndNews::NONE,
         requests: Requests::NONE,
         answers: Answers::NONE,
         tasks: Tasks::EMPTY,
@@ -159,6 +163,7 @@ impl<const N: usize> Node<N> {
         }
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.inquiry_rounds = InquiryRounds::NONE;
+        self.end_news = EndNews::NONE;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
         let after = Duration::from_millis(config.eligible_after_ms.into());
@@ -387,6 +392,9 @@ impl<const N: usize> Node<N> {
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
+                if announcement.addresses.contains(&from) {
+                    self.end_news.note_voter(now, from, announcement.cluster);
+                }
                 self.handle_announcement(now, from, announcement);
                 true
             }
@@ -417,8 +425,10 @@ impl<const N: usize> Node<N> {
                 true
             }
             kind::INQUIRY => section.inquiry().is_some_and(|told| {
+                self.end_news.note_voter(now, from, told.cluster);
                 self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, &told)
             }),
+            kind::ENDED => section.ended().map(|ended| self.handle_ended(now, ended)).is_some(),
             _ => self.handle_message(now, from, section),
         }
     }
@@ -536,6 +546,7 @@ impl<const N: usize> Node<N> {
             // The requests that have just run may have caused a message.
             || has_run && self.encode_message(now, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
+            || self.end_news.encode_next(&mut self.protocols, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
     }
 

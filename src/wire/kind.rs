@@ -50,6 +50,8 @@ pub const ANSWER: u8 = 40;
 pub const CHANGE_FROM: u8 = 41;
 /// Council: the sender takes part in an inquiry, because a node was elected after an absence.
 pub const INQUIRY: u8 = 42;
+/// Council: the founding claim says that the council of the receiver has ended.
+pub const ENDED: u8 = 43;
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -78,7 +80,7 @@ pub const MESSAGE_ACK: u8 = 59;
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=INQUIRY;
+pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=ENDED;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

@@ -2,7 +2,7 @@
 //! and random ones.
 
 use midge::Address;
-use midge::council::{Constants, Inquiry, NOBODY};
+use midge::council::{Constants, EndedCouncil, Inquiry, NOBODY};
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
 use midge::node::requests::{Answered, LeaderRequest, Outcome};
@@ -14,8 +14,14 @@ use crate::model::{OwnedSection, RECEIVER, SENDER};
 /// The token of a request. The answer has the same token. This is not a fencing token.
 const TOKEN: [u8; 4] = [0x11, 0x12, 0x13, 0x14];
 
-const INQUIRY: Inquiry =
-    Inquiry { cluster: 7 << 32, from: 9, age_ms: 1_250, is_elected: true, is_seeking: false };
+const INQUIRY: Inquiry = Inquiry {
+    cluster: 7 << 32,
+    from: 9,
+    age_ms: 1_250,
+    is_asking: true,
+    is_seeking: false,
+    reads_claim: true,
+};
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
 pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
@@ -77,11 +83,13 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             "inquiry_seeking",
             OwnedSection::Inquiry(Inquiry {
                 cluster: 0,
-                is_elected: false,
+                is_asking: false,
                 is_seeking: true,
+                reads_claim: false,
                 ..INQUIRY
             }),
         ),
+        ("ended", OwnedSection::Ended(EndedCouncil { cluster: 7 << 32, term: term(7) })),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -148,9 +156,18 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool)>()).prop_map(
-            |(cluster, from, (age_ms, is_elected, is_seeking))| {
-                OwnedSection::Inquiry(Inquiry { cluster, from, age_ms, is_elected, is_seeking })
+        (1..=u64::MAX, any_term())
+            .prop_map(|(cluster, term)| OwnedSection::Ended(EndedCouncil { cluster, term })),
+        (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool, bool)>()).prop_map(
+            |(cluster, from, (age_ms, is_asking, is_seeking, reads_claim))| {
+                OwnedSection::Inquiry(Inquiry {
+                    cluster,
+                    from,
+                    age_ms,
+                    is_asking,
+                    is_seeking,
+                    reads_claim,
+                })
             }
         ),
     ]

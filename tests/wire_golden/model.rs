@@ -69,6 +69,7 @@ pub(crate) enum OwnedSection {
     Answer([u8; 4], Answered),
     ChangeFrom(Constants),
     Inquiry(council::Inquiry),
+    Ended(council::EndedCouncil),
     Unknown(u8, Vec<u8>),
 }
 
@@ -101,6 +102,7 @@ impl OwnedSection {
             Self::Answer(..) => kind::ANSWER,
             Self::ChangeFrom(_) => kind::CHANGE_FROM,
             Self::Inquiry(_) => kind::INQUIRY,
+            Self::Ended(_) => kind::ENDED,
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -139,7 +141,9 @@ impl OwnedSection {
         let answer = section.answer().map(|(Token(token), answer)| Self::Answer(token, answer));
         let from = section.change_from().map(Self::ChangeFrom);
         let inquiry = section.inquiry().map(Self::Inquiry);
-        let mut results = [message, beacon, ask, answer, from, inquiry].into_iter().flatten();
+        let ended = section.ended().map(Self::Ended);
+        let mut results =
+            [message, beacon, ask, answer, from, inquiry, ended].into_iter().flatten();
         let decoded = results.next();
         assert_eq!(results.next(), None, "two decoders accept one section");
         decoded
@@ -182,6 +186,7 @@ impl OwnedSection {
             Self::Answer(token, answer) => leader::encode_answer(Token(*token), answer, builder),
             Self::ChangeFrom(from) => leader::encode_change_from(from, builder),
             Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
+            Self::Ended(ended) => leader::encode_ended(ended, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }

@@ -19,7 +19,7 @@ use super::command_log::{CommandLog, Failure};
 use super::founding_claim::{Due, Run, RunResult};
 use super::hooks::{self, HookQueue};
 use super::join_command::JoinCommand;
-use super::pauses::{ASK_PAUSE, JitterBits, doubling_pause, with_jitter};
+use super::pauses::{ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, with_jitter};
 use super::publish::Published;
 use super::voting::Voting;
 use super::{PROGRAM, Settings};
@@ -251,6 +251,11 @@ impl<'m> Children<'m> {
                 self.republish_after_failure(job);
                 if job == Job::FoundingClaim {
                     voting.claim.set_result(RunResult { kind, started_at, answer: Err(()) });
+                    if voting.claim.is_unread && !voting.claim.is_urgent() {
+                        // The run may have hung for longer than its pause.
+                        let (pause, jitter) = UNREAD_CLAIM_PAUSE;
+                        self.not_before[job as usize] = with_jitter(now + pause, jitter);
+                    }
                 }
                 self.log_failure(now, (job, kind), (outcome.what, outcome.number), &outcome);
             } else if self.ends_at.is_some() {
@@ -453,6 +458,8 @@ impl<'m> Children<'m> {
                             let is_urgent = node.is_shutting_down() || voting.claim.is_urgent();
                             let pause = if is_urgent {
                                 (RETRY_PAUSE, 0)
+                            } else if voting.claim.is_unread {
+                                UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {
                                 ASK_PAUSE
                             } else {

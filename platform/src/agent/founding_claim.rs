@@ -105,7 +105,9 @@ pub(super) struct FoundingClaim {
     leaves_as_founder: bool,
     /// Since when this node has known a council, or has heard of one from a member that remembers it, but no leader.
     leaderless_since: Option<Instant>,
-    /// This node is a voter in an inquiry, and has to read the claim before a node leads.
+    /// An inquiry has asked this node for the claim, and the program has not read it since.
+    pub(super) is_unread: bool,
+    /// That inquiry is still open, so an elected node may be waiting.
     is_awaited: bool,
     doubts: Doubts,
 }
@@ -131,6 +133,7 @@ impl FoundingClaim {
             has_begun: false,
             leaves_as_founder: false,
             leaderless_since: None,
+            is_unread: false,
             is_awaited: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
         }
@@ -176,14 +179,16 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: 0, ended });
                 Due::Now(Run { kind: END, new_entry, replaces: self.entry })
             }
-            Step::None if self.is_awaited => Due::Now(match node.council().claimant() {
-                // Without a claim, a new node that reaches nobody would found a second cluster.
-                Some(founder) => {
-                    let new_entry = Some(Entry { founder, ended: None });
-                    Run { kind: RESTORE, new_entry, replaces: NO_ENTRY }
-                }
-                None => Run::CHECK,
-            }),
+            Step::None if self.is_awaited || self.is_unread && !node.is_shutting_down() => {
+                Due::Now(match node.council().claimant() {
+                    // Without a claim, a new node that reaches nobody would found a second cluster.
+                    Some(founder) => {
+                        let new_entry = Some(Entry { founder, ended: None });
+                        Run { kind: RESTORE, new_entry, replaces: NO_ENTRY }
+                    }
+                    None => Run::CHECK,
+                })
+            }
             Step::None if self.leaves_as_founder && self.has_begun => Due::Now(Run::CHECK),
             Step::None if node.is_shutting_down() => Due::No,
             Step::None if needs_founder && !is_ready => Due::Soon,
@@ -327,26 +332,32 @@ impl FoundingClaim {
             _ if !is_new || answer.entry == NO_ENTRY => true,
             None => node.handle_claimed_founder(now, founder),
             Some(ended) => {
-                node.note_ended_council(now, ended, founder);
+                let had_council = node.council().has_council();
+                if node.note_ended_council(now, ended, founder) && had_council {
+                    let note = "the cluster of this node has ended, so the node forgets it";
+                    say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
+                }
                 true
             }
         };
         // Only a program that started during the inquiry knows whether the council had ended by then. If the claim is
         // that of another council, this node waits for as long as it can, because it may soon hear of that council.
-        if is_of_council && node.end_check_since().is_some_and(|since| read_at >= since) {
+        let is_done = is_of_council || !self.is_awaited;
+        if is_done && node.end_check_since().is_some_and(|since| read_at >= since) {
             node.pass_end_check(now);
-            self.is_awaited = false;
+            (self.is_unread, self.is_awaited) = (false, false);
         }
     }
 
     /// Checks whether the council of this node may have ended. Returns `true` if this has changed, so that the program
     /// has to run at once.
     fn update_doubts<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> bool {
-        let is_awaited = node.end_check_since().is_some();
+        self.is_unread = node.end_check_since().is_some();
+        let is_awaited = self.is_unread && node.inquires_since().is_some();
         let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
         let leads = node.leader(now, None).leader == Some(node.status().own.address);
         if was_awaited && !is_awaited && leads {
-            let note = "--bootstrap-cmd has not read the claim in time, or the claim is that of another cluster. This node leads now, even if its cluster has ended";
+            let note = "--bootstrap-cmd has not read the claim in time, or the claim is that of another cluster. This node leads now, even if its cluster has ended, and asks again until it has an answer";
             say(Level::Warn, format_args!("bootstrap_claim=unknown note=\"{note}\""));
         }
         let doubts = Doubts {

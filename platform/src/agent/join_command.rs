@@ -2,13 +2,13 @@
 //!
 //! The members that a node knows may be only a part of the cluster: all of them may be new, or have moved, or have
 //! missed a forced recovery. So the leader and nodes without a leader go on asking. Other nodes ask only while they are
-//! alone, so that a large cluster does not overload the source of the seeds.
+//! alone or in an inquiry, so that a large cluster does not overload the source of the seeds.
 
 use midge::council::Role;
 use midge::{Duration, Instant, Node};
 
 use super::joining::{is_alone, is_in_a_hurry, lacks_leader};
-use super::pauses::{ASK_PAUSE, JitterBits, SHORTEST_PAUSE, doubling_pause};
+use super::pauses::{ASK_PAUSE, JitterBits, MEMBER_PAUSE, SHORTEST_PAUSE, doubling_pause};
 use crate::seeds::{Seeds, Source};
 
 /// The pause on a founder, and the longest one on a voter without a leader, with a jitter of up to 2.1 s. The cluster
@@ -62,7 +62,7 @@ impl JoinCommand {
         let pause = if node.is_founding() || awaits_founders {
             SHORT_PAUSE
         } else if is_in_a_hurry(now, node) && self.awaits_list(seeds) {
-            SHORTEST_PAUSE
+            if node.council().has_vote() { SHORTEST_PAUSE } else { MEMBER_PAUSE }
         } else {
             let pause = if goes_on { doubling_pause(self.runs) } else { ASK_PAUSE };
             self.runs = if goes_on { self.runs.saturating_add(1) } else { 0 };

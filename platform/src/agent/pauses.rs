@@ -10,8 +10,14 @@ pub(super) type JitterBits = u32;
 /// The usual pause between two runs of `--join-cmd` or `--bootstrap-cmd`, and its jitter of up to 16.8 s.
 pub(super) const ASK_PAUSE: (Duration, JitterBits) = (Duration::from_secs(60), 24);
 
-/// The pause on an elected node that waits for a list of seeds before it leads.
+/// The pause on a voter during an inquiry, while an elected node waits for its list of seeds.
 pub(super) const SHORTEST_PAUSE: (Duration, JitterBits) = (Duration::from_millis(500), 0);
+
+/// The same on other members. There may be many, and their source may limit its rate.
+pub(super) const MEMBER_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1), 20);
+
+/// The pause after a failed run of `--bootstrap-cmd` if a node leads without the claim. Other programs can run in it.
+pub(super) const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
 
 /// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
 /// last node of a cluster may be about to give the founding claim back. The first pause is about 2 s, and doubles until

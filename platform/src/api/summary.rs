@@ -217,6 +217,13 @@ impl<const N: usize> Summary<'_, N> {
         f.write_str("no leader: this node is elected and ")?;
         let council = self.node.council();
         if let Some(at) = council.claim_starts_at(&self.now) {
+            let mut awaited = self.node.awaited_members().peekable();
+            if awaited.peek().is_some() {
+                f.write_str(
+                    "waits, for 17 s at most, until these members have asked their seeds: ",
+                )?;
+                return self.write_names(f, &mut awaited);
+            }
             let seconds = at.since(self.now.mono).as_millis() / 1_000 + 1;
             let reads_claim = self.node.end_check_since().is_some();
             let what = if reads_claim { "--bootstrap-cmd" } else { "earlier leases to expire" };

@@ -35,9 +35,11 @@ const STALL: Duration = Duration::from_millis(5_000);
 /// The pause between a failed write and the next attempt.
 const RETRY: Duration = Duration::from_millis(1_000);
 
-/// The record is copied to the other slot when it has not changed for this long. Copying it sooner could delay a
-/// vote, because a vote cannot be stored until the copy is complete.
+/// The record is copied to the other slot when it has not changed for this long, and for the time of
+/// [`WRITES_OF_AN_ELECTION`]. Copying it sooner could delay an election, because nothing else can be stored until the
+/// copy is complete.
 const COPY_AFTER: Duration = Duration::from_secs(10);
+const WRITES_OF_AN_ELECTION: u32 = 3;
 
 /// Why the node cannot vote now: the newest record is not on the disk yet, or the disk cannot store the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -344,6 +346,11 @@ impl CouncilFile {
                     if answer[0] == 0 {
                         self.lacks_reserve = answer[1] != 0;
                         self.next_write.finish(true);
+                        if self.copy_at != Instant::FAR_FUTURE {
+                            let write_time = now.since(self.started_at);
+                            self.copy_at =
+                                now + COPY_AFTER + write_time.times(WRITES_OF_AN_ELECTION);
+                        }
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);
                     } else {

@@ -5,8 +5,8 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, Constants, Inquiry, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX,
-    Term,
+    Announcement, Answered, Constants, EndedCouncil, Inquiry, LeaderRequest, NOBODY, Outcome,
+    PROMISE_MS_MAX, Term,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -21,8 +21,9 @@ const TRANSFER: u8 = 1;
 const CHANGE: u8 = 2;
 
 // The flags of an inquiry; the other bits are 0.
-const ELECTED: u8 = 1;
+const ASKING: u8 = 1;
 const SEEKING: u8 = 2;
+const READS_CLAIM: u8 = 4;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -57,6 +58,12 @@ impl PartSection<'_> {
     pub fn inquiry(&self) -> Option<Inquiry> {
         self.read_as(kind::INQUIRY, read_inquiry)
     }
+
+    /// The council that has ended; `None` if the section names none.
+    #[must_use]
+    pub fn ended(&self) -> Option<EndedCouncil> {
+        self.read_as(kind::ENDED, read_ended)
+    }
 }
 
 /// Reads a section to check whether it is valid. If not, [`Reader::failure`] then says why.
@@ -66,6 +73,7 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::ASK => drop((r.token(), read_ask(r))),
         kind::ANSWER => drop((r.token(), read_answer(r))),
         kind::INQUIRY => drop(read_inquiry(r)),
+        kind::ENDED => drop(read_ended(r)),
         _ => drop(read_constants(r)),
     }
 }
@@ -116,9 +124,15 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let (cluster, from) = (r.u64(), r.u64());
     r.check(from != NOBODY);
     let (age_ms, flags) = (r.varint(), r.byte());
-    let (is_elected, is_seeking) = (flags & ELECTED != 0, flags & SEEKING != 0);
-    r.check(flags & !(ELECTED | SEEKING) == 0 && (cluster != 0 || !is_elected));
-    Inquiry { cluster, from, age_ms, is_elected, is_seeking }
+    let (is_asking, is_seeking) = (flags & ASKING != 0, flags & SEEKING != 0);
+    r.check(flags & !(ASKING | SEEKING | READS_CLAIM) == 0 && (cluster != 0 || !is_asking));
+    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim: flags & READS_CLAIM != 0 }
+}
+
+fn read_ended(r: &mut Reader<'_>) -> EndedCouncil {
+    let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
+    r.check(ended.cluster != 0);
+    ended
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -183,7 +197,17 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         let flag = |is_set, bit| if is_set { bit } else { 0 };
         put_ids(b, [inquiry.cluster, inquiry.from]);
         b.put_varint(inquiry.age_ms);
-        b.put(&[flag(inquiry.is_elected, ELECTED) | flag(inquiry.is_seeking, SEEKING)]);
+        let state = flag(inquiry.is_asking, ASKING) | flag(inquiry.is_seeking, SEEKING);
+        b.put(&[state | flag(inquiry.reads_claim, READS_CLAIM)]);
+        true
+    })
+}
+
+/// Appends the news that a council has ended, or returns `false` if there is no room.
+pub fn encode_ended(ended: &EndedCouncil, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::ENDED, |b| {
+        put_ids(b, [ended.cluster]);
+        put_term(b, ended.term);
         true
     })
 }

@@ -29,6 +29,14 @@ pub(crate) fn shortest_recovery(constants: &Constants) -> Duration {
     known_promise(constants) + SHORT_ABSENCE
 }
 
+/// A node that has been away hears of a recovery within this time, if it reaches a member of the recovered council.
+pub(crate) const NEWS_TIME: Duration = Duration::from_millis(1_500);
+
+/// While the voters of a successor are away for this long, old voters can begin to lead after the last lease there.
+pub(crate) fn time_for_old_voters(constants: &Constants) -> Duration {
+    constants.lease().max(NEWS_TIME)
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Attendance {
     /// When this node last led, heard a leader that no longer waited for earlier leases, restarted, or had a
@@ -82,8 +90,8 @@ impl Attendance {
         self.written_at
     }
 
-    pub(crate) const fn await_news(&mut self, until: Instant) {
-        self.news_until = until;
+    pub(crate) fn await_news(&mut self, until: Instant) {
+        self.news_until = self.news_until.max(until);
     }
 
     pub(crate) const fn news_until(&self) -> Instant {
@@ -112,7 +120,7 @@ impl Attendance {
         self.is_absent_for(now + unnoticed, FAILURE_TIME + shortest_recovery(constants))
     }
 
-    fn is_absent_for(&self, now: Instant, time: Duration) -> bool {
+    pub(crate) fn is_absent_for(&self, now: Instant, time: Duration) -> bool {
         self.present_at.is_some_and(|at| now.since(at) >= time)
     }
 }

@@ -1,6 +1,6 @@
 //! What a node knows of the present inquiry. `council/inquiry.rs` has the rules.
 
-use super::attendance::{FAILURE_TIME, shortest_recovery};
+use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
 use crate::council::replicated::Constants;
 use crate::time::{Duration, Instant};
 
@@ -10,25 +10,26 @@ const LONGEST_WAIT: Duration = Duration::from_secs(15);
 /// An elected node waits at most this long for one reading of the founding claim. The store may hang.
 const CLAIM_TIME: Duration = Duration::from_secs(10);
 
-/// An inquiry lapses if it has not advanced for this long. The voters may be cut off together, with stalled disks.
-const LONGEST_STALL: Duration = Duration::from_secs(10);
+/// An inquiry lapses if it has not advanced for this long. The voters may be cut off together, with stalled disks. A
+/// slow disk advances it with each write.
+const LONGEST_STALL: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct OpenInquiry {
-    /// The other fields count only while this is `true`. An `Option` would have a byte that is not zero in
-    /// `Node::EMPTY`.
+    /// An `Option` would have a byte that is not zero in `Node::EMPTY`.
     is_open: bool,
     /// When this node began to take part.
     joined_at: Instant,
     /// For how long the inquiry had lasted by then.
     age_at_joining: Duration,
-    /// When a voter last heard from a quorum, or another member from the elected node.
+    /// When this voter last heard from a quorum.
     in_touch_at: Instant,
-    /// When a node was last elected, or sent a heartbeat after its first commit, or this one waited for a successor.
+    /// When an election or a write last made progress, or this node last waited for something else than a disk.
     advanced_at: Instant,
     /// The last heartbeat of an elected node that had committed a version, and still waited. Zero = there was none.
     waited_at: Instant,
-    /// The driver has to read the founding claim, in a run that begins at `claim_since` or later.
+    /// The driver has to read the founding claim, in a run that begins at `claim_since` or later. This outlasts the
+    /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
 }
@@ -49,6 +50,10 @@ impl OpenInquiry {
         Self { is_open: true, joined_at: now, in_touch_at: now, advanced_at: now, ..Self::NONE }
     }
 
+    pub(crate) const fn close(&mut self) {
+        self.is_open = false;
+    }
+
     pub(crate) const fn is_open(&self) -> bool {
         self.is_open
     }
@@ -57,7 +62,17 @@ impl OpenInquiry {
         self.is_open.then_some(self.joined_at)
     }
 
-    /// Whether the inquiry has to begin anew: this node has been out of touch for long enough for a forced recovery, or
+    /// Whether a candidate may open an inquiry for the election that it began at this instant. It does so once.
+    pub(crate) fn is_new_for(&self, now: Instant, candidate_since: Instant) -> bool {
+        self.joined_at < candidate_since && now.since(candidate_since) < LONGEST_STALL
+    }
+
+    /// Whether an inquiry of this age has begun clearly after this node joined the present one.
+    pub(crate) fn is_before(&self, now: Instant, age: Duration) -> bool {
+        self.joined_at + age + FAILURE_TIME < now
+    }
+
+    /// Whether the inquiry of a voter has to begin anew: this node has been out of touch for long enough for a forced recovery, or
     /// the elections do not advance.
     pub(crate) fn has_lapsed(&self, now: Instant, constants: &Constants) -> bool {
         let longest_break = FAILURE_TIME + shortest_recovery(constants);
@@ -65,7 +80,12 @@ impl OpenInquiry {
             || now.since(self.advanced_at) >= LONGEST_STALL.max(longest_break)
     }
 
-    pub(crate) const fn note_touch(&mut self, now: Instant) {
+    /// Notes that this voter has heard from a quorum.
+    pub(crate) fn note_touch(&mut self, now: Instant, constants: &Constants) {
+        if now.since(self.in_touch_at) >= time_for_old_voters(constants) {
+            // The wait for the clients of old voters has to begin again.
+            self.waited_at = Instant::ZERO;
+        }
         self.in_touch_at = now;
     }
 

@@ -11,7 +11,10 @@ mod promises;
 mod replies;
 mod voter_change;
 
-pub(super) use attendance::{Attendance, FAILURE_TIME, NEWS_MS, shortest_recovery, usual_promise};
+pub(super) use attendance::{
+    Attendance, FAILURE_TIME, NEWS_MS, NEWS_TIME, shortest_recovery, time_for_old_voters,
+    usual_promise,
+};
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
 pub(super) use inquiry::OpenInquiry;

@@ -250,6 +250,7 @@ impl Announcements {
                 if announcement.leader() == Some(from) {
                     self.former_leader = from;
                 }
+                // Other members may only repeat old news.
                 if announcement.addresses.contains(&from) {
                     protocols.council.wait_for_predecessor(&clocks);
                 }

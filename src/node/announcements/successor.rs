@@ -6,8 +6,8 @@ use super::memory::{ELECTION_TIME, Told, time_to_elect};
 use crate::address::Address;
 use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version, Voter};
 use crate::member::State;
-use crate::node::protocols::{Protocols, may_be_live};
-use crate::time::Instant;
+use crate::node::protocols::{INTRODUCTION_TIME, Protocols, may_be_live};
+use crate::time::{Duration, Instant};
 
 /// What this node knows about the successor.
 #[derive(Debug)]
@@ -150,7 +150,13 @@ impl Announcements {
             let is_doubtful = is_cut_off && leader.is_some_and(|it| it.state == State::Suspect);
             let council = &mut protocols.council;
             // The successor has this time to elect a leader.
-            if waited < time_to_elect(promise_ms) || is_doubtful {
+            let mut has_time = waited < time_to_elect(promise_ms);
+            if !may_answer && let Some(since) = council.inquires_since() {
+                // That council had no leader to be found in this inquiry either, so the two waits overlap.
+                let shortest = Duration::from_millis(promise_ms.into()) + INTRODUCTION_TIME;
+                has_time &= waited < shortest || now.since(since) < time_to_elect(promise_ms);
+            }
+            if has_time || is_doubtful {
                 // Until the leader of the successor answers, this node neither leads nor starts an election.
                 if may_answer {
                     return council.wait_for_successor(&clocks);

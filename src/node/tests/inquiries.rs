@@ -144,7 +144,7 @@ fn elected_node_waits_for_the_seeds_of_each_member() {
         }
         let ms = cluster.run_until("a leader", |it| it.leader().is_some());
         assert!(ms <= 2_000, "{ms} ms");
-        cluster.run(5_000);
+        cluster.run(10_000);
         assert!(cluster.hosts.iter().all(|host| host.node.inquires_since().is_none()));
     }
 }
@@ -211,9 +211,124 @@ fn inquiry_begins_anew_after_disks_have_stalled() {
     });
     cluster.run_until("an election", |it| it.elected().is_some());
     for (end, ..) in cluster.hosts.iter_mut().filter_map(|host| host.write.as_mut()) {
-        *end += Duration::from_secs(14);
+        *end += Duration::from_secs(16);
     }
-    cluster.run(14_000);
+    cluster.run(16_000);
     let ms = cluster.run_until("a leader", |it| it.leader().is_some());
     assert!((11_000..14_000).contains(&ms), "{ms} ms");
+}
+
+#[test]
+fn waiting_for_the_members_is_needed() {
+    assert_needed(Rule::AwaitMembers, elected_node_waits_for_the_seeds_of_each_member);
+}
+
+#[test]
+fn silence_of_a_member_does_not_end_its_search() {
+    for silent_ms in [2_000, 6_000] {
+        let mut cluster = Cluster::after_an_outage(3);
+        let member = (0..4).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
+        cluster.run_until("an election", |it| it.elected().is_some());
+        for ms in (0..10_000).step_by(50) {
+            cluster.hosts[member].cut = (2_000..2_000 + silent_ms).contains(&ms);
+            cluster.hosts[member].node.wait_for_seeds(cluster.now);
+            cluster.run(50);
+            assert_eq!(cluster.leader(), None, "after {ms} ms");
+        }
+        let elected = &cluster.hosts[cluster.elected().unwrap()].node;
+        assert!(elected.awaited_members().eq([cluster.hosts[member].address]));
+        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(ms <= 2_000, "{ms} ms");
+    }
+}
+
+/// The driver of a member would begin its search again.
+#[test]
+fn member_stays_in_its_inquiry_while_a_slow_election_replaces_the_elected_node() {
+    let mut cluster = Cluster::after_an_outage(3);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    let elected = cluster.run_until_inquiry();
+    cluster.remove(elected);
+    let member = (0..3).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
+    let since = cluster.hosts[member].node.inquires_since();
+    assert!(since.is_some());
+    for _ in 0..160 {
+        cluster.hosts[member].node.wait_for_seeds(cluster.now);
+        cluster.run(50);
+        assert_eq!(cluster.hosts[member].node.inquires_since(), since);
+    }
+    assert!(cluster.elected().is_some());
+}
+
+#[test]
+fn member_takes_part_in_a_second_inquiry_soon_after_the_first_one() {
+    let mut cluster = Cluster::after_an_outage(3);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    cluster.run(2_000);
+    cluster.cut_all_for(3_000);
+    let healed_at = cluster.now;
+    cluster.run_until_inquiry();
+    assert!(cluster.hosts.iter().all(|host| host.node.inquires_since() >= Some(healed_at)));
+}
+
+/// The leader is lost. The store hangs, and no driver finds its seeds.
+#[test]
+fn inquiry_runs_while_slow_disks_store_an_election() {
+    for write_ms in [5_000, 8_000, 10_000] {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 3);
+        cluster.run(30_000);
+        cluster.remove(cluster.leader().unwrap());
+        for host in &mut cluster.hosts {
+            host.write_time = Duration::from_millis(write_ms);
+            host.node.set_checks_end(true);
+        }
+        let mut ms = 0;
+        while cluster.leader().is_none() {
+            assert!(ms < (3 * write_ms).max(17_000) + 3_500, "{write_ms} ms a write");
+            cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+            cluster.run(50);
+            ms += 50;
+        }
+    }
+}
+
+impl Cluster {
+    /// The driver of this host reads in the claim that the council has ended.
+    fn read_end(&mut self, at: usize) {
+        let node = &mut self.hosts[at].node;
+        let Record { cluster, term, .. } = *node.council().record();
+        assert!(node.end_check_since().is_some());
+        assert!(node.note_ended_council(self.now, EndedCouncil { cluster, term }, 0));
+    }
+}
+
+#[test]
+fn late_answer_of_the_store_ends_the_council() {
+    for reader in 0..3 {
+        let mut cluster = Cluster::after_an_outage(2);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.run(20_000);
+        assert!(cluster.leader().is_some());
+        cluster.read_end(reader);
+        for _ in 0..300 {
+            cluster.run(100);
+            assert_eq!(cluster.leader(), None, "host at {reader}");
+        }
+    }
+}
+
+#[test]
+fn elected_node_waits_for_the_only_member_that_can_read_the_claim() {
+    for reader in 0..4 {
+        let mut cluster = Cluster::after_an_outage(3);
+        cluster.hosts[reader].node.set_checks_end(true);
+        cluster.run_until("an election", |it| it.elected().is_some());
+        for ms in (0..30_000).step_by(100) {
+            if ms == 8_000 {
+                cluster.read_end(reader);
+            }
+            cluster.run(100);
+            assert_eq!(cluster.leader(), None, "host at {reader}, after {ms} ms");
+        }
+    }
 }

@@ -139,33 +139,77 @@ fn old_heartbeat_with_a_raised_promise_is_no_sign_of_a_leader() {
     }
 }
 
+/// The voters of the recovered council are suspended for this time, while the old voters lead and grant a client lease.
+/// `meanwhile` acts right before the voters resume.
+fn assert_wait_for_old_clients(lease_ms: u32, absent_ms: u64, meanwhile: fn(&mut Cluster)) {
+    let (mut cluster, lost) = Cluster::recovered_with_three_voters(0, lease_ms);
+    let away = core::mem::replace(&mut cluster.hosts, lost);
+    cluster.run(absent_ms);
+    let old = cluster.leader().unwrap();
+    let for_ms = lease_ms * 7 / 10;
+    cluster.run_until("a client lease", |it| {
+        let valid = it.hosts[old].node.leader(it.now, None).valid;
+        matches!(valid, Validity::Yes(end) if end.mono > it.now + Duration::from_millis(for_ms.into()))
+    });
+    cluster.hosts[old].node.grant_client_lease(cluster.now, None, for_ms).unwrap();
+    meanwhile(&mut cluster);
+    let first = cluster.hosts.len();
+    cluster.hosts.extend(away);
+    let ms = cluster.run_until("the recovered council leads", |it| it.leader() >= Some(first));
+    assert!(ms >= for_ms.into(), "{ms} ms with a lease of {lease_ms} ms, after {absent_ms} ms");
+}
+
+/// Some absences are shorter than the longest promise.
 #[test]
 fn suspended_voters_of_a_recovered_council_wait_for_the_clients_of_the_old_voters() {
-    // An absence of 11 s or 14 s is shorter than the longest promise.
-    for (lease_ms, absent_ms) in
-        [(3_000, 40_000), (10_000, 40_000), (10_000, 11_000), (10_000, 14_000)]
-    {
-        let (mut cluster, lost) = Cluster::recovered_with_three_voters(0, lease_ms);
-        let away = core::mem::replace(&mut cluster.hosts, lost);
-        cluster.run(absent_ms);
-        let old = cluster.leader().unwrap();
-        let for_ms = lease_ms * 7 / 10;
-        cluster.run_until("a client lease", |it| {
-            let valid = it.hosts[old].node.leader(it.now, None).valid;
-            matches!(valid, Validity::Yes(end) if end.mono > it.now + Duration::from_millis(for_ms.into()))
-        });
-        cluster.hosts[old].node.grant_client_lease(cluster.now, None, for_ms).unwrap();
-        cluster.hosts.extend(away);
-        let ms = cluster.run_until("the recovered council leads", |it| it.leader() > Some(1));
-        assert!(ms >= for_ms.into(), "{ms} ms");
+    let cases =
+        [(1_000, 1_700), (3_000, 4_000), (3_000, 40_000), (10_000, 11_000), (10_000, 40_000)];
+    for (lease_ms, absent_ms) in cases {
+        assert_wait_for_old_clients(lease_ms, absent_ms, |_| {});
+        assert_wait_for_old_clients(lease_ms, absent_ms, |cluster| cluster.hosts.clear());
     }
+}
+
+/// The old voters have overtaken the recovered council, and their longest promise is the usual one again. So nothing
+/// shows them that they are a successor. They are suspended, and the voters of the recovered council return.
+#[test]
+fn successor_waits_for_the_clients_of_a_leader_of_which_it_hears() {
+    let (mut cluster, mut lost) = Cluster::recovered_with_three_voters(0, 10_000);
+    cluster.start(6, None);
+    cluster.run(10_000);
+    let overtaken: List<_> = cluster.hosts.drain(..3).collect();
+    cluster.run(30_000);
+    lost.iter_mut().for_each(|host| _ = host.node.join(cluster.now, address(6)));
+    cluster.hosts.extend(lost);
+    cluster.run(150_000);
+    let usual = Constants { voters: 3, ..Constants::of_lease(10_000) };
+    let leader = cluster.leader().unwrap();
+    cluster.hosts[leader].node.ask(cluster.now, LeaderRequest::Change(usual)).unwrap();
+    cluster.run(30_000);
+    assert_eq!(cluster.hosts[leader].node.council().record().state.constants, usual);
+    let away = core::mem::replace(&mut cluster.hosts, overtaken);
+    cluster.run(60_000);
+    let old = cluster.leader().unwrap();
+    cluster.hosts[old].node.grant_client_lease(cluster.now, None, 7_000).unwrap();
+    cluster.hosts.extend(away);
+    let ms = cluster.run_until("the successor leads", |it| it.leader() > Some(2));
+    assert!(ms >= 7_000, "{ms} ms");
+}
+
+#[test]
+fn waiting_for_a_predecessor_is_needed() {
+    assert_needed(
+        Rule::AwaitPredecessor,
+        successor_waits_for_the_clients_of_a_leader_of_which_it_hears,
+    );
 }
 
 /// All voters of the recovered council are lost. The old voters meet a member that remembers it. `has_store` = their
 /// drivers never get an answer from the store of the claim. The other drivers never find their seeds.
 #[test]
 fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
-    let without_store = [0, 1_000, 3_000, 5_000, 12_000].map(|apart_ms| (apart_ms, false, 0));
+    let without_store =
+        [0, 1_000, 3_000, 5_000, 12_000, 15_000].map(|apart_ms| (apart_ms, false, 0));
     let with_store = [0, 1_000, 2_000].map(|write_ms| (9_000, true, write_ms));
     for (apart_ms, has_store, write_ms) in without_store.into_iter().chain(with_store) {
         let (mut cluster, mut lost) = Cluster::recovered_with_three_voters(0, 1_000);
@@ -193,7 +237,7 @@ fn old_voters_overtake_a_lost_council_within_the_time_of_one_check() {
             cluster.run(10);
             ms += 10;
             let case = (apart_ms, write_ms);
-            assert!(ms < apart_ms + 22_000 + 4 * write_ms, "no leader: {case:?}");
+            assert!(ms < (apart_ms + 22_000).min(30_000) + 4 * write_ms, "no leader: {case:?}");
             if let Some(leader) = cluster.leader() {
                 break &cluster.hosts[leader].node;
             }

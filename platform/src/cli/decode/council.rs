@@ -32,8 +32,12 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.hex("cluster", inquiry.cluster, 16);
         output.hex("from", inquiry.from, 16);
         output.number("age_ms", inquiry.age_ms.into());
-        output.flag("elected", inquiry.is_elected);
+        output.flag("asking", inquiry.is_asking);
         output.flag("seeking", inquiry.is_seeking);
+        output.flag("reads_claim", inquiry.reads_claim);
+    } else if let Some(ended) = section.ended() {
+        output.hex("cluster", ended.cluster, 16);
+        output.number("term", ended.term.token());
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

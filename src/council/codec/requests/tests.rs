@@ -22,6 +22,7 @@ enum Content {
     /// The constants that a change is to replace.
     ChangeFrom(Constants),
     Inquiry(Inquiry),
+    Ended(EndedCouncil),
 }
 
 fn term(token: u64) -> Term {
@@ -67,9 +68,18 @@ fn all() -> Vec<Content> {
         .map(|ask| Content::Ask(TOKEN, ask)),
     );
     all.push(Content::ChangeFrom(Constants::DEFAULT));
-    all.extend([(true, false), (false, true)].map(|(is_elected, is_seeking)| {
-        Content::Inquiry(Inquiry { cluster: 7 << 32, from: 9, age_ms: 300, is_elected, is_seeking })
+    all.extend([true, false].map(|is_asking| {
+        let (is_seeking, reads_claim) = (!is_asking, is_asking);
+        Content::Inquiry(Inquiry {
+            cluster: 7 << 32,
+            from: 9,
+            age_ms: 300,
+            is_asking,
+            is_seeking,
+            reads_claim,
+        })
     }));
+    all.push(Content::Ended(EndedCouncil { cluster: 7 << 32, term: term(300) }));
     all
 }
 
@@ -87,6 +97,7 @@ fn encode(content: &Content, builder: &mut Builder<'_>) -> bool {
         Content::Answer(token, answer) => encode_answer(*token, answer, builder),
         Content::ChangeFrom(from) => encode_change_from(from, builder),
         Content::Inquiry(inquiry) => encode_inquiry(inquiry, builder),
+        Content::Ended(ended) => encode_ended(ended, builder),
     }
 }
 
@@ -104,8 +115,9 @@ fn decoded(bytes: &[u8]) -> Option<Content> {
     let answer = section.answer().map(|(token, answer)| Content::Answer(token, answer));
     let from = section.change_from().map(Content::ChangeFrom);
     let inquiry = section.inquiry().map(Content::Inquiry);
+    let ended = section.ended().map(Content::Ended);
     let contents: Vec<Content> =
-        [beacon, ask, answer, from, inquiry].into_iter().flatten().collect();
+        [beacon, ask, answer, from, inquiry, ended].into_iter().flatten().collect();
     let count = contents.len() + usize::from(message.is_some());
     assert_eq!(count, usize::from(failure(&section).is_none()), "{bytes:02x?}");
     contents.into_iter().next()

@@ -21,7 +21,7 @@ fn every_golden_datagram_is_decoded() {
     seen.sort_unstable();
     seen.dedup();
     let kinds = "a number,ack,answer,append,append-ack,ask,beacon,buckets,challenge,\
-                 change-from,details,hello,inquiry,message-accept,message-ack,message-chunk,\
+                 change-from,details,ended,hello,inquiry,message-accept,message-ack,message-chunk,\
                  message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,refused,\
                  rumours,vote,voted";
     assert_eq!(seen.join(","), kinds);
@@ -116,7 +116,11 @@ fn council_announcements_and_requests_show_all_fields() {
             ", term 7, lease_ms 2000, longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, \
              voters 0",
         ),
-        ("inquiry, cluster 0000000700000000", ", from 0000000000000009, age_ms 1250, elected yes"),
+        (
+            "inquiry, cluster 0000000700000000",
+            ", from 0000000000000009, age_ms 1250, asking yes, reads_claim yes",
+        ),
+        ("ended, cluster 0000000700000000", ", term 7"),
         (
             "change-from, lease_ms 2000",
             ", longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, voters 0",
