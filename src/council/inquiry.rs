@@ -48,7 +48,8 @@ impl Council {
         }
     }
 
-    /// This voter starts no election, because the leader of a successor may still answer. The inquiry goes on meanwhile.
+    /// This voter starts no election, because the leader of a successor may still answer. The inquiry goes on
+    /// meanwhile.
     pub(crate) fn wait_for_successor(&mut self, now: &Now) {
         self.postpone_election(now);
         self.update_inquiry(now);

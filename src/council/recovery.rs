@@ -231,9 +231,9 @@ impl Council {
         matches!(self.claim(now), Err(NoClaim::NotCommitted | NoClaim::Waiting))
     }
 
-    /// A node that a predecessor's announcement names has sent it to this node. A client may still rely on the leader there, so an
-    /// elected node that does not lead yet begins its wait for the longest promise again. It does so for a limited time,
-    /// because the voter may be unable to hear of this council.
+    /// A node that a predecessor's announcement names has sent it to this node. A client may still rely on the leader
+    /// there, so an elected node that does not lead yet begins its wait for the longest promise again. It does so for a
+    /// limited time, because the voter may be unable to hear of this council.
     pub(crate) fn wait_for_predecessor(&mut self, now: &Now) {
         let limit = self.record.state.constants.promise() + PREDECESSOR_TIME;
         if self.elected_at().is_some_and(|at| now.mono.since(at) < limit)

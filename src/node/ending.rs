@@ -129,8 +129,8 @@ impl<const N: usize> Node<N> {
         self.protocols.council.set_checks_end(checks);
     }
 
-    /// Call this when the driver has read the founding claim for [`end_check_since`](Self::end_check_since), and has called
-    /// [`note_ended_council`](Self::note_ended_council) if the claim names an ended council. Do not call this if
+    /// Call this when the driver has read the founding claim for [`end_check_since`](Self::end_check_since), and has
+    /// called [`note_ended_council`](Self::note_ended_council) if the claim names an ended council. Do not call this if
     /// [`handle_claimed_founder`](Self::handle_claimed_founder) has returned `false`: the node then waits for 10 s.
     pub fn pass_end_check(&mut self, now: Instant) {
         let clocks = self.protocols.clocks(now);
@@ -156,8 +156,8 @@ impl<const N: usize> Node<N> {
     ///
     /// - This node belongs to any other council.
     /// - It already knows of this end or a later one.
-    /// - It has a leader, and does not [need the claim](Self::end_check_since). But if a member belongs to an [unrelated
-    ///   council](Self::other_council), that one replaces the ended council.
+    /// - It has a leader, and does not [need the claim](Self::end_check_since). But if a member belongs to an
+    ///   [unrelated council](Self::other_council), that one replaces the ended council.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;

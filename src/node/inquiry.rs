@@ -1,5 +1,5 @@
-//! The datagrams of an inquiry. An elected node asks all members to take part, the voters stay in touch with each other,
-//! and a member says when it is still asking its seeds. Section 2.16 of `docs/wire.md` has the rules.
+//! The datagrams of an inquiry. An elected node asks all members to take part, the voters stay in touch with each
+//! other, and a member says when it is still asking its seeds. Section 2.16 of `docs/wire.md` has the rules.
 
 use heapless::Vec;
 
@@ -177,9 +177,9 @@ impl InquiryRounds {
 /// The part of the driver in an inquiry.
 impl<const N: usize> Node<N> {
     /// Since when this node takes part in an *inquiry*: a node is elected after it has restarted or known no leader for
-    /// a while, and does not lead yet. A member without a vote takes part for 15 s. An operator may have recovered the council by force meanwhile, on nodes that the
-    /// voters do not know. So the driver should look for seeds again, and call
-    /// [`wait_for_seeds`](Self::wait_for_seeds) until it has asked them.
+    /// a while, and does not lead yet. A member without a vote takes part for 15 s. An operator may have recovered the
+    /// council by force meanwhile, on nodes that the voters do not know. So the driver should look for seeds again, and
+    /// call [`wait_for_seeds`](Self::wait_for_seeds) until it has asked them.
     #[must_use]
     pub fn inquires_since(&self) -> Option<Instant> {
         self.protocols.council.inquires_since()
@@ -191,9 +191,9 @@ impl<const N: usize> Node<N> {
         self.inquiry_rounds.seekers.iter().copied().filter(move |_| waits)
     }
 
-    /// Keeps the elected node of an [inquiry](Self::inquires_since) from leading for another 1.5 s, whether that is this
-    /// node or another one. Has no effect 15 s after the start of the inquiry, so that the cluster gets a leader even if
-    /// a driver never finds its seeds.
+    /// Keeps the elected node of an [inquiry](Self::inquires_since) from leading for another 1.5 s, whether that is
+    /// this node or another one. Has no effect 15 s after the start of the inquiry, so that the cluster gets a leader
+    /// even if a driver never finds its seeds.
     pub fn wait_for_seeds(&mut self, now: Instant) {
         let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;

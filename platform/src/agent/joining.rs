@@ -490,7 +490,8 @@ pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool
     node.knows_council() && node.leader(now, None).leader.is_none()
 }
 
-/// Whether an inquiry has just begun, so that an elected node waits for the seeds of this one even if their source fails.
+/// Whether an inquiry has just begun, so that an elected node waits for the seeds of this one even if their source
+/// fails.
 pub(super) fn is_in_a_hurry<const N: usize>(now: Instant, node: &Node<N>) -> bool {
     node.inquires_since().is_some_and(|at| now.since(at) < HURRY_TIME)
 }

@@ -72,8 +72,8 @@ impl OpenInquiry {
         self.joined_at + age + FAILURE_TIME < now
     }
 
-    /// Whether the inquiry of a voter has to begin anew: this node has been out of touch for long enough for a forced recovery, or
-    /// the elections do not advance.
+    /// Whether the inquiry of a voter has to begin anew: this node has been out of touch for long enough for a forced
+    /// recovery, or the elections do not advance.
     pub(crate) fn has_lapsed(&self, now: Instant, constants: &Constants) -> bool {
         let longest_break = FAILURE_TIME + shortest_recovery(constants);
         now.since(self.in_touch_at) >= longest_break
