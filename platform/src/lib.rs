@@ -133,6 +133,8 @@ mod logger;
 pub mod messages;
 pub mod monotonic;
 mod os;
+#[cfg(test)]
+mod own_descriptors;
 pub mod poll;
 pub mod seeds;
 pub mod socket;

@@ -113,6 +113,7 @@ struct Folder {
 impl Folder {
     fn new() -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
+        crate::own_descriptors::use_own_descriptors();
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("midge-council-{}-{number}", std::process::id());
         let path = std::env::temp_dir().join(name);

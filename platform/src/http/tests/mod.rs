@@ -199,6 +199,7 @@ type World = harness::World<Fake>;
 
 impl World {
     fn new() -> Self {
+        crate::own_descriptors::use_own_descriptors();
         Self::with(Fake::default())
     }
 }

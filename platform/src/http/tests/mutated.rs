@@ -88,15 +88,7 @@ fn slots_are_free_after_clients_with_damaged_requests_have_gone() {
     assert!(stats.timeouts > 0 && stats.evicted > 0, "time-outs and evictions: {stats:?}");
 
     drop(clients);
-    // Another test may have forked a process, which has copies of these sockets for a moment. Until that process closes
-    // them, the server does not see that the clients have gone.
-    for _ in 0..1_000 {
-        world.settle();
-        if world.server.poll_timeout().is_none() {
-            break;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(10));
-    }
+    world.settle();
     assert_eq!(world.server.poll_timeout(), None, "all slots are free");
     assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
 }

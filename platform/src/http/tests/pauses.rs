@@ -44,10 +44,10 @@ fn request_with_a_rewritten_page_is_counted_once() {
 /// Sends four long answers through a socket buffer of `room` bytes. The term ends before the client reads. Returns what
 /// the client receives, and whether the connection has ended.
 fn read_late(room: usize) -> (String, bool) {
+    let mut world = World::new();
     let (mut client, server) = UnixStream::pair().unwrap();
     setsockopt(&server, sockopt::SndBuf, &room).unwrap();
     server.set_nonblocking(true).unwrap();
-    let mut world = World::new();
     world.offer(Ok(OwnedFd::from(server).into()));
     client.set_nonblocking(true).unwrap();
     client.write_all(&get("/long-term").repeat(4)).unwrap();
