@@ -23,6 +23,8 @@ pub struct Inquiry {
     pub is_seeking: bool,
     /// The sender can read the founding claim.
     pub reads_claim: bool,
+    /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
+    pub knows_seeker: bool,
 }
 
 impl Council {
@@ -100,13 +102,16 @@ impl Council {
     }
 
     fn is_inquiry_over(&self, now: &Now) -> bool {
-        if self.has_vote() || self.role != Role::Follower {
-            let constants = &self.record.state.constants;
-            self.inquiry.has_lapsed(now.mono, constants) || self.claim(now).is_ok()
-        } else {
-            // Between two elections, a member without a vote hears from nobody.
-            !self.inquiry.has_time(now.mono)
+        if self.only_answers() {
+            // Between two elections, a member without a vote may hear from nobody.
+            return !self.inquiry.has_time(now.mono);
         }
+        self.inquiry.has_lapsed(now.mono, &self.record.state.constants) || self.claim(now).is_ok()
+    }
+
+    /// Whether this node has no part in elections. In an inquiry, it only answers the nodes that have one.
+    pub(crate) fn only_answers(&self) -> bool {
+        !self.has_vote() && self.role == Role::Follower
     }
 
     /// Notes that this node has heard from the node `id` during an inquiry.
@@ -134,7 +139,7 @@ impl Council {
     pub(crate) fn handle_inquiry(&mut self, now: &Now, told: &Inquiry, is_seeking: bool) {
         self.update_inquiry(now);
         let age = Duration::from_millis(told.age_ms.into());
-        let is_member = !self.has_vote() && self.role == Role::Follower;
+        let is_member = self.only_answers();
         // A member without a vote takes part for a fixed time, in which the next inquiry may begin.
         let is_next = is_member && !is_seeking && self.inquiry.is_before(now.mono, age);
         if told.is_asking && self.role != Role::Leader && (is_next || !self.inquiry.is_open()) {
@@ -157,20 +162,21 @@ impl Council {
     }
 
     /// What this node tells others; `None` if it takes part in no inquiry.
-    pub(crate) fn inquiry(&self, now: Instant, is_seeking: bool) -> Option<Inquiry> {
+    pub(crate) fn inquiry(
+        &self,
+        now: Instant,
+        is_seeking: bool,
+        knows_seeker: bool,
+    ) -> Option<Inquiry> {
         self.inquiry.is_open().then(|| Inquiry {
             cluster: self.record.cluster,
             from: self.settings.me.id,
             age_ms: self.inquiry.age(now).as_millis() as u32,
-            is_asking: self.asks_members(),
+            is_asking: self.role == Role::Leader || self.election.candidate_since().is_some(),
             is_seeking,
             reads_claim: self.participation.checks_end,
+            knows_seeker: knows_seeker && self.has_vote(),
         })
-    }
-
-    /// Whether this node is a candidate or elected.
-    pub(crate) fn asks_members(&self) -> bool {
-        self.role == Role::Leader || self.election.candidate_since().is_some()
     }
 
     /// Whether the driver is still reading the founding claim, and has had less than its time for that.

@@ -74,6 +74,8 @@ pub enum Rule {
     AwaitNews,
     /// In an inquiry, an elected node waits for other members that are still asking their seeds.
     AwaitMembers,
+    /// It also waits for members of which only other voters know that.
+    ShareSeekers,
     /// An elected node waits for the clients of a predecessor of which it hears.
     AwaitPredecessor,
 }

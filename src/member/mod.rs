@@ -32,6 +32,7 @@ mod introduce;
 mod join;
 mod known_seeds;
 mod list;
+mod marks;
 mod news;
 mod notify;
 mod order;
@@ -60,6 +61,7 @@ mod update;
 pub mod view;
 
 pub use incarnation::{Incarnation, State};
+pub(crate) use marks::Mark;
 pub(crate) use receive::FromMember;
 pub(crate) use sealing::{Receiver, receive};
 pub use swim::Swim;

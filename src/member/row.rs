@@ -68,6 +68,9 @@ impl Flags {
     pub(crate) const ANSWERED: Self = Self(4096);
     /// See `Swim::require_answer`.
     pub(crate) const MUST_ANSWER: Self = Self(8192);
+    /// See `Mark`.
+    pub(crate) const SEEKER: Self = Self(16384);
+    pub(crate) const INQUIRER: Self = Self(32768);
     /// The member has sent an outdated rumour. This node has to send the newer one to the member.
     pub(crate) const CORRECTION: Self = Self(Self::SEND_ITS_STATE.0 | Self::SEND_NEWS.0);
 

@@ -8,7 +8,7 @@ use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
 /// After this time, an operator may have changed the claim.
-const NEWS_TIME: Duration = Duration::from_secs(60);
+const TELLING_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct EndNews {
@@ -25,7 +25,7 @@ impl EndNews {
 
     /// This node has just forgotten that council, whose leader it tells first.
     pub(super) fn new(now: Instant, ended: EndedCouncil, leader: Option<Address>) -> Self {
-        Self { ended, until: now + NEWS_TIME, to: leader.unwrap_or(Address::NONE) }
+        Self { ended, until: now + TELLING_TIME, to: leader.unwrap_or(Address::NONE) }
     }
 
     /// Notes that a node has spoken for the council with this cluster id.

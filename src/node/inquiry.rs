@@ -1,13 +1,11 @@
 //! The datagrams of an inquiry. An elected node asks all members to take part, the voters stay in touch with each
-//! other, and a member says when it is still asking its seeds. Section 2.16 of `docs/wire.md` has the rules.
-
-use heapless::Vec;
+//! other, and a member tells them when it is still asking its seeds. Section 2.16 of `docs/wire.md` has the rules.
 
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{Inquiry, Rule, Voter};
-use crate::member::{Member, State};
+use crate::member::{Mark, Member};
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
@@ -19,12 +17,6 @@ const SMALLEST_BATCH: u32 = 8;
 const MOST_BATCHES: u32 = 25;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A member answers for this long after it was last asked.
-const ANSWER_TIME: Duration = Duration::from_secs(1);
-
-/// A node remembers this many members that are still seeking. Others take their places when they have finished.
-const SEEKERS: usize = 8;
-
 #[derive(Debug)]
 pub(super) struct InquiryRounds {
     /// When the present round has begun.
@@ -35,16 +27,13 @@ pub(super) struct InquiryRounds {
     next_slot: usize,
     /// How many datagrams the present batch may still have.
     left: u32,
-    /// The last node that has asked this one to take part, and when it did so.
-    asker: Address,
-    asked_at: Instant,
-    /// That node cannot read the founding claim, so it waits for the reading of this one.
+    /// The last node that has asked this one to take part cannot read the founding claim, so it waits for the reading
+    /// of this one.
     asker_lacks_claim: bool,
-    /// Members that have said that they are seeking, and not yet that they have finished. Silence is no answer: such a
-    /// member may be paused or cut off for a moment.
-    seekers: Vec<Address, SEEKERS>,
-    /// When this node joined the inquiry to which `seekers` belongs.
-    seekers_since: Instant,
+    /// When this node joined the inquiry to which the [marks](Mark) in the member table belong.
+    marks_since: Instant,
+    /// At the start of the present batch, a member was still seeking.
+    knows_seeker: bool,
     /// The driver has looked for seeds since the present round began.
     has_sought: bool,
     /// The present round says that this node is still asking its seeds.
@@ -57,11 +46,9 @@ impl InquiryRounds {
         next_at: Instant::ZERO,
         next_slot: 0,
         left: 0,
-        asker: Address::NONE,
-        asked_at: Instant::ZERO,
         asker_lacks_claim: false,
-        seekers: Vec::new(),
-        seekers_since: Instant::ZERO,
+        marks_since: Instant::ZERO,
+        knows_seeker: false,
         has_sought: false,
         is_seeking: false,
     };
@@ -81,27 +68,28 @@ impl InquiryRounds {
         }
         council.handle_inquiry(&clocks, told, self.is_seeking || self.has_sought);
         if told.is_asking {
-            (self.asker, self.asked_at, self.asker_lacks_claim) = (from, now, !told.reads_claim);
+            self.asker_lacks_claim = !told.reads_claim;
         }
-        self.drop_former_seekers(protocols);
-        self.seekers.retain(|seeker| *seeker != from);
-        if told.is_seeking && protocols.council.follows(Rule::AwaitMembers) {
-            // If there is no room, the member tells this node again in its next round.
-            let _ = self.seekers.push(from);
-            protocols.council.wait_for_seeds(&clocks);
+        self.clear_former_marks(protocols);
+        let Protocols { swim, council, .. } = protocols;
+        if told.is_asking || council.only_answers() {
+            swim.set_mark(from, Mark::Inquirer, true);
+        }
+        if council.follows(Rule::AwaitMembers) {
+            swim.set_mark(from, Mark::Seeker, told.is_seeking);
+            if told.is_seeking || told.knows_seeker && council.follows(Rule::ShareSeekers) {
+                council.wait_for_seeds(&clocks);
+            }
         }
         true
     }
 
-    /// Forgets the seekers of an earlier inquiry, and those that have left.
-    fn drop_former_seekers<const N: usize>(&mut self, protocols: &Protocols<N>) {
+    /// Forgets what members have told in an earlier inquiry.
+    fn clear_former_marks<const N: usize>(&mut self, protocols: &mut Protocols<N>) {
         let since = protocols.council.inquires_since().unwrap_or(Instant::ZERO);
-        if core::mem::replace(&mut self.seekers_since, since) != since {
-            self.seekers.clear();
+        if core::mem::replace(&mut self.marks_since, since) != since {
+            protocols.swim.clear_marks();
         }
-        let stays =
-            |seeker| protocols.swim.member(seeker).is_some_and(|it| it.state != State::Left);
-        self.seekers.retain(|seeker| stays(*seeker));
     }
 
     pub(super) fn poll_timeout<const N: usize>(&self, protocols: &Protocols<N>) -> Instant {
@@ -119,9 +107,10 @@ impl InquiryRounds {
         }
         let clocks = protocols.clocks(now);
         protocols.council.update_inquiry(&clocks);
-        self.drop_former_seekers(protocols);
+        self.clear_former_marks(protocols);
+        self.knows_seeker = protocols.swim.seekers().next().is_some();
         let council = &mut protocols.council;
-        if !self.seekers.is_empty() {
+        if self.knows_seeker {
             council.wait_for_seeds(&clocks);
         }
         if self.next_slot == 0 {
@@ -143,7 +132,7 @@ impl InquiryRounds {
         if self.left == 0 {
             return false;
         }
-        let inquiry = protocols.council.inquiry(now, self.is_seeking);
+        let inquiry = protocols.council.inquiry(now, self.is_seeking, self.knows_seeker);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| self.is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);
@@ -153,6 +142,10 @@ impl InquiryRounds {
             return false;
         };
         (self.next_slot, self.left) = (slot + 1, self.left - 1);
+        if !self.is_seeking {
+            // A seeker goes on reporting without being asked, because the questions may be lost.
+            protocols.swim.set_mark(address, Mark::Inquirer, false);
+        }
         protocols.swim.start_datagram(&address, out)
             && leader::encode_inquiry(&inquiry, &mut out.builder)
     }
@@ -163,14 +156,16 @@ impl InquiryRounds {
         now: Instant,
         member: &Member<'_>,
     ) -> bool {
-        let council = &protocols.council;
+        let Protocols { swim, council, .. } = protocols;
         let is_voter = || council.peers().any(|peer| peer.voter.address == member.address);
-        let is_asked =
-            council.asks_members() && council.may_wait_for_seeds(now) && member.is_live();
+        // Each voter may be the next elected node, so each has to know who is still seeking.
+        let is_asked = !council.only_answers()
+            && council.may_wait_for_seeds(now)
+            && (member.is_live() || swim.has_mark(member.address, Mark::Seeker));
         !member.own
             && (is_asked
                 || council.has_vote() && is_voter()
-                || member.address == self.asker && now.since(self.asked_at) < ANSWER_TIME)
+                || swim.has_mark(member.address, Mark::Inquirer))
     }
 }
 
@@ -185,10 +180,10 @@ impl<const N: usize> Node<N> {
         self.protocols.council.inquires_since()
     }
 
-    /// Some of the members for whose seeds this elected node still waits.
+    /// The members that have told this elected node that they are still asking their seeds, if it waits for that.
     pub fn awaited_members(&self) -> impl Iterator<Item = Address> {
         let waits = self.protocols.council.may_wait_for_seeds(self.now);
-        self.inquiry_rounds.seekers.iter().copied().filter(move |_| waits)
+        self.protocols.swim.seekers().filter(move |_| waits)
     }
 
     /// Keeps the elected node of an [inquiry](Self::inquires_since) from leading for another 1.5 s, whether that is

@@ -21,6 +21,7 @@ const INQUIRY: Inquiry = Inquiry {
     is_asking: true,
     is_seeking: false,
     reads_claim: true,
+    knows_seeker: true,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -86,6 +87,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 is_asking: false,
                 is_seeking: true,
                 reads_claim: false,
+                knows_seeker: false,
                 ..INQUIRY
             }),
         ),
@@ -158,8 +160,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         constants().prop_map(OwnedSection::ChangeFrom),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Ended(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool, bool)>()).prop_map(
-            |(cluster, from, (age_ms, is_asking, is_seeking, reads_claim))| {
+        (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool, bool, bool)>()).prop_map(
+            |(cluster, from, (age_ms, is_asking, is_seeking, reads_claim, knows_seeker))| {
                 OwnedSection::Inquiry(Inquiry {
                     cluster,
                     from,
@@ -167,6 +169,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     is_asking,
                     is_seeking,
                     reads_claim,
+                    knows_seeker,
                 })
             }
         ),

@@ -355,8 +355,8 @@ impl FoundingClaim {
         self.is_unread = node.end_check_since().is_some();
         let is_awaited = self.is_unread && node.inquires_since().is_some();
         let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
-        let leads = node.leader(now, None).leader == Some(node.status().own.address);
-        if was_awaited && !is_awaited && leads {
+        let leads = || node.leader(now, None).leader == Some(node.status().own.address);
+        if was_awaited && !is_awaited && leads() {
             let note = "--bootstrap-cmd has not read the claim in time, or the claim is that of another cluster. This node leads now, even if its cluster has ended, and asks again until it has an answer";
             say(Level::Warn, format_args!("bootstrap_claim=unknown note=\"{note}\""));
         }

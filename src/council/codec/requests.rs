@@ -24,6 +24,7 @@ const CHANGE: u8 = 2;
 const ASKING: u8 = 1;
 const SEEKING: u8 = 2;
 const READS_CLAIM: u8 = 4;
+const KNOWS_SEEKER: u8 = 8;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -124,9 +125,11 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let (cluster, from) = (r.u64(), r.u64());
     r.check(from != NOBODY);
     let (age_ms, flags) = (r.varint(), r.byte());
-    let (is_asking, is_seeking) = (flags & ASKING != 0, flags & SEEKING != 0);
-    r.check(flags & !(ASKING | SEEKING | READS_CLAIM) == 0 && (cluster != 0 || !is_asking));
-    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim: flags & READS_CLAIM != 0 }
+    let [is_asking, is_seeking, reads_claim, knows_seeker] =
+        [ASKING, SEEKING, READS_CLAIM, KNOWS_SEEKER].map(|bit| flags & bit != 0);
+    r.check(flags & !(ASKING | SEEKING | READS_CLAIM | KNOWS_SEEKER) == 0);
+    r.check(cluster != 0 || !is_asking);
+    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker }
 }
 
 fn read_ended(r: &mut Reader<'_>) -> EndedCouncil {
@@ -197,8 +200,11 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         let flag = |is_set, bit| if is_set { bit } else { 0 };
         put_ids(b, [inquiry.cluster, inquiry.from]);
         b.put_varint(inquiry.age_ms);
-        let state = flag(inquiry.is_asking, ASKING) | flag(inquiry.is_seeking, SEEKING);
-        b.put(&[state | flag(inquiry.reads_claim, READS_CLAIM)]);
+        let flags = flag(inquiry.is_asking, ASKING)
+            | flag(inquiry.is_seeking, SEEKING)
+            | flag(inquiry.reads_claim, READS_CLAIM)
+            | flag(inquiry.knows_seeker, KNOWS_SEEKER);
+        b.put(&[flags]);
         true
     })
 }

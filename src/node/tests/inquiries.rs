@@ -332,3 +332,81 @@ fn elected_node_waits_for_the_only_member_that_can_read_the_claim() {
         }
     }
 }
+
+impl Cluster {
+    /// The last host has no vote. It seeks for 10 s, and is cut off from 2 s to 8 s. All others seek for 2.5 s. Then
+    /// `disturb` gets the position of the elected host.
+    fn assert_wait_for_silent_seeker(others: u8, disturb: fn(&mut Self, usize)) {
+        let mut cluster = Self::after_an_outage(others);
+        let seeker = cluster.hosts.iter().rev().find(|it| !it.node.council().has_vote());
+        let seeker = seeker.unwrap().address;
+        cluster.run_until("an election", |it| it.elected().is_some());
+        for ms in (0..10_000).step_by(50) {
+            if ms == 2_500 {
+                let elected = cluster.elected().unwrap();
+                disturb(&mut cluster, elected);
+            }
+            for host in cluster.hosts.iter_mut().filter(|it| it.address == seeker || ms < 2_500) {
+                host.cut = host.address == seeker && (2_000..8_000).contains(&ms);
+                host.node.wait_for_seeds(cluster.now);
+            }
+            cluster.run(50);
+            assert_eq!(cluster.leader(), None, "after {ms} ms");
+        }
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+#[test]
+fn elected_node_remembers_any_number_of_seekers() {
+    Cluster::assert_wait_for_silent_seeker(14, |_, _| {});
+}
+
+#[test]
+fn next_elected_node_waits_for_a_silent_seeker() {
+    Cluster::assert_wait_for_silent_seeker(3, |cluster, elected| _ = cluster.remove(elected));
+    Cluster::assert_wait_for_silent_seeker(3, |cluster, elected| {
+        cluster.hosts[elected].node.handle_disruption(cluster.now, None);
+    });
+}
+
+/// The elected node never hears from the seeker, as after a restart. The other voters do.
+#[test]
+fn elected_node_waits_for_a_seeker_that_only_other_voters_know() {
+    let mut cluster = Cluster::after_an_outage(3);
+    let seeker = (0..4).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
+    cluster.run_until("an election", |it| it.elected().is_some());
+    let elected = cluster.elected().unwrap();
+    cluster.broken_ways.push([seeker, elected].map(|at| cluster.hosts[at].address.octets()[15]));
+    for ms in (0..8_000).step_by(50) {
+        cluster.hosts[seeker].node.wait_for_seeds(cluster.now);
+        cluster.run(50);
+        assert_eq!(cluster.leader(), None, "after {ms} ms");
+    }
+}
+
+#[test]
+fn sharing_the_seekers_is_needed() {
+    assert_needed(Rule::ShareSeekers, elected_node_waits_for_a_seeker_that_only_other_voters_know);
+}
+
+/// The four writes are: the restored records, the candidate's vote, the other votes, and the first version.
+#[test]
+fn election_after_a_power_cut_takes_four_writes_even_if_store_and_seeds_hang() {
+    for write_ms in [5_000, 7_000, 10_000] {
+        let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
+        cluster.run(30_000);
+        for (host, old) in (1..).zip(core::mem::take(&mut cluster.hosts)) {
+            let at = cluster.start(host, old.disk.as_ref());
+            cluster.hosts[at].write_time = Duration::from_millis(write_ms);
+            cluster.hosts[at].node.set_checks_end(true);
+        }
+        let mut ms = 0;
+        while cluster.leader().is_none() {
+            assert!(ms < write_ms + (3 * write_ms).max(17_000) + 4_000, "{write_ms} ms a write");
+            cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+            cluster.run(50);
+            ms += 50;
+        }
+    }
+}

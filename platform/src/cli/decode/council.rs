@@ -35,6 +35,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.flag("asking", inquiry.is_asking);
         output.flag("seeking", inquiry.is_seeking);
         output.flag("reads_claim", inquiry.reads_claim);
+        output.flag("knows_seeker", inquiry.knows_seeker);
     } else if let Some(ended) = section.ended() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());

@@ -77,6 +77,7 @@ fn all() -> Vec<Content> {
             is_asking,
             is_seeking,
             reads_claim,
+            knows_seeker: is_asking,
         })
     }));
     all.push(Content::Ended(EndedCouncil { cluster: 7 << 32, term: term(300) }));

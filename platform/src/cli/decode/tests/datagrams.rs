@@ -118,7 +118,7 @@ fn council_announcements_and_requests_show_all_fields() {
         ),
         (
             "inquiry, cluster 0000000700000000",
-            ", from 0000000000000009, age_ms 1250, asking yes, reads_claim yes",
+            ", from 0000000000000009, age_ms 1250, asking yes, reads_claim yes, knows_seeker yes",
         ),
         ("ended, cluster 0000000700000000", ", term 7"),
         (
