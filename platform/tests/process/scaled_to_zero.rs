@@ -211,32 +211,40 @@ fn node_that_was_off_while_a_cluster_began_and_ended_joins_the_next_one() {
     council.check_claims();
 }
 
+/// The agents that [`recover_and_end`] loses.
+const LOST: [usize; 2] = [0, 1];
+
 /// Two of three nodes fail, and an operator recovers the cluster by force on the third one. Later, that node leaves as
-/// the last one, and a new node founds the next cluster. Then `return_lost` brings the two nodes back. Their former
-/// cluster has ended, although they were a majority of its voters.
-fn return_after_the_recovered_cluster_has_ended(
-    lose: fn(&mut Agent),
-    return_lost: fn(&mut Council, &[usize]),
-) {
-    let store = Store::new(REPLACING_COMMAND);
+/// the last one. Returns the last fencing token, too.
+fn recover_and_end(store: &Store, lose: fn(&mut Agent)) -> (Council, u64) {
     let mut council = store.found();
     let mut token = council.leader_after(0).token;
-    let lost = [0, 1];
-    for at in lost {
+    for at in LOST {
         lose(&mut council.agents[at]);
     }
     council.wait_for_possible_recovery(2);
     run(&council.agents[2], &["recover", "--force"]);
     token = council.leader_after(token).token;
-    for at in lost {
+    for at in LOST {
         run(&council.agents[2], &["forget", council.agents[at].addr()]);
     }
     leave(&mut council, &[2]);
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[2].log());
+    (council, token)
+}
+
+/// After [`recover_and_end`], a new node founds the next cluster. Then `return_lost` brings the two nodes back. Their
+/// former cluster has ended, although they were a majority of its voters.
+fn return_after_the_recovered_cluster_has_ended(
+    lose: fn(&mut Agent),
+    return_lost: fn(&mut Council, &[usize]),
+) {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, token) = recover_and_end(&store, lose);
     council.join(store.options(&hosts(1)));
     council.leader_after(token);
-    return_lost(&mut council, &lost);
-    join_next_cluster(&council, &lost);
+    return_lost(&mut council, &LOST);
+    join_next_cluster(&council, &LOST);
 }
 
 /// Tells these agents the address of the last one, and waits until they follow the leader there.
@@ -267,6 +275,23 @@ fn lost_voters_that_were_paused_until_the_recovered_cluster_had_ended_join_the_n
         |agent| agent.signal(Signal::SIGSTOP),
         |council, lost| lost.iter().for_each(|at| council.agents[*at].signal(Signal::SIGCONT)),
     );
+}
+
+/// The store fails for longer than the inquiry lasts, so the lost voters lead without the claim.
+#[test]
+fn lost_voters_end_their_cluster_when_the_store_answers_late() {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, token) = recover_and_end(&store, Agent::crash);
+    fs::write(store.program(), "exit 1").unwrap();
+    council.restart(&LOST);
+    eventually("a lost voter leads without the claim", || {
+        let logs = LOST.map(|at| council.agents[at].log()).concat();
+        if logs.contains("bootstrap_claim=unknown") { Ok(()) } else { Err(logs) }
+    });
+    fs::write(store.program(), REPLACING_COMMAND).unwrap();
+    // Only the next cluster has greater tokens than the recovered one.
+    council.leader_after(token);
+    assert!(store.claim().contains(" ended-"), "{}", store.claim());
 }
 
 /// The last node ends its council, and is killed before it has given the claim back. This happens twice, because the

@@ -90,6 +90,18 @@ fn stored_record_is_read_at_the_next_start() {
 }
 
 #[test]
+fn copy_on_a_slow_disk_leaves_time_for_an_election() {
+    let folder = Folder::new();
+    let mut agent = Loop::new(&folder);
+    assert_eq!(agent.write((1, &record(1))), Some(1));
+    assert_eq!(agent.run(Some((2, &record(2)))), None);
+    let write_time = Duration::from_secs(10);
+    agent.now += write_time;
+    assert_eq!(agent.write((2, &record(2))), Some(2));
+    assert_eq!(agent.file.poll_timeout(), agent.now + COPY_AFTER + write_time.times(3));
+}
+
+#[test]
 fn damaged_byte_loses_no_record_that_both_slots_hold() {
     let folder = Folder::new();
     let mut agent = Loop::new(&folder);
