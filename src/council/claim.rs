@@ -118,7 +118,7 @@ impl Council {
 
     /// Rule 9: assumes that this node has made the longest promise that is possible. Call this when the node cannot
     /// know its promises, for example after a restart.
-    pub(super) fn assume_longest_promise(&mut self, now: &Now) {
+    pub(crate) fn assume_longest_promise(&mut self, now: &Now) {
         let Record { state, voted_for, .. } = self.record.get();
         let has_voted = *voted_for != NOBODY;
         let has_state = !state.configuration.is_empty();

@@ -7,7 +7,7 @@
 //! - the successor to which a leader transfers its leadership;
 //! - a leader that needs a higher term.
 
-use super::local::{Answer, LastLeader};
+use super::local::{Answer, LastLeader, OwnVote};
 use super::promise::Promise;
 use super::{
     Append, Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version,
@@ -27,6 +27,9 @@ const LEASES_AT_FULL_PACE: u32 = 3;
 /// After a split vote, the candidate with the lesser id starts no election for this many leases, but for
 /// [`CANDIDATE_TIME`] at most.
 const LEASES_AFTER_SPLIT_VOTE: u32 = 2;
+
+/// The turn of a voter with a slow disk, in shortest election timeouts. Its own timeout ends within two of them.
+const TIMEOUTS_A_TURN: u32 = 3;
 
 /// The turn of a listed founder to become the candidate, in multiples of the time for a step.
 const STEPS_A_TURN: u32 = 3;
@@ -75,20 +78,48 @@ impl Council {
         if version < self.record.state.id {
             self.stop_giving_way(now);
         }
-        let granted = self.would_vote(now, message, version, false) && self.is_durable();
+        let would_vote = self.would_vote(now, message, version, false) && self.is_durable();
+        let granted = would_vote && !self.defers(now, message.from.id);
         if granted {
             self.avoid_split_vote(now, message.from.id);
         }
         let own_term = self.record.term;
         let may_have_missed_vote = self.record.voted_for == message.from.id
             && message.term == own_term.next()
-            && self.election.last_leader().is_none_or(|leader| leader.term < own_term);
-        if granted && may_have_missed_vote {
+            && !self.has_heard_leader_of_term();
+        if would_vote && may_have_missed_vote {
             // If this vote elects the candidate, no disk has to store another term.
-            return self.reply(message, own_term, Answer::VoteAndPreVote);
+            let answer = if granted { Answer::VoteAndPreVote } else { Answer::Vote(true) };
+            return self.reply(message, own_term, answer);
         }
         let term = if granted { message.term } else { own_term };
         self.reply(message, term, Answer::PreVote(granted));
+    }
+
+    fn has_heard_leader_of_term(&self) -> bool {
+        self.election.last_leader().is_some_and(|leader| leader.term >= self.record.term)
+    }
+
+    /// Until when this node takes part in no further election. Its disk was slow to store its vote, so other voters may
+    /// still be writing the votes that decide the present term.
+    fn awaits_votes_until(&self) -> Instant {
+        let is_open = !self.has_heard_leader_of_term();
+        let until = self.election.own_vote.patient_until();
+        until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
+    }
+
+    /// Whether this node refuses a pre-vote because its disk is slow. The node that had its last vote, and has not led,
+    /// has to wait until this node has had a turn. That node may fail again and again, and yet be the first to ask,
+    /// because its disk is fast.
+    fn defers(&self, now: &Now, candidate: u64) -> bool {
+        let mut until = self.awaits_votes_until();
+        let is_slow = self.election.own_vote.patient_until().is_some();
+        if is_slow && self.record.voted_for == candidate && self.follows(Rule::TakeTurns) {
+            let heard_at = self.election.last_leader().map_or(Instant::ZERO, |it| it.heard_at);
+            let turn = self.record.state.constants.election_timeout().times(TIMEOUTS_A_TURN);
+            until = until.max(heard_at).max(self.attendance.written_at()) + turn;
+        }
+        now.mono < until
     }
 
     /// If two nodes begin to ask for pre-votes at the same time, both would become candidates, and each disk would have
@@ -153,7 +184,7 @@ impl Council {
         if granted {
             // If this node is asking for pre-votes itself, it stops, because two candidates could split the votes.
             self.step_down(now);
-            self.vote_for(candidate, message.cluster);
+            self.vote_for(now, candidate, message.cluster);
             self.election.note_vote(now.mono);
             self.restart_election_timeout(now);
         }
@@ -175,19 +206,20 @@ impl Council {
             && self.role == Role::Candidate
             && self.is_durable()
         {
-            let soon = now.mono + state.constants.resend_interval();
+            let soon = now.mono.max(self.awaits_votes_until()) + state.constants.resend_interval();
             self.election.set_timeout(self.election.timeout_at().min(soon));
         }
     }
 
     /// Stores the vote. A node without a council also stores the candidate's cluster id.
-    fn vote_for(&mut self, candidate: u64, cluster: u64) {
+    fn vote_for(&mut self, now: &Now, candidate: u64, cluster: u64) {
         let cluster = if self.has_council() { self.record.cluster } else { cluster };
         if (self.record.voted_for, self.record.cluster) != (candidate, cluster) {
             self.record.change(|record| {
                 record.voted_for = candidate;
                 record.cluster = cluster;
             });
+            self.election.own_vote = OwnVote::cast(now.mono);
         }
     }
 
@@ -299,6 +331,18 @@ impl Council {
         self.schedule_resend(now);
     }
 
+    /// Whether this candidate may ask for votes. It does so while its disk still stores its own vote: otherwise, other
+    /// voters would become candidates in that time. But the version in the request has to be on the disk, because the
+    /// votes also count if this node restarts and becomes a candidate in the same term again.
+    ///
+    /// The disk may hang, and each request restarts the election timeout of a voter. So early requests soon stop.
+    pub(super) fn may_request_votes(&self, now: &Now) -> bool {
+        let is_new = |since| now.mono.since(since) < self.record.state.constants.election_timeout();
+        self.is_durable()
+            || self.record.has_durable_version()
+                && self.election.candidate_since().is_some_and(is_new)
+    }
+
     /// Repeats the request to the voters that have not agreed.
     pub(super) fn repeat_vote_requests(&mut self, now: &Now) {
         let election = &self.election;
@@ -345,6 +389,8 @@ impl Council {
         self.leadership.start(now.mono, own, self.election.earlier_leases());
         if has_returned {
             self.inquire(now.mono);
+        } else {
+            self.check_claim_while_leading(now.mono);
         }
         self.peers.start_term();
         let keeps_joint = self.follows(Rule::InheritJoint);
@@ -455,27 +501,17 @@ impl Council {
             let is_random = self.follows(Rule::WaitByChance);
             let timeout = if is_random { self.election.random_timeout(shortest) } else { shortest };
             if self.may_become_candidate() {
-                timeout_at = (now.mono + timeout).max(self.election.earliest_at());
+                let start = now.mono.max(self.awaits_votes_until());
+                timeout_at = (start + timeout).max(self.election.earliest_at());
             }
         }
         self.election.set_timeout(timeout_at);
     }
 
-    /// Starts the election timeout after the disk has written the record. A candidate adds the time that the write of
-    /// its own vote took, because the voters also have to write their votes. It adds two leases at most, because their
-    /// disks may be faster.
+    /// Starts the election timeout after the disk has written the record.
     pub(super) fn resume_election_timeout(&mut self, now: &Now) {
-        if self.role == Role::Leader || self.election.timeout_at() != Instant::FAR_FUTURE {
-            return;
-        }
-        self.restart_election_timeout(now);
-        let timeout_at = self.election.timeout_at();
-        if let Some(candidate_since) = self.election.candidate_since()
-            && timeout_at != Instant::FAR_FUTURE
-        {
-            let longest = self.record.state.constants.lease().times(2);
-            let write_time = now.mono.since(candidate_since).min(longest);
-            self.election.set_timeout(timeout_at + write_time);
+        if self.role != Role::Leader && self.election.timeout_at() == Instant::FAR_FUTURE {
+            self.restart_election_timeout(now);
         }
     }
 

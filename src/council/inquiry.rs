@@ -17,11 +17,11 @@ pub struct Inquiry {
     pub from: u64,
     /// For how many milliseconds the inquiry has lasted, as far as the sender knows.
     pub age_ms: u32,
-    /// The sender is a candidate or elected, and asks the receiver to take part.
+    /// The sender asks the receiver to take part.
     pub is_asking: bool,
     /// The sender is still asking its seeds, or reading the founding claim for a node that cannot.
     pub is_seeking: bool,
-    /// The sender can read the founding claim.
+    /// The sender can read the founding claim, as far as it knows.
     pub reads_claim: bool,
     /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
     pub knows_seeker: bool,
@@ -47,6 +47,15 @@ impl Council {
                     || self.leadership.end_check().is_some_and(|earlier| earlier.delays_wait);
             let until = self.inquiry.claim_deadline().max(now);
             self.leadership.set_end_check(Some(EndCheck { until, delays_wait }));
+        }
+    }
+
+    /// Call this when this node is elected without an inquiry. An earlier leader may have begun to lead without the
+    /// founding claim, and all nodes that knew this may have restarted since then. So this node reads the claim, but
+    /// does not wait for it.
+    pub(super) fn check_claim_while_leading(&mut self, now: Instant) {
+        if self.participation.checks_end && self.has_council() && self.claimant().is_some() {
+            self.inquiry.ask_for_claim(now);
         }
     }
 
@@ -144,9 +153,9 @@ impl Council {
         let is_next = is_member && !is_seeking && self.inquiry.is_before(now.mono, age);
         if told.is_asking && self.role != Role::Leader && (is_next || !self.inquiry.is_open()) {
             self.begin_inquiry(now.mono);
-            if self.participation.checks_end && !told.reads_claim {
-                self.inquiry.ask_for_claim(now.mono);
-            }
+        }
+        if told.is_asking && !told.reads_claim && self.participation.checks_end {
+            self.inquiry.ask_once_for_claim(now.mono);
         }
         if is_member {
             return;
@@ -174,7 +183,7 @@ impl Council {
             age_ms: self.inquiry.age(now).as_millis() as u32,
             is_asking: self.role == Role::Leader || self.election.candidate_since().is_some(),
             is_seeking,
-            reads_claim: self.participation.checks_end,
+            reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
             knows_seeker: knows_seeker && self.has_vote(),
         })
     }

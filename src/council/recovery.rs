@@ -1,7 +1,8 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
 use super::local::{
-    FAILURE_TIME, NEWS_MS, NEWS_TIME, shortest_recovery, time_for_old_voters, usual_promise,
+    FAILURE_TIME, NEWS_MS, NEWS_TIME, OwnVote, shortest_recovery, time_for_old_voters,
+    usual_promise,
 };
 use super::promise::NO_TRUE_TIME;
 use super::relation::origin;
@@ -205,6 +206,7 @@ impl Council {
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
         self.inquiry.close();
+        self.election.own_vote = OwnVote::NONE;
         let constants = self.record.state.constants;
         if self.attendance.has_just_returned(now.mono, &constants) {
             self.wait_for_news(now);

@@ -221,8 +221,7 @@ impl Council {
 
     /// The next heartbeat or request for votes that is due.
     pub(super) fn next_request(&mut self, now: &Now) -> Option<Message> {
-        // A candidate also votes for itself. This vote has to be on disk before the candidate asks other nodes to vote.
-        if self.role == Role::Candidate && !self.is_durable() {
+        if self.role == Role::Candidate && !self.may_request_votes(now) {
             return None;
         }
         // A version may remove voters. The leader sends this version to them only after the commit. Until then, a

@@ -62,6 +62,10 @@ pub enum Rule {
     RecoveryCountsBothSets,
     /// The election timeout begins when the record is on the disk.
     TimeoutFromDurable,
+    /// After a slow write of its vote, a voter leaves the other voters time for theirs.
+    AwaitVotes,
+    /// A voter with a slow disk does not help a candidate that has just failed, until it has had a turn itself.
+    TakeTurns,
     /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,
     /// A leader changes constants only if they are still those that the sender of the request has read.

@@ -9,7 +9,7 @@ use super::end_news::EndNews;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{EndedCouncil, NOBODY, Record, Term};
+use crate::council::{EndedCouncil, NOBODY, Record};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -111,8 +111,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// The ended council that this node knows of. After [`end_council`](Self::end_council), the driver must not change
-    /// the founding claim while this is `None`: the end is not on the disk yet, or a client may still rely on this node
-    /// as the leader.
+    /// the founding claim while this is `None`: the end is not on the disk yet, or a client may still rely on a
+    /// leader of that council.
     #[must_use]
     pub fn ended_council(&self, now: Instant) -> Option<EndedCouncil> {
         let council = &self.protocols.council;
@@ -172,8 +172,7 @@ impl<const N: usize> Node<N> {
             && announcements.unrelated_council(protocols, now).is_none();
         let forgets = !is_other && !is_known && !has_leader;
         if forgets {
-            self.spread_end(now, ended.term);
-            self.forget_ended(now, ended, founder);
+            self.learn_of_end(now, ended, founder);
         }
         self.announcements.note_claimed_end(&ended);
         forgets
@@ -184,20 +183,25 @@ impl<const N: usize> Node<N> {
         let Record { cluster, term, .. } = *self.protocols.council.record();
         // In a later generation, this council has overtaken the one that has ended.
         if cluster == ended.cluster && term.generation() <= ended.term.generation() {
-            self.spread_end(now, ended.term);
-            self.forget_ended(now, ended, NOBODY);
+            self.learn_of_end(now, ended, NOBODY);
             self.announcements.note_claimed_end(&ended);
         }
     }
 
-    /// Call this before this node forgets its council. The claim has this `term`.
-    fn spread_end(&mut self, now: Instant, term: Term) {
-        let cluster = self.protocols.council.record().cluster;
+    /// Another node has ended the council. Lost voters of it may have a leader all the same, so this node tells them,
+    /// and leaves the clients of that leader time before it founds the next council.
+    fn learn_of_end(&mut self, now: Instant, ended: EndedCouncil, founder: u64) {
+        let Record { cluster, ref state, .. } = *self.protocols.council.record();
+        if cluster == 0 {
+            return self.forget_ended(now, ended, founder);
+        }
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
-        if cluster != 0 {
-            self.end_news = EndNews::new(now, EndedCouncil { cluster, term }, leader);
-        }
+        let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
+        self.end_news = EndNews::new(now, EndedCouncil { cluster, ..ended }, voters);
+        self.forget_ended(now, ended, founder);
+        let clocks = self.protocols.clocks(now);
+        self.protocols.council.assume_longest_promise(&clocks);
     }
 
     /// Call this when the founding claim names a `founder`, but no ended council. Returns `false` if the claim shows

@@ -4,7 +4,7 @@
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Inquiry, Rule, Voter};
+use crate::council::{Council, Inquiry, Rule, Voter};
 use crate::member::{Mark, Member};
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -17,6 +17,9 @@ const SMALLEST_BATCH: u32 = 8;
 const MOST_BATCHES: u32 = 25;
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// A voter's request to read the founding claim holds for this long, so that it outlasts an election with slow disks.
+const REQUEST_TIME: Duration = Duration::from_secs(3);
+
 #[derive(Debug)]
 pub(super) struct InquiryRounds {
     /// When the present round has begun.
@@ -27,9 +30,8 @@ pub(super) struct InquiryRounds {
     next_slot: usize,
     /// How many datagrams the present batch may still have.
     left: u32,
-    /// The last node that has asked this one to take part cannot read the founding claim, so it waits for the reading
-    /// of this one.
-    asker_lacks_claim: bool,
+    /// Until when this node counts its reading of the founding claim as seeking, because a voter lacks the claim.
+    reports_claim_until: Instant,
     /// When this node joined the inquiry to which the [marks](Mark) in the member table belong.
     marks_since: Instant,
     /// At the start of the present batch, a member was still seeking.
@@ -46,7 +48,7 @@ impl InquiryRounds {
         next_at: Instant::ZERO,
         next_slot: 0,
         left: 0,
-        asker_lacks_claim: false,
+        reports_claim_until: Instant::ZERO,
         marks_since: Instant::ZERO,
         knows_seeker: false,
         has_sought: false,
@@ -67,12 +69,12 @@ impl InquiryRounds {
             return false;
         }
         council.handle_inquiry(&clocks, told, self.is_seeking || self.has_sought);
-        if told.is_asking {
-            self.asker_lacks_claim = !told.reads_claim;
+        if told.is_asking && !told.reads_claim {
+            self.reports_claim_until = now + REQUEST_TIME;
         }
         self.clear_former_marks(protocols);
         let Protocols { swim, council, .. } = protocols;
-        if told.is_asking || council.only_answers() {
+        if told.is_asking {
             swim.set_mark(from, Mark::Inquirer, true);
         }
         if council.follows(Rule::AwaitMembers) {
@@ -114,7 +116,7 @@ impl InquiryRounds {
             council.wait_for_seeds(&clocks);
         }
         if self.next_slot == 0 {
-            let reads_claim = self.asker_lacks_claim && council.awaits_claim(now);
+            let reads_claim = now < self.reports_claim_until && council.awaits_claim(now);
             self.is_seeking = core::mem::take(&mut self.has_sought) || reads_claim;
             self.began_at = now;
         }
@@ -134,14 +136,17 @@ impl InquiryRounds {
         }
         let inquiry = protocols.council.inquiry(now, self.is_seeking, self.knows_seeker);
         let is_receiver =
-            |(_, member): &(usize, Member<'_>)| self.is_receiver(protocols, now, member);
+            |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);
-        let (Some(inquiry), Some((slot, Member { address, .. }))) = (inquiry, next) else {
+        let (Some(mut inquiry), Some((slot, Member { address, .. }))) = (inquiry, next) else {
             (self.next_slot, self.left) = (0, 0);
             self.next_at = self.next_at.max(self.began_at + INTERVAL);
             return false;
         };
         (self.next_slot, self.left) = (slot + 1, self.left - 1);
+        // The elected node may not reach all members. But a voter that follows must not make other voters begin anew.
+        inquiry.is_asking |=
+            asks_members(&protocols.council, now) && !is_voter(&protocols.council, address);
         if !self.is_seeking {
             // A seeker goes on reporting without being asked, because the questions may be lost.
             protocols.swim.set_mark(address, Mark::Inquirer, false);
@@ -151,22 +156,27 @@ impl InquiryRounds {
     }
 
     fn is_receiver<const N: usize>(
-        &self,
         protocols: &Protocols<N>,
         now: Instant,
         member: &Member<'_>,
     ) -> bool {
         let Protocols { swim, council, .. } = protocols;
-        let is_voter = || council.peers().any(|peer| peer.voter.address == member.address);
-        // Each voter may be the next elected node, so each has to know who is still seeking.
-        let is_asked = !council.only_answers()
-            && council.may_wait_for_seeds(now)
+        let is_asked = asks_members(council, now)
             && (member.is_live() || swim.has_mark(member.address, Mark::Seeker));
         !member.own
             && (is_asked
-                || council.has_vote() && is_voter()
+                || council.has_vote() && is_voter(council, member.address)
                 || swim.has_mark(member.address, Mark::Inquirer))
     }
+}
+
+/// Each voter may be the next elected node, so each has to know who is still seeking.
+fn asks_members(council: &Council, now: Instant) -> bool {
+    !council.only_answers() && council.may_wait_for_seeds(now)
+}
+
+fn is_voter(council: &Council, address: Address) -> bool {
+    council.peers().any(|peer| peer.voter.address == address)
 }
 
 /// The part of the driver in an inquiry.

@@ -40,6 +40,7 @@ mod sealed;
 mod shutdown;
 mod shutdown_faults;
 mod slow_disks;
+mod slow_elections;
 mod tokens;
 mod unrelated_councils;
 mod wrong_windows;

@@ -147,15 +147,19 @@ impl Chronicle {
 }
 
 /// Whether the sender may send this message. After a crash, a node must still know for whom it voted and which
-/// version it acknowledged. So `durable`, its record on disk, must already contain that vote or version. A candidate
-/// that requests votes has voted for itself. A refusal needs no record: `Voted` without a report, or `Ack` with the
-/// number 0.
+/// version it acknowledged. So `durable`, its record on disk, must already contain that vote or version. A leader
+/// has voted for itself, and a candidate has the version that it names. A refusal needs no record: `Voted` without a
+/// report, or `Ack` with the number 0.
 pub(crate) fn may_send(durable: Option<&Record>, message: &Message) -> bool {
     let holds = match &message.body {
         Body::Voted { report: Some(_) } => {
             durable.is_some_and(|r| r.term == message.term && r.voted_for == message.to.id)
         }
-        Body::Vote { .. } => {
+        // A candidate may ask during the write of its own vote, but it is not elected before the end of that write.
+        Body::Vote { id, .. } => {
+            durable.is_some_and(|r| r.cluster == message.cluster && r.state.id == *id)
+        }
+        Body::Append(_) => {
             durable.is_some_and(|r| r.term == message.term && r.voted_for == message.from.id)
         }
         Body::Ack(Ack { number, id, .. }) if *number != 0 => {

@@ -125,6 +125,13 @@ impl DurableRecord {
         (!self.is_durable()).then_some((self.changes, &self.record))
     }
 
+    /// Whether the disk has the newest version of the replicated state, although it may lack the newest term or vote.
+    pub(crate) fn has_durable_version(&self) -> bool {
+        let newest = self.record.state.id;
+        let is_stored = |it: &StoredVersion| it.change <= self.confirmed && it.id == newest;
+        newest.term > Term::ZERO && self.versions.first().is_some_and(is_stored)
+    }
+
     /// The version that a voter can acknowledge while it writes a newer one; `None` = it has to wait for the disk.
     pub(crate) fn version_to_acknowledge(&self) -> Option<Version> {
         let durable = self.versions.first().filter(|version| version.change <= self.confirmed)?;

@@ -2,6 +2,7 @@
 
 use heapless::Vec;
 
+use super::OwnVote;
 use crate::council::configuration::Voter;
 use crate::council::promise::Promise;
 use crate::council::term::Term;
@@ -37,6 +38,7 @@ pub(crate) struct Election {
     asking_since: Instant,
     /// When the node last voted for another one; `None` if it has not since its start.
     voted_at: Option<Instant>,
+    pub(crate) own_vote: OwnVote,
     /// The ids of the voters that have granted the pre-vote.
     pre_votes: Vec<u64, COUNCIL_PEERS>,
     /// When the node became a candidate in its present term. `None` if it did not, or if that election is over. With
@@ -62,6 +64,7 @@ impl Election {
         resend_at: Instant::ZERO,
         asking_since: Instant::ZERO,
         voted_at: None,
+        own_vote: OwnVote::NONE,
         pre_votes: Vec::new(),
         candidate_since: None,
         is_transfer: false,
@@ -159,6 +162,7 @@ impl Election {
     pub(crate) const fn start(&mut self, now: Instant) {
         self.last_leader = None;
         self.candidate_since = Some(now);
+        self.own_vote = OwnVote::cast(now);
         self.is_transfer = false;
         self.earlier_leases = Promise::NONE;
     }
@@ -178,6 +182,7 @@ impl Election {
     pub(crate) const fn win(&mut self) {
         self.last_leader = None;
         self.candidate_since = None;
+        self.own_vote = OwnVote::NONE;
         self.timeout_at = Instant::FAR_FUTURE;
     }
 

@@ -10,6 +10,9 @@ const LONGEST_WAIT: Duration = Duration::from_secs(15);
 /// An elected node waits at most this long for one reading of the founding claim. The store may hang.
 const CLAIM_TIME: Duration = Duration::from_secs(10);
 
+/// If a node has not read the founding claim in this time, it asks the other members to read it, too.
+const PROMPT_CLAIM: Duration = Duration::from_secs(3);
+
 /// An inquiry lapses if it has not advanced for this long. The voters may be cut off together, with stalled disks. A
 /// slow disk advances it with each write.
 const LONGEST_STALL: Duration = Duration::from_secs(15);
@@ -143,6 +146,18 @@ impl OpenInquiry {
         if !self.needs_claim {
             (self.needs_claim, self.claim_since) = (true, now);
         }
+    }
+
+    /// Like [`ask_for_claim`](Self::ask_for_claim), but only in an open inquiry, and only once.
+    pub(crate) fn ask_once_for_claim(&mut self, now: Instant) {
+        if self.is_open && self.claim_since == Instant::ZERO {
+            self.ask_for_claim(now);
+        }
+    }
+
+    /// Whether the driver should have read the founding claim by now. Its program may fail on this machine only.
+    pub(crate) fn is_claim_late(&self, now: Instant) -> bool {
+        self.needs_claim && now.since(self.claim_since) >= PROMPT_CLAIM
     }
 
     pub(crate) const fn note_claim(&mut self) {

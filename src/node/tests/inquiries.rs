@@ -284,7 +284,7 @@ fn inquiry_runs_while_slow_disks_store_an_election() {
         }
         let mut ms = 0;
         while cluster.leader().is_none() {
-            assert!(ms < (3 * write_ms).max(17_000) + 3_500, "{write_ms} ms a write");
+            assert!(ms < (2 * write_ms).max(17_000) + 3_500, "{write_ms} ms a write");
             cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
             cluster.run(50);
             ms += 50;
@@ -390,23 +390,81 @@ fn sharing_the_seekers_is_needed() {
     assert_needed(Rule::ShareSeekers, elected_node_waits_for_a_seeker_that_only_other_voters_know);
 }
 
-/// The four writes are: the restored records, the candidate's vote, the other votes, and the first version.
 #[test]
-fn election_after_a_power_cut_takes_four_writes_even_if_store_and_seeds_hang() {
-    for write_ms in [5_000, 7_000, 10_000] {
-        let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 2);
-        cluster.run(30_000);
-        for (host, old) in (1..).zip(core::mem::take(&mut cluster.hosts)) {
-            let at = cluster.start(host, old.disk.as_ref());
-            cluster.hosts[at].write_time = Duration::from_millis(write_ms);
-            cluster.hosts[at].node.set_checks_end(true);
-        }
-        let mut ms = 0;
-        while cluster.leader().is_none() {
-            assert!(ms < write_ms + (3 * write_ms).max(17_000) + 4_000, "{write_ms} ms a write");
-            cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+fn member_takes_part_if_any_voter_reaches_it() {
+    for voter in 0..3 {
+        let mut cluster = Cluster::after_an_outage(3);
+        let member = (0..4).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
+        let host = |at: usize| cluster.hosts[at].address.octets()[15];
+        let mut voters: List<_> = (0..4).filter(|at| *at != member).collect();
+        voters.remove(voter);
+        cluster.broken_ways = voters.into_iter().map(|at| [host(at), host(member)]).collect();
+        cluster.run_until("an election", |it| it.elected().is_some());
+        for ms in (0..5_000).step_by(50) {
+            cluster.hosts[member].node.wait_for_seeds(cluster.now);
             cluster.run(50);
-            ms += 50;
+            assert_eq!(cluster.leader(), None, "voter {voter}, after {ms} ms");
         }
     }
+}
+
+/// All nodes have a program that reads the claim, but it works only on the member without a vote.
+#[test]
+fn members_read_the_claim_if_the_voters_get_no_answer() {
+    let mut cluster = Cluster::after_an_outage(3);
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    let member = (0..4).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
+    cluster.run_until_inquiry();
+    assert_eq!(cluster.hosts[member].node.end_check_since(), None);
+    cluster.run(3_000);
+    cluster.read_end(member);
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None);
+}
+
+impl Cluster {
+    /// Three voters with this lease, whose founder has held the founding claim.
+    fn founded_with_the_claim(lease_ms: u32) -> Self {
+        let mut cluster =
+            Self { id: Some(crate::node_id(0x1234_5678_9abc_def0, false)), ..Self::new() };
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
+        cluster.id = None;
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(60_000);
+        assert!(cluster.hosts[0].node.council().claimant().is_some());
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster
+    }
+
+    /// Replaces the leader in an ordinary election, and returns the position of the next one.
+    fn elect_successor(&mut self) -> usize {
+        self.remove(self.leader().unwrap());
+        self.run_until("a leader", |it| it.leader().is_some());
+        self.leader().unwrap()
+    }
+}
+
+/// The first leader may have led without the claim. The other voters may have restarted since then.
+#[test]
+fn each_new_leader_reads_the_claim_without_waiting_for_it() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let failed_at = cluster.now;
+    let leader = cluster.elect_successor();
+    assert!(cluster.now.since(failed_at) < Duration::from_secs(2));
+    cluster.read_end(leader);
+    cluster.run(100);
+    assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+}
+
+#[test]
+fn voter_that_learns_of_the_end_leaves_clients_time_before_it_founds() {
+    let mut cluster = Cluster::founded_with_the_claim(10_000);
+    let leader = cluster.elect_successor();
+    assert!(cluster.hosts[leader].node.grant_client_lease(cluster.now, None, 5_000).is_some());
+    cluster.read_end(leader);
+    let may_found =
+        |it: &Cluster| it.hosts.iter().any(|host| host.node.ended_council(it.now).is_some());
+    let ms = cluster.run_until("a node may found the next council", may_found);
+    assert!((15_000..16_000).contains(&ms), "{ms} ms");
 }

@@ -269,15 +269,17 @@ impl Machine {
         }
     }
 
-    /// Whether the node may send this message. Before a vote, a request for votes or an acknowledgement, the record
-    /// must be on the disk. Refusals need no record: `Voted` without a report, and `Ack` with the number 0.
+    /// Whether the node may send this message. Before a vote, a heartbeat or an acknowledgement, the record must be on
+    /// the disk. A request for votes needs only its version there. Refusals need no record: `Voted` without a report,
+    /// and `Ack` with the number 0.
     fn may_send(&self, message: &Message) -> bool {
         let on_disk = |holds: &dyn Fn(&Record) -> bool| {
             self.disk.as_ref().is_some_and(|r| r.term == message.term && holds(r))
         };
         match &message.body {
             Body::Voted { report: Some(_) } => on_disk(&|r| r.voted_for == message.to.id),
-            Body::Vote { .. } => on_disk(&|r| r.voted_for == message.from.id),
+            Body::Vote { id, .. } => self.disk.as_ref().is_some_and(|r| r.state.id == *id),
+            Body::Append(_) => on_disk(&|r| r.voted_for == message.from.id),
             Body::Ack(Ack { number, id, .. }) if *number != 0 => on_disk(&|r| r.state.id == *id),
             _ => true,
         }

@@ -32,11 +32,11 @@ const fn longest(write: Micros) -> Micros {
 
 /// After a crash of the leader, there must be a new one within this time. `write` is the shortest duration of a write.
 ///
-/// The voters notice the crash within a lease. An election then takes three writes, one after another: the candidate
-/// writes its vote, another voter writes its own, and both write the first version of the new leader. If there are two
-/// candidates at once, each votes for itself, and both have to vote again. So the limit has room for five writes.
+/// The voters notice the crash within a lease. An election then takes two writes, one after another: the votes, and the
+/// first version of the new leader. If there are two candidates at once, each votes for itself. Then both wait for the
+/// time of a write, and vote again. So the limit has room for four writes.
 const fn led_within(write: Micros) -> Micros {
-    3 * SECOND + 5 * longest(write)
+    3 * SECOND + 4 * longest(write)
 }
 
 /// With writes of 2 s, there must be a new leader within this time after 99 of 100 crashes. [`led_within`] allows more

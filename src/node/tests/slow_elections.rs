@@ -1,0 +1,133 @@
+//! How many writes an election takes on slow disks: see "Slow disks" in `docs/council.md`.
+
+use super::*;
+
+/// The time for election timeouts, and for the waits after an absence.
+const WAITS_MS: u64 = 3_500;
+
+impl Cluster {
+    /// All hosts vote. Their disks take from half of `write_ms` to all of it. Each `run` has other random numbers.
+    fn with_unequal_disks(run: u64, voters: u8, write_ms: u64) -> Self {
+        let constants = Constants { voters, ..Constants::of_lease(1_000) };
+        let mut cluster = Self::founded_after(10 * run, constants, voters - 1);
+        cluster.run(12_000 + 37 * run);
+        assert_eq!(cluster.voters(0).len(), usize::from(voters));
+        for (at, host) in (0..).zip(&mut cluster.hosts) {
+            let tenths = 5 + (run + at * (1 + run % 5)) % 6;
+            host.write_time = Duration::from_millis(write_ms * tenths / 10);
+        }
+        cluster
+    }
+
+    /// Restarts this host with its disk.
+    fn restart_host(&mut self, host: u8) {
+        let old = self.remove(self.position(host));
+        let at = self.start(host, old.disk.as_ref());
+        self.hosts[at].write_time = old.write_time;
+    }
+
+    /// Runs until a host leads, which has to happen within `limit_ms`. `drive` gets the time so far, every 50 ms.
+    #[track_caller]
+    fn assert_leader_within(&mut self, limit_ms: u64, mut drive: impl FnMut(&mut Self, u64)) {
+        for ms in (0..limit_ms).step_by(50) {
+            drive(self, ms);
+            self.run(50);
+            if self.leader().is_some() {
+                return;
+            }
+        }
+        let write_times: List<_> = self.hosts.iter().map(|host| host.write_time).collect();
+        panic!("nobody leads after {limit_ms} ms; the writes take {write_times:?}");
+    }
+}
+
+/// The two writes are the votes and the first version.
+#[test]
+fn lost_leader_has_a_successor_after_two_writes() {
+    for voters in [3, 5, 7] {
+        for (run, write_ms) in (0..6).zip([2_000, 5_000, 10_000].into_iter().cycle()) {
+            let mut cluster = Cluster::with_unequal_disks(run, voters, write_ms);
+            cluster.remove(cluster.leader().unwrap());
+            cluster.assert_leader_within(2 * write_ms + WAITS_MS, |_, _| {});
+        }
+    }
+}
+
+/// The first write is that of the restored records.
+#[test]
+fn election_after_a_power_cut_takes_three_writes_even_if_store_and_seeds_hang() {
+    for voters in [3, 5] {
+        for (run, write_ms) in (0..3).zip([5_000, 7_000, 10_000]) {
+            let mut cluster = Cluster::with_unequal_disks(run, voters, write_ms);
+            (1..=voters).for_each(|host| cluster.restart_host(host));
+            let limit_ms = write_ms + (2 * write_ms).max(15_000) + WAITS_MS;
+            cluster.assert_leader_within(limit_ms, |cluster, _| {
+                for host in &mut cluster.hosts {
+                    host.node.set_checks_end(true);
+                    host.node.wait_for_seeds(cluster.now);
+                }
+            });
+        }
+    }
+}
+
+/// With a delay in the network, two voters may become candidates at once. That costs a write, and a wait for as long.
+#[test]
+fn voters_with_faster_disks_leave_the_others_time_to_vote() {
+    for run in 0..12 {
+        let mut cluster = Cluster::with_unequal_disks(run, 7, 8_000);
+        cluster.remove(cluster.leader().unwrap());
+        cluster.distant = (1..=7).map(|host| (host, Duration::from_millis(20))).collect();
+        cluster.assert_leader_within(4 * 8_000 + WAITS_MS, |_, _| {});
+    }
+}
+
+#[test]
+fn waiting_for_the_votes_of_others_is_needed() {
+    assert_needed(Rule::AwaitVotes, voters_with_faster_disks_leave_the_others_time_to_vote);
+}
+
+/// The voter that restarts has a fast disk, so it is the first one to ask. It never runs for a whole election.
+#[test]
+fn voter_in_a_restart_loop_does_not_keep_slower_voters_from_leading() {
+    for (voters, write_ms, uptime_ms) in [(5, 1_000, 2_000), (3, 5_000, 2_000), (3, 5_000, 7_000)] {
+        for run in 0..3 {
+            let mut cluster = Cluster::with_unequal_disks(run, voters, write_ms);
+            for host in &mut cluster.hosts {
+                let is_fast = host.address == address(1);
+                host.write_time = Duration::from_millis(if is_fast { 0 } else { write_ms });
+            }
+            (1..=voters).for_each(|host| cluster.restart_host(host));
+            cluster.assert_leader_within(5 * write_ms + WAITS_MS, |cluster, ms| {
+                if ms > 0 && ms % uptime_ms == 0 {
+                    cluster.restart_host(1);
+                }
+            });
+        }
+    }
+}
+
+#[test]
+fn taking_turns_is_needed() {
+    assert_needed(
+        Rule::TakeTurns,
+        voter_in_a_restart_loop_does_not_keep_slower_voters_from_leading,
+    );
+}
+
+/// The candidate hears no answer, so it would repeat its request for as long as its disk hangs.
+#[test]
+fn deaf_candidate_whose_disk_hangs_does_not_keep_the_others_from_leading() {
+    let mut cluster = Cluster::with_unequal_disks(0, 5, 100);
+    cluster.remove(cluster.leader().unwrap());
+    let candidate = |it: &Cluster| {
+        it.hosts.iter().position(|host| host.node.council().role() == Role::Candidate)
+    };
+    while candidate(&cluster).is_none() {
+        cluster.run(10);
+    }
+    let at = candidate(&cluster).unwrap();
+    cluster.hosts[at].write.as_mut().unwrap().0 += Duration::from_secs(1_000);
+    cluster.deaf.push(cluster.hosts[at].address.octets()[15]);
+    cluster.assert_leader_within(WAITS_MS, |_, _| {});
+}
