@@ -108,13 +108,14 @@ impl Council {
         until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
     }
 
-    /// Whether this node refuses a pre-vote because its disk is slow. The node that had its last vote, and has not led,
-    /// has to wait until this node has had a turn. That node may fail again and again, and yet be the first to ask,
-    /// because its disk is fast.
+    /// Whether this node refuses a pre-vote because its disk is slow. A node that has had its vote has to wait until
+    /// the other voters have had a turn. That node may fail again and again, and yet be the first to ask, because its
+    /// disk is fast.
     fn defers(&self, now: &Now, candidate: u64) -> bool {
         let mut until = self.awaits_votes_until();
         let is_slow = self.election.own_vote.patient_until().is_some();
-        if is_slow && self.record.voted_for == candidate && self.follows(Rule::TakeTurns) {
+        let has_had_turn = self.peers.get(candidate).is_some_and(|peer| peer.has_had_turn);
+        if is_slow && has_had_turn && self.follows(Rule::TakeTurns) {
             let heard_at = self.election.last_leader().map_or(Instant::ZERO, |it| it.heard_at);
             let turn = self.record.state.constants.election_timeout().times(TIMEOUTS_A_TURN);
             until = until.max(heard_at).max(self.attendance.written_at()) + turn;
@@ -389,8 +390,6 @@ impl Council {
         self.leadership.start(now.mono, own, self.election.earlier_leases());
         if has_returned {
             self.inquire(now.mono);
-        } else {
-            self.check_claim_while_leading(now.mono);
         }
         self.peers.start_term();
         let keeps_joint = self.follows(Rule::InheritJoint);

@@ -50,15 +50,6 @@ impl Council {
         }
     }
 
-    /// Call this when this node is elected without an inquiry. An earlier leader may have begun to lead without the
-    /// founding claim, and all nodes that knew this may have restarted since then. So this node reads the claim, but
-    /// does not wait for it.
-    pub(super) fn check_claim_while_leading(&mut self, now: Instant) {
-        if self.participation.checks_end && self.has_council() && self.claimant().is_some() {
-            self.inquiry.ask_for_claim(now);
-        }
-    }
-
     /// This voter starts no election, because the leader of a successor may still answer. The inquiry goes on
     /// meanwhile.
     pub(crate) fn wait_for_successor(&mut self, now: &Now) {

@@ -322,7 +322,9 @@ impl Council {
         self.attendance.note_write(now.mono);
         self.inquiry.note_advance(now.mono);
         let slow = self.record.state.constants.resend_interval();
-        self.election.own_vote.note_write(now.mono, self.record.is_durable(), slow);
+        if self.election.own_vote.note_write(now.mono, self.record.is_durable(), slow) {
+            self.peers.note_turn(self.record.voted_for);
+        }
         if self.is_durable() {
             self.resume_election_timeout(now);
             self.count_votes(now);

@@ -64,7 +64,7 @@ pub enum Rule {
     TimeoutFromDurable,
     /// After a slow write of its vote, a voter leaves the other voters time for theirs.
     AwaitVotes,
-    /// A voter with a slow disk does not help a candidate that has just failed, until it has had a turn itself.
+    /// A voter with a slow disk helps no candidate a second time, until the other voters have had a turn.
     TakeTurns,
     /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,

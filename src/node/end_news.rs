@@ -1,11 +1,12 @@
 //! A node that has read in the founding claim that its council has ended tells the voters of that council. They may be
-//! unable to read the claim. Section 2.16 of `docs/wire.md` has the rules.
+//! unable to read the claim. It also tells new members for how long clients may still rely on a leader there.
+//! Section 2.16 of `docs/wire.md` has the rules.
 
 use heapless::Vec;
 
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::EndedCouncil;
+use crate::council::{EndedCouncil, PROMISE_MS_MAX};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -18,13 +19,19 @@ pub(super) struct EndNews {
     /// The former cluster id of this node, and the term that the claim has.
     ended: EndedCouncil,
     until: Instant,
+    /// Until when clients may rely on a leader of an ended council, which need not be that of this node.
+    leases_until: Instant,
     /// The nodes that still have to be told.
     to: Vec<Address, COUNCIL_PEERS>,
 }
 
 impl EndNews {
-    pub(super) const NONE: Self =
-        Self { ended: EndedCouncil::NONE, until: Instant::ZERO, to: Vec::new() };
+    pub(super) const NONE: Self = Self {
+        ended: EndedCouncil::NONE,
+        until: Instant::ZERO,
+        leases_until: Instant::ZERO,
+        to: Vec::new(),
+    };
 
     /// This node forgets that council, and tells these voters at once.
     pub(super) fn new(
@@ -33,15 +40,37 @@ impl EndNews {
         voters: impl Iterator<Item = Address>,
     ) -> Self {
         let mut news = Self { ended, until: now + TELLING_TIME, ..Self::NONE };
-        voters.for_each(|voter| news.note_voter(now, voter, ended.cluster));
+        voters.for_each(|voter| news.tell(voter));
         news
+    }
+
+    pub(super) fn note_leases(&mut self, until: Instant) {
+        self.leases_until = self.leases_until.max(until);
+    }
+
+    /// Whether this node must not found the next council yet.
+    pub(super) fn has_leases(&self, now: Instant) -> bool {
+        now < self.leases_until
     }
 
     /// Notes that a node has spoken for the council with this cluster id.
     pub(super) fn note_voter(&mut self, now: Instant, voter: Address, cluster: u64) {
-        if cluster == self.ended.cluster && now < self.until && !self.to.contains(&voter) {
-            // If there is no room, that node is told when it speaks again.
-            let _ = self.to.push(voter);
+        if cluster == self.ended.cluster && now < self.until {
+            self.tell(voter);
+        }
+    }
+
+    /// Notes a new member, which may be about to found the next council.
+    pub(super) fn note_member(&mut self, now: Instant, member: Address) {
+        if self.ended.cluster != 0 && self.has_leases(now) {
+            self.tell(member);
+        }
+    }
+
+    fn tell(&mut self, node: Address) {
+        if !self.to.contains(&node) {
+            // The list is emptied after each datagram, and has room for all voters.
+            let _ = self.to.push(node);
         }
     }
 
@@ -49,13 +78,21 @@ impl EndNews {
     pub(super) fn encode_next<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
+        now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
+        // `as_millis` rounds down.
+        let leases_ms =
+            self.leases_until.since(now).as_millis() as u32 + u32::from(self.has_leases(now));
         let own = protocols.own_address();
         self.to.retain(|to| *to != own);
         self.to.pop().is_some_and(|to| {
             protocols.swim.start_datagram(&to, out)
-                && leader::encode_ended(&self.ended, &mut out.builder)
+                && leader::encode_ended(
+                    &self.ended,
+                    leases_ms.min(PROMISE_MS_MAX),
+                    &mut out.builder,
+                )
         })
     }
 }

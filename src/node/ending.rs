@@ -116,8 +116,9 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn ended_council(&self, now: Instant) -> Option<EndedCouncil> {
         let council = &self.protocols.council;
-        let is_over =
-            self.poll_persist().is_none() && !council.has_client_lease(&self.protocols.clocks(now));
+        let is_over = self.poll_persist().is_none()
+            && !council.has_client_lease(&self.protocols.clocks(now))
+            && !self.end_news.has_leases(now);
         council.ended().filter(|_| is_over)
     }
 
@@ -156,8 +157,9 @@ impl<const N: usize> Node<N> {
     ///
     /// - This node belongs to any other council.
     /// - It already knows of this end or a later one.
-    /// - It has a leader, and does not [need the claim](Self::end_check_since). But if a member belongs to an
-    ///   [unrelated council](Self::other_council), that one replaces the ended council.
+    /// - It has a leader, does not [need the claim](Self::end_check_since), and `ended` does not
+    ///   [include](EndedCouncil::includes) its council: the store may have been restored from a backup. But if a member
+    ///   belongs to an [unrelated council](Self::other_council), that one replaces the ended council.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;
@@ -168,6 +170,7 @@ impl<const N: usize> Node<N> {
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| known.term >= ended.term);
         let has_leader = announcements.known_leader(protocols, now).is_some()
+            && !ended.includes(council.record().cluster, council.record().term)
             && council.end_check_since().is_none()
             && announcements.unrelated_council(protocols, now).is_none();
         let forgets = !is_other && !is_known && !has_leader;
@@ -178,14 +181,16 @@ impl<const N: usize> Node<N> {
         forgets
     }
 
-    /// Another member has read in the founding claim that this council has ended.
-    pub(super) fn handle_ended(&mut self, now: Instant, ended: EndedCouncil) {
+    /// Another member has read in the founding claim that this council has ended. Clients may rely on a leader
+    /// of it for another `leases_ms`.
+    pub(super) fn handle_ended(&mut self, now: Instant, ended: EndedCouncil, leases_ms: u32) {
         let Record { cluster, term, .. } = *self.protocols.council.record();
         // In a later generation, this council has overtaken the one that has ended.
         if cluster == ended.cluster && term.generation() <= ended.term.generation() {
             self.learn_of_end(now, ended, NOBODY);
             self.announcements.note_claimed_end(&ended);
         }
+        self.end_news.note_leases(now + Duration::from_millis(leases_ms.into()));
     }
 
     /// Another node has ended the council. Lost voters of it may have a leader all the same, so this node tells them,
@@ -199,6 +204,7 @@ impl<const N: usize> Node<N> {
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
         self.end_news = EndNews::new(now, EndedCouncil { cluster, ..ended }, voters);
+        self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);
         self.protocols.council.assume_longest_promise(&clocks);

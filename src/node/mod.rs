@@ -428,7 +428,10 @@ impl<const N: usize> Node<N> {
                 self.end_news.note_voter(now, from, told.cluster);
                 self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, &told)
             }),
-            kind::ENDED => section.ended().map(|ended| self.handle_ended(now, ended)).is_some(),
+            kind::ENDED => section
+                .ended()
+                .map(|(ended, leases_ms)| self.handle_ended(now, ended, leases_ms))
+                .is_some(),
             _ => self.handle_message(now, from, section),
         }
     }
@@ -507,6 +510,7 @@ impl<const N: usize> Node<N> {
         let introduced = self.protocols.swim.take_introduced();
         if let Some(member) = introduced {
             self.announcements.handle_introduction(&self.protocols, member);
+            self.end_news.note_member(now, member);
         }
         let is_shared = self.id_conflicts.check(&mut self.protocols, now, introduced);
         if is_shared == Some(true) {
@@ -546,7 +550,7 @@ impl<const N: usize> Node<N> {
             // The requests that have just run may have caused a message.
             || has_run && self.encode_message(now, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
-            || self.end_news.encode_next(&mut self.protocols, out)
+            || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
     }
 

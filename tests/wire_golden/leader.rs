@@ -2,7 +2,7 @@
 //! and random ones.
 
 use midge::Address;
-use midge::council::{Constants, EndedCouncil, Inquiry, NOBODY};
+use midge::council::{Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX};
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
 use midge::node::requests::{Answered, LeaderRequest, Outcome};
@@ -91,7 +91,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 ..INQUIRY
             }),
         ),
-        ("ended", OwnedSection::Ended(EndedCouncil { cluster: 7 << 32, term: term(7) })),
+        ("ended", OwnedSection::Ended(EndedCouncil { cluster: 7 << 32, term: term(7) }, 100)),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -158,8 +158,9 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any_term())
-            .prop_map(|(cluster, term)| OwnedSection::Ended(EndedCouncil { cluster, term })),
+        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX).prop_map(|(cluster, term, ms)| {
+            OwnedSection::Ended(EndedCouncil { cluster, term }, ms)
+        }),
         (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool, bool, bool)>()).prop_map(
             |(cluster, from, (age_ms, is_asking, is_seeking, reads_claim, knows_seeker))| {
                 OwnedSection::Inquiry(Inquiry {

@@ -3,8 +3,8 @@
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
-//!   leader, more often at first if there is no council, and when `founding_claim.rs` needs the claim before this node
-//!   leads or leaves.
+//!   leader, more often at first if there is no council, once when this node has learned of a council with a leader,
+//!   and when `founding_claim.rs` needs the claim before this node leads or leaves.
 //! - `--on-leader` and `--on-event`, the hooks, run for events.
 //! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
 //!
@@ -251,7 +251,7 @@ impl<'m> Children<'m> {
                 self.republish_after_failure(job);
                 if job == Job::FoundingClaim {
                     voting.claim.set_result(RunResult { kind, started_at, answer: Err(()) });
-                    if voting.claim.is_unread && !voting.claim.is_urgent() {
+                    if voting.claim.is_outstanding() {
                         // The run may have hung for longer than its pause.
                         let (pause, jitter) = UNREAD_CLAIM_PAUSE;
                         self.not_before[job as usize] = with_jitter(now + pause, jitter);
@@ -458,7 +458,7 @@ impl<'m> Children<'m> {
                             let is_urgent = node.is_shutting_down() || voting.claim.is_urgent();
                             let pause = if is_urgent {
                                 (RETRY_PAUSE, 0)
-                            } else if voting.claim.is_unread {
+                            } else if voting.claim.is_outstanding() {
                                 UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {
                                 ASK_PAUSE

@@ -106,9 +106,14 @@ pub(super) struct FoundingClaim {
     /// Since when this node has known a council, or has heard of one from a member that remembers it, but no leader.
     leaderless_since: Option<Instant>,
     /// An inquiry has asked this node for the claim, and the program has not read it since.
-    pub(super) is_unread: bool,
+    is_unread: bool,
     /// That inquiry is still open, so an elected node may be waiting.
     is_awaited: bool,
+    /// When the last successful run of the program has started.
+    read_at: Instant,
+    /// The council has a leader, and the program has not read the claim since this node learned of that council. An
+    /// earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
+    is_unconfirmed: bool,
     doubts: Doubts,
 }
 
@@ -135,6 +140,8 @@ impl FoundingClaim {
             leaderless_since: None,
             is_unread: false,
             is_awaited: false,
+            read_at: Instant::ZERO,
+            is_unconfirmed: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
         }
     }
@@ -145,6 +152,11 @@ impl FoundingClaim {
         self.is_awaited
             || self.leaves_as_founder && self.has_begun
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
+    }
+
+    /// Whether this node still has to read the claim, although no elected node waits for that.
+    pub(super) const fn is_outstanding(&self) -> bool {
+        (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
     }
 
     pub(super) const fn set_result(&mut self, result: RunResult) {
@@ -179,7 +191,10 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: 0, ended });
                 Due::Now(Run { kind: END, new_entry, replaces: self.entry })
             }
-            Step::None if self.is_awaited || self.is_unread && !node.is_shutting_down() => {
+            Step::None
+                if self.is_awaited
+                    || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
+            {
                 Due::Now(match node.council().claimant() {
                     // Without a claim, a new node that reaches nobody would found a second cluster.
                     Some(founder) => {
@@ -235,11 +250,12 @@ impl FoundingClaim {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, .. }) => {
                 (self.failures, self.has_begun) = (0, false);
+                self.read_at = *started_at;
                 self.note_claim(now, node, answer, *started_at, council_since);
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
-        let has_new_doubts = self.update_doubts(now, node);
+        let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
         let begins_to_leave = leaves && !was_leaving;
@@ -351,7 +367,16 @@ impl FoundingClaim {
 
     /// Checks whether the council of this node may have ended. Returns `true` if this has changed, so that the program
     /// has to run at once.
-    fn update_doubts<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> bool {
+    fn update_doubts<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &Node<N>,
+        council_since: Instant,
+    ) -> bool {
+        let is_unconfirmed = self.read_at < council_since
+            && node.council().claimant().is_some()
+            && node.leader(now, None).leader.is_some();
+        let was_unconfirmed = core::mem::replace(&mut self.is_unconfirmed, is_unconfirmed);
         self.is_unread = node.end_check_since().is_some();
         let is_awaited = self.is_unread && node.inquires_since().is_some();
         let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
@@ -368,6 +393,7 @@ impl FoundingClaim {
         doubts.lacks_leader && !before.lacks_leader
             || doubts.hears_other && !before.hears_other
             || is_awaited && !was_awaited
+            || is_unconfirmed && !was_unconfirmed
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.

@@ -16,7 +16,8 @@ pub(super) const SHORTEST_PAUSE: (Duration, JitterBits) = (Duration::from_millis
 /// The same on other members. There may be many, and their source may limit its rate.
 pub(super) const MEMBER_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1), 20);
 
-/// The pause after a failed run of `--bootstrap-cmd` if a node leads without the claim. Other programs can run in it.
+/// The pause after a failed run of `--bootstrap-cmd` if the council has a leader, and this node has not read the
+/// claim. Other programs can run in it.
 pub(super) const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
 
 /// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the

@@ -294,6 +294,22 @@ fn lost_voters_end_their_cluster_when_the_store_answers_late() {
     assert!(store.claim().contains(" ended-"), "{}", store.claim());
 }
 
+/// No inquiry asks this node for the claim, because the cluster has a leader all the time.
+#[test]
+fn node_reads_the_claim_after_its_restart() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    let (leader, claim) = (council.leader_after(0), store.claim());
+    let follower = (leader.agent + 1) % 3;
+    council.agents[follower].crash();
+    store.remove_claim();
+    council.restart(&[follower]);
+    eventually("the node has made the claim again", || {
+        let is_restored = store.claim() == format!("{}00000000", &claim[..8]);
+        if is_restored { Ok(()) } else { Err(store.claim()) }
+    });
+}
+
 /// The last node ends its council, and is killed before it has given the claim back. This happens twice, because the
 /// claim of the second cluster has another form: `FOUNDER ended-CLUSTER-TOKEN`.
 #[test]

@@ -60,9 +60,10 @@ impl PartSection<'_> {
         self.read_as(kind::INQUIRY, read_inquiry)
     }
 
-    /// The council that has ended; `None` if the section names none.
+    /// The council that has ended, and for how many milliseconds clients may still rely on a leader of it; `None` if
+    /// the section names no such council.
     #[must_use]
-    pub fn ended(&self) -> Option<EndedCouncil> {
+    pub fn ended(&self) -> Option<(EndedCouncil, u32)> {
         self.read_as(kind::ENDED, read_ended)
     }
 }
@@ -132,10 +133,11 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker }
 }
 
-fn read_ended(r: &mut Reader<'_>) -> EndedCouncil {
+fn read_ended(r: &mut Reader<'_>) -> (EndedCouncil, u32) {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
-    r.check(ended.cluster != 0);
-    ended
+    let leases_ms = r.varint();
+    r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
+    (ended, leases_ms)
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -209,11 +211,13 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
     })
 }
 
-/// Appends the news that a council has ended, or returns `false` if there is no room.
-pub fn encode_ended(ended: &EndedCouncil, builder: &mut Builder<'_>) -> bool {
+/// Appends the news that a council has ended, or returns `false` if there is no room. Clients may rely on a leader
+/// of that council for another `leases_ms`, at most [`PROMISE_MS_MAX`].
+pub fn encode_ended(ended: &EndedCouncil, leases_ms: u32, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::ENDED, |b| {
         put_ids(b, [ended.cluster]);
         put_term(b, ended.term);
+        b.put_varint(leases_ms);
         true
     })
 }

@@ -21,16 +21,19 @@ impl OwnVote {
         Self { writes_since: now, ..Self::NONE }
     }
 
-    /// A write has ended. `is_durable` = it was the last one. A write is slow if it took `slow` or longer.
-    pub(crate) fn note_write(&mut self, now: Instant, is_durable: bool, slow: Duration) {
+    /// A write has ended. `is_durable` = it was the last one. Returns `true` if it has stored the vote, and took `slow`
+    /// or longer.
+    pub(crate) fn note_write(&mut self, now: Instant, is_durable: bool, slow: Duration) -> bool {
         if self.writes_since == Instant::ZERO {
-            return;
+            return false;
         }
         let write_time = now.since(self.writes_since);
         *self = if is_durable { Self::NONE } else { Self::cast(now) };
-        if is_durable && write_time >= slow {
+        let was_slow = is_durable && write_time >= slow;
+        if was_slow {
             self.patient_until = now + write_time.min(LONGEST_PATIENCE);
         }
+        was_slow
     }
 
     /// Until when this node leaves other voters time for their writes; `None` if its own write was fast.

@@ -19,6 +19,8 @@ pub(crate) struct Peer {
     pub(crate) is_due: bool,
     /// It has voted for this node in the current term.
     pub(crate) has_voted: bool,
+    /// This node has stored a vote for it in a slow write: see [`Peers::note_turn`].
+    pub(crate) has_had_turn: bool,
     /// The number of the newest heartbeat of this term that it has acknowledged; 0 = none.
     pub(crate) number: u64,
     /// The version of its replicated state, as it last told this node.
@@ -68,6 +70,7 @@ impl Peer {
             voter,
             is_due: false,
             has_voted: false,
+            has_had_turn: false,
             number: 0,
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
@@ -177,6 +180,14 @@ impl Peers {
 
     pub(crate) fn clear_votes(&mut self) {
         self.peers.iter_mut().for_each(|peer| peer.has_voted = false);
+    }
+
+    /// Notes that a peer has had its turn as a candidate. Its second turn begins a new round for all others.
+    pub(crate) fn note_turn(&mut self, id: u64) {
+        let is_new_round = self.get(id).is_some_and(|peer| peer.has_had_turn);
+        for peer in &mut self.peers {
+            peer.has_had_turn = peer.voter.id == id || peer.has_had_turn && !is_new_round;
+        }
     }
 
     pub(crate) fn send_to_all(&mut self) {

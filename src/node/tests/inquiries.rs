@@ -433,38 +433,66 @@ impl Cluster {
         (2..=3).for_each(|host| _ = cluster.start(host, None));
         cluster.run(60_000);
         assert!(cluster.hosts[0].node.council().claimant().is_some());
-        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
         cluster
     }
 
-    /// Replaces the leader in an ordinary election, and returns the position of the next one.
-    fn elect_successor(&mut self) -> usize {
-        self.remove(self.leader().unwrap());
-        self.run_until("a leader", |it| it.leader().is_some());
-        self.leader().unwrap()
+    /// The driver of this host reads a claim that names this ended council and this founder, without being asked to.
+    fn read_end_of(&mut self, at: usize, cluster: u64, founder: u64) -> bool {
+        let node = &mut self.hosts[at].node;
+        let term = node.council().record().term;
+        node.note_ended_council(self.now, EndedCouncil { cluster, term }, founder)
+    }
+
+    fn cluster_id(&self) -> u64 {
+        self.hosts[0].node.council().record().cluster
     }
 }
 
-/// The first leader may have led without the claim. The other voters may have restarted since then.
+/// The leader may have begun without the claim. All nodes that knew this may have restarted since then.
 #[test]
-fn each_new_leader_reads_the_claim_without_waiting_for_it() {
+fn claim_that_names_the_council_ends_it_although_it_has_a_leader() {
+    for reader in 0..3 {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        assert!(cluster.read_end_of(reader, cluster.cluster_id(), 0));
+        cluster.run(100);
+        assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+    }
+}
+
+/// The claim may be from a backup. Only another council shows that it is not.
+#[test]
+fn claim_of_another_founder_ends_a_council_with_a_leader_only_if_another_one_lives() {
     let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let failed_at = cluster.now;
-    let leader = cluster.elect_successor();
-    assert!(cluster.now.since(failed_at) < Duration::from_secs(2));
-    cluster.read_end(leader);
-    cluster.run(100);
-    assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+    let [ended, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
+    for reader in 0..3 {
+        assert!(!cluster.read_end_of(reader, ended, founder));
+    }
+    cluster.run(5_000);
+    assert!(cluster.leader().is_some());
+
+    let other = cluster.start(9, None);
+    cluster.hosts[other].cut = true;
+    cluster.found_at_once(other);
+    cluster.run(10_000);
+    cluster.hosts[other].cut = false;
+    cluster.run(20_000);
+    assert!(cluster.read_end_of(0, ended, founder));
 }
 
 #[test]
-fn voter_that_learns_of_the_end_leaves_clients_time_before_it_founds() {
+fn no_member_founds_the_next_council_while_a_client_may_rely_on_the_last_leader() {
     let mut cluster = Cluster::founded_with_the_claim(10_000);
-    let leader = cluster.elect_successor();
-    assert!(cluster.hosts[leader].node.grant_client_lease(cluster.now, None, 5_000).is_some());
-    cluster.read_end(leader);
+    let id = cluster.cluster_id();
+    assert!(cluster.read_end_of(1, id, 0));
+    cluster.run(1_000);
+    let newcomer = cluster.start(4, None);
+    cluster.hosts[newcomer].node.join(cluster.now, address(2)).unwrap();
+    cluster.run(1_000);
+    let ended = cluster.hosts[1].node.council().ended().unwrap();
+    assert!(cluster.hosts[newcomer].node.note_ended_council(cluster.now, ended, 0));
     let may_found =
         |it: &Cluster| it.hosts.iter().any(|host| host.node.ended_council(it.now).is_some());
     let ms = cluster.run_until("a node may found the next council", may_found);
-    assert!((15_000..16_000).contains(&ms), "{ms} ms");
+    // The longest promise is 15 s.
+    assert!((12_900..14_000).contains(&ms), "{ms} ms");
 }

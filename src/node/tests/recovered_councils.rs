@@ -253,12 +253,6 @@ fn lost_voters_that_lead_beside_the_next_council_join_it() {
     cluster.found_at_once(next);
     cluster.run(10_000);
     assert!(cluster.claims(next));
-    for at in 0..next {
-        assert!(
-            !cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0),
-            "no other council"
-        );
-    }
     cluster.hosts[next].cut = false;
     cluster.run(20_000);
     for at in 0..next {

@@ -87,20 +87,26 @@ fn waiting_for_the_votes_of_others_is_needed() {
     assert_needed(Rule::AwaitVotes, voters_with_faster_disks_leave_the_others_time_to_vote);
 }
 
-/// The voter that restarts has a fast disk, so it is the first one to ask. It never runs for a whole election.
+/// The voters that restart have fast disks, so they are the first ones to ask. None runs for a whole election, so
+/// each of them costs two writes.
 #[test]
-fn voter_in_a_restart_loop_does_not_keep_slower_voters_from_leading() {
-    for (voters, write_ms, uptime_ms) in [(5, 1_000, 2_000), (3, 5_000, 2_000), (3, 5_000, 7_000)] {
+fn minority_in_restart_loops_does_not_keep_slower_voters_from_leading() {
+    let cases = [(3, 5_000, 2_000), (3, 5_000, 7_000), (5, 1_000, 2_000), (5, 2_000, 3_000)];
+    for (voters, write_ms, uptime_ms) in cases {
+        let minority = 1..=voters / 2;
         for run in 0..3 {
             let mut cluster = Cluster::with_unequal_disks(run, voters, write_ms);
             for host in &mut cluster.hosts {
-                let is_fast = host.address == address(1);
+                let is_fast = minority.contains(&host.address.octets()[15]);
                 host.write_time = Duration::from_millis(if is_fast { 0 } else { write_ms });
             }
             (1..=voters).for_each(|host| cluster.restart_host(host));
-            cluster.assert_leader_within(5 * write_ms + WAITS_MS, |cluster, ms| {
-                if ms > 0 && ms % uptime_ms == 0 {
-                    cluster.restart_host(1);
+            let writes = 3 + 2 * u64::from(voters / 2);
+            cluster.assert_leader_within(writes * write_ms + WAITS_MS, |cluster, ms| {
+                for host in minority.clone() {
+                    if ms > 0 && (ms + 700 * u64::from(host - 1)) % uptime_ms == 0 {
+                        cluster.restart_host(host);
+                    }
                 }
             });
         }
@@ -111,7 +117,7 @@ fn voter_in_a_restart_loop_does_not_keep_slower_voters_from_leading() {
 fn taking_turns_is_needed() {
     assert_needed(
         Rule::TakeTurns,
-        voter_in_a_restart_loop_does_not_keep_slower_voters_from_leading,
+        minority_in_restart_loops_does_not_keep_slower_voters_from_leading,
     );
 }
 

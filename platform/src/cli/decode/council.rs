@@ -36,9 +36,10 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.flag("seeking", inquiry.is_seeking);
         output.flag("reads_claim", inquiry.reads_claim);
         output.flag("knows_seeker", inquiry.knows_seeker);
-    } else if let Some(ended) = section.ended() {
+    } else if let Some((ended, leases_ms)) = section.ended() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());
+        output.number("leases_ms", leases_ms.into());
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

@@ -22,7 +22,7 @@ enum Content {
     /// The constants that a change is to replace.
     ChangeFrom(Constants),
     Inquiry(Inquiry),
-    Ended(EndedCouncil),
+    Ended(EndedCouncil, u32),
 }
 
 fn term(token: u64) -> Term {
@@ -80,7 +80,7 @@ fn all() -> Vec<Content> {
             knows_seeker: is_asking,
         })
     }));
-    all.push(Content::Ended(EndedCouncil { cluster: 7 << 32, term: term(300) }));
+    all.push(Content::Ended(EndedCouncil { cluster: 7 << 32, term: term(300) }, 1_500));
     all
 }
 
@@ -98,7 +98,7 @@ fn encode(content: &Content, builder: &mut Builder<'_>) -> bool {
         Content::Answer(token, answer) => encode_answer(*token, answer, builder),
         Content::ChangeFrom(from) => encode_change_from(from, builder),
         Content::Inquiry(inquiry) => encode_inquiry(inquiry, builder),
-        Content::Ended(ended) => encode_ended(ended, builder),
+        Content::Ended(ended, leases_ms) => encode_ended(ended, *leases_ms, builder),
     }
 }
 
@@ -116,7 +116,7 @@ fn decoded(bytes: &[u8]) -> Option<Content> {
     let answer = section.answer().map(|(token, answer)| Content::Answer(token, answer));
     let from = section.change_from().map(Content::ChangeFrom);
     let inquiry = section.inquiry().map(Content::Inquiry);
-    let ended = section.ended().map(Content::Ended);
+    let ended = section.ended().map(|(ended, leases_ms)| Content::Ended(ended, leases_ms));
     let contents: Vec<Content> =
         [beacon, ask, answer, from, inquiry, ended].into_iter().flatten().collect();
     let count = contents.len() + usize::from(message.is_some());
