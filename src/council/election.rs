@@ -28,6 +28,9 @@ const LEASES_AT_FULL_PACE: u32 = 3;
 /// [`CANDIDATE_TIME`] at most.
 const LEASES_AFTER_SPLIT_VOTE: u32 = 2;
 
+/// Operators choose a lease of at least this many round trips between the voters.
+const ROUND_TRIPS_A_LEASE: u32 = 4;
+
 /// The turn of a voter with a slow disk, in shortest election timeouts. Its own timeout ends within two of them.
 const TIMEOUTS_A_TURN: u32 = 3;
 
@@ -124,14 +127,14 @@ impl Council {
     }
 
     /// If two nodes begin to ask for pre-votes at the same time, both would become candidates, and each disk would have
-    /// to store another term. So the one with the lesser id skips this round. It skips no later one, because the
-    /// `other` node may be unable to win.
+    /// to store another term. So the one with the lesser id leaves the other one a round trip. It does so only at
+    /// first, because the `other` node may be unable to win.
     fn avoid_split_vote(&mut self, now: &Now, other: u64) {
-        let interval = self.record.state.constants.resend_interval();
+        let round_trip = self.record.state.constants.lease().scale(1, ROUND_TRIPS_A_LEASE);
         let has_just_begun = self.role == Role::PreCandidate
-            && now.mono.since(self.election.asking_since()) < interval;
+            && now.mono.since(self.election.asking_since()) < round_trip;
         if has_just_begun && self.settings.me.id < other && !self.is_founding() {
-            self.election.delay_until(now.mono + interval);
+            self.election.delay_until(now.mono + round_trip);
         }
     }
 

@@ -25,7 +25,10 @@ impl Council {
     pub(super) fn note_own_leadership(&mut self, now: &Now) {
         let constants = &self.record.state.constants;
         match self.claim(now) {
-            Ok(_) => self.attendance.note_leader(now.mono, constants),
+            Ok(_) => {
+                self.attendance.note_leader(now.mono, constants);
+                self.leadership.has_led = true;
+            }
             Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
                 self.inquiry.note_waiting(now.mono);
             }
@@ -155,8 +158,9 @@ impl Council {
     }
 
     /// Whether this new leader still needs voters to store its first version. It may need them after the commit, too:
-    /// the quorum that has stored the version may be too distant for a lasting lease. Then it waits only if the voters
-    /// that may still be writing could give it one. Otherwise this leader may be the distant one.
+    /// the quorum that has stored the version may be too distant for a lasting lease, or a voter of it may fail before
+    /// this node leads. Then it waits only if the voters that may still be writing could give it a lease. Otherwise
+    /// this leader may be the distant one.
     pub(crate) fn awaits_first_writes(&self) -> bool {
         let may_be_writing = |id| {
             self.peers
@@ -165,8 +169,9 @@ impl Council {
         };
         let may_help = |id| may_be_writing(id) || self.can_sustain_lease(id, Duration::ZERO);
         let mut voters = self.record.state.configuration.voters();
+        let has_led = self.leadership.has_led || !self.follows(Rule::AwaitSlowVoters);
         !self.has_committed_in_term()
-            || !self.leadership.has_had_lease()
+            || !(has_led && self.leadership.has_had_lease())
                 && voters.any(|voter| may_be_writing(voter.id))
                 && self.has_quorum(&may_help)
     }

@@ -66,6 +66,8 @@ pub enum Rule {
     AwaitVotes,
     /// A voter with a slow disk helps no candidate a second time, until the other voters have had a turn.
     TakeTurns,
+    /// Until it has led, an elected node waits for voters that still write its first version, even after the commit.
+    AwaitSlowVoters,
     /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,
     /// A leader changes constants only if they are still those that the sender of the request has read.

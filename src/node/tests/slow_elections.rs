@@ -20,7 +20,7 @@ impl Cluster {
     }
 
     /// Restarts this host with its disk.
-    fn restart_host(&mut self, host: u8) {
+    pub(super) fn restart_host(&mut self, host: u8) {
         let old = self.remove(self.position(host));
         let at = self.start(host, old.disk.as_ref());
         self.hosts[at].write_time = old.write_time;
@@ -119,6 +119,44 @@ fn taking_turns_is_needed() {
         Rule::TakeTurns,
         minority_in_restart_loops_does_not_keep_slower_voters_from_leading,
     );
+}
+
+/// One voter is away most of the time. It elects the voter with the fast disk, and is gone before that one leads.
+#[test]
+fn flapping_voter_does_not_keep_a_slow_one_from_catching_up() {
+    for (write_ms, up_ms, down_ms) in
+        [(2_000, 500, 1_500), (3_000, 700, 3_000), (5_000, 700, 5_000)]
+    {
+        for restarts in [false, true] {
+            let mut cluster = Cluster::with_unequal_disks(2, 3, 0);
+            cluster.hosts[2].write_time = Duration::from_millis(write_ms);
+            cluster.assert_leader_within(3 * write_ms + WAITS_MS, |cluster, ms| {
+                let phase = ms % (down_ms + up_ms);
+                if phase == down_ms && restarts {
+                    cluster.restart_host(1);
+                }
+                let at = cluster.position(1);
+                cluster.hosts[at].cut = phase < down_ms;
+            });
+        }
+    }
+}
+
+#[test]
+fn waiting_for_slow_voters_is_needed() {
+    assert_needed(Rule::AwaitSlowVoters, flapping_voter_does_not_keep_a_slow_one_from_catching_up);
+}
+
+/// Both voters ask for pre-votes at about the same time, and the requests cross.
+#[test]
+fn distant_voters_do_not_split_their_votes() {
+    for (run, delay_ms) in (0..30).zip([20, 50].into_iter().cycle()) {
+        let mut cluster = Cluster::with_unequal_disks(run, 3, 0);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(4));
+        cluster.distant = (1..=3).map(|host| (host, Duration::from_millis(delay_ms))).collect();
+        cluster.remove(cluster.leader().unwrap());
+        cluster.assert_leader_within(2 * 4_000 + WAITS_MS, |_, _| {});
+    }
 }
 
 /// The candidate hears no answer, so it would repeat its request for as long as its disk hangs.
