@@ -36,6 +36,12 @@ impl EndedCouncil {
         self.cluster != 0 && cluster & OF_CLAIMANT != 0 && term < self.term
     }
 
+    /// Whether a council that already had this term was founded after this one had ended: each founder begins above
+    /// both parts of the last term.
+    fn precedes(&self, term: Term) -> bool {
+        term > self.term && term.greatest_parts(self.term) == term
+    }
+
     /// Whether the node with this id founded this council, and held the founding claim.
     #[must_use]
     pub const fn is_founded_by(&self, claimant: u64) -> bool {
@@ -115,8 +121,13 @@ impl Council {
     }
 
     /// Whether this node's council has ended, too, if the founding claim names this `ended` council, and `founder` as
-    /// the founder of the next one.
-    pub(crate) fn has_ended_with(&self, ended: &EndedCouncil, founder: u64) -> bool {
+    /// the founder of the next one. `first_term` is the earliest term of its council that this node knows.
+    pub(crate) fn has_ended_with(
+        &self,
+        ended: &EndedCouncil,
+        founder: u64,
+        first_term: Term,
+    ) -> bool {
         let Record { cluster, term, state, .. } = self.record.get();
         // A forced recovery has no effect before its first commit. So until then, this node may still belong to the
         // council from before the recovery, whose last version it has.
@@ -125,7 +136,9 @@ impl Council {
             && state.id.term.generation() <= ended.term.generation();
         // There is one claim at a time, and it names the founder of the present council.
         let is_former = is_of_other_claimant(*cluster, founder);
-        is_unfinished || is_former || ended.includes(*cluster, *term)
+        // But the store may have been restored from a backup that is older than this council.
+        let is_outdated = origin(*cluster) != origin(ended.cluster) && ended.precedes(first_term);
+        is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
     }
 
     /// The ended council that this node knows of. `None` while the node belongs to a council.
@@ -160,25 +173,35 @@ mod tests {
     /// The claim names an ended council with the origin 1, and a founder whose council has the origin 2. `recovered` =
     /// the node's council is a successor of the one that it was founded as.
     #[test]
-    fn council_has_ended_unless_the_claim_names_its_founder() {
-        let term = |generation: u64| Term::from_token(generation << 40 | 7).unwrap();
+    fn council_has_ended_unless_the_claim_names_its_founder_or_is_older() {
+        let term =
+            |(generation, number): (u64, u64)| Term::from_token(generation << 40 | number).unwrap();
         let cluster = |origin: u64, recovered: u64| OF_CLAIMANT | origin << 32 | recovered;
-        let ended = EndedCouncil { cluster: cluster(1, 0), term: term(3) };
-        for (origin, recovered, generation, has_ended) in
-            [(1, 0, 3, true), (1, 9, 4, true), (3, 0, 9, true), (2, 0, 4, false), (2, 9, 5, false)]
-        {
+        let ended = EndedCouncil { cluster: cluster(1, 0), term: term((3, 7)) };
+        for (origin, recovered, own, has_ended) in [
+            (1, 0, (3, 7), true),
+            (1, 9, (4, 8), true),
+            (3, 0, (3, 6), true),
+            (3, 0, (2, 9), true),
+            (3, 9, (9, 6), true),
+            (3, 0, (3, 8), false),
+            (3, 0, (4, 8), false),
+            (2, 0, (4, 7), false),
+            (2, 9, (5, 7), false),
+        ] {
+            let own = term(own);
             let me = Voter { id: 5, address: crate::address::Address::v4([10, 0, 0, 5], 6434) };
             let settings = Settings { me, require_clock: false, rules: crate::council::Rules::ALL };
             let now = Now { mono: Instant::from_micros(1), window: None };
             let mut council = Council::new(settings, 1, &now);
             council.record.change(|record| {
                 record.cluster = cluster(origin, recovered);
-                record.term = term(generation);
-                record.state.id = Version { term: term(generation), seq: 1 };
+                record.term = own;
+                record.state.id = Version { term: own, seq: 1 };
                 record.state.configuration = Configuration::of([me].into_iter().collect());
             });
             let founder = cluster(2, 77);
-            assert_eq!(council.has_ended_with(&ended, founder), has_ended, "{origin} {recovered}");
+            assert_eq!(council.has_ended_with(&ended, founder, own), has_ended, "{origin} {own:?}");
         }
     }
 }

@@ -9,7 +9,7 @@ use super::end_news::EndNews;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{EndedCouncil, NOBODY, Record};
+use crate::council::{EndedCouncil, NOBODY, Record, Term};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -155,22 +155,26 @@ impl<const N: usize> Node<N> {
     ///
     /// Returns `false`, and changes nothing, in these cases:
     ///
-    /// - This node belongs to any other council.
+    /// - This node belongs to any other council. That includes one whose terms show that it was founded after this end:
+    ///   the store may have been restored from a backup.
     /// - It already knows of this end or a later one.
-    /// - It has a leader, does not [need the claim](Self::end_check_since), and `ended` does not
-    ///   [include](EndedCouncil::includes) its council: the store may have been restored from a backup. But if a member
-    ///   belongs to an [unrelated council](Self::other_council), that one replaces the ended council.
+    /// - It has a leader, and does not [need the claim](Self::end_check_since), and the terms do not show that its
+    ///   council has ended: it may be a successor of `ended`. But if a member belongs to an
+    ///   [unrelated council](Self::other_council), that one replaces the ended council.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;
         }
         let Self { protocols, announcements, .. } = self;
         let council = &protocols.council;
-        let is_other = council.record().cluster != 0 && !council.has_ended_with(&ended, founder);
+        let Record { cluster, term, .. } = *council.record();
+        let first_term = if self.first_term == Term::ZERO { term } else { self.first_term };
+        let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| known.term >= ended.term);
         let has_leader = announcements.known_leader(protocols, now).is_some()
-            && !ended.includes(council.record().cluster, council.record().term)
+            && !ended.includes(cluster, term)
+            && !ended.is_after(cluster, first_term)
             && council.end_check_since().is_none()
             && announcements.unrelated_council(protocols, now).is_none();
         let forgets = !is_other && !is_known && !has_leader;
@@ -210,9 +214,9 @@ impl<const N: usize> Node<N> {
         self.protocols.council.assume_longest_promise(&clocks);
     }
 
-    /// Call this when the founding claim names a `founder`, but no ended council. Returns `false` if the claim shows
-    /// that the council of this node has its founder from an earlier claim, which somebody has removed. Then `founder`
-    /// may have founded another council. If this node has heard of that one, it forgets its own.
+    /// Call this when the founding claim names a `founder`, and does not end the council of this node. Returns `false`
+    /// if this council has its founder from another claim, which somebody has removed or overwritten with a backup.
+    /// Then `founder` may have founded another council. If this node has heard of that one, it forgets its own.
     ///
     /// The claim must not be older than this node's knowledge of its council.
     pub fn handle_claimed_founder(&mut self, now: Instant, founder: u64) -> bool {
@@ -237,7 +241,10 @@ impl<const N: usize> Node<N> {
         // A founder that has restarted may have believed an old announcement of the ended council. It has no version of
         // that council to forget, and all other nodes wait for its id.
         let is_founder = founder == council.me().id && !council.has_council();
-        let id = (council.record().cluster != 0 && !is_founder).then(|| protocols.draw_id());
+        // This node may found the next council, and its cluster id has to be new. But its state directory may be from a
+        // snapshot, with an id that has already founded one.
+        let needs_id = founder == NOBODY || council.record().cluster != 0 && !is_founder;
+        let id = needs_id.then(|| protocols.draw_id());
         protocols.council.note_end(&clocks, &ended, id);
         if let Some(id) = id {
             protocols.swim.set_id(now, id);

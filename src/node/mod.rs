@@ -50,7 +50,9 @@ mod voters;
 use crate::address::Address;
 use crate::config::{Config, ConfigError};
 pub use crate::council::Announcement;
-use crate::council::{Answered, Answers, Body, Eligible, Now, Record, Refused, Role, SentRequest};
+use crate::council::{
+    Answered, Answers, Body, Eligible, Now, Record, Refused, Role, SentRequest, Term,
+};
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::limits::MTU_BYTES;
@@ -109,6 +111,9 @@ pub struct Node<const N: usize> {
     id_conflicts: IdConflicts,
     /// When a new leader checks again whether earlier leases have ended.
     lease_check_at: Instant,
+    /// The term of the first version of its council that this node has had since its start; zero = it has none. Lost
+    /// voters that return elect a leader in a term of the present time, so later terms do not show the council's age.
+    first_term: Term,
     /// How many sections for the council were malformed or refused.
     refused_sections: u32,
 }
@@ -134,6 +139,7 @@ impl<const N: usize> Node<N> {
         reports: Reports::EMPTY,
         id_conflicts: IdConflicts::NONE,
         lease_check_at: Instant::ZERO,
+        first_term: Term::ZERO,
         refused_sections: 0,
     };
 
@@ -164,6 +170,7 @@ impl<const N: usize> Node<N> {
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.inquiry_rounds = InquiryRounds::NONE;
         self.end_news = EndNews::NONE;
+        self.first_term = self.protocols.council.record().state.id.term;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
         let after = Duration::from_millis(config.eligible_after_ms.into());
@@ -499,6 +506,9 @@ impl<const N: usize> Node<N> {
         }
         if leads || announcements.has_taken_over_address(protocols) {
             tasks.start(now);
+        }
+        if self.first_term == Term::ZERO || !protocols.council.has_council() {
+            self.first_term = protocols.council.record().state.id.term;
         }
         let claim_at = protocols.council.claim_starts_at(&protocols.clocks(now));
         self.lease_check_at =

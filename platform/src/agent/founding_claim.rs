@@ -114,6 +114,8 @@ pub(super) struct FoundingClaim {
     /// The council has a leader, and the program has not read the claim since this node learned of that council. An
     /// earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
     is_unconfirmed: bool,
+    /// The node had a version of a council when [`advance`](Self::advance) last ran.
+    has_council: bool,
     doubts: Doubts,
 }
 
@@ -142,6 +144,7 @@ impl FoundingClaim {
             is_awaited: false,
             read_at: Instant::ZERO,
             is_unconfirmed: false,
+            has_council: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
         }
     }
@@ -255,6 +258,7 @@ impl FoundingClaim {
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
+        self.log_end(node);
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
@@ -344,24 +348,26 @@ impl FoundingClaim {
         let Entry { founder, ended } = answer.entry;
         // A program that started before this node learned of its council may have read an older claim.
         let is_new = read_at >= council_since;
-        let is_of_council = match ended {
-            _ if !is_new || answer.entry == NO_ENTRY => true,
-            None => node.handle_claimed_founder(now, founder),
-            Some(ended) => {
-                let had_council = node.council().has_council();
-                if node.note_ended_council(now, ended, founder) && had_council {
-                    let note = "the cluster of this node has ended, so the node forgets it";
-                    say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
-                }
-                true
-            }
-        };
+        let is_of_council = !is_new
+            || ended.is_some_and(|ended| node.note_ended_council(now, ended, founder))
+            || founder == 0
+            || node.handle_claimed_founder(now, founder);
         // Only a program that started during the inquiry knows whether the council had ended by then. If the claim is
         // that of another council, this node waits for as long as it can, because it may soon hear of that council.
         let is_done = is_of_council || !self.is_awaited;
         if is_done && node.end_check_since().is_some_and(|since| read_at >= since) {
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);
+        }
+    }
+
+    /// Logs that the node has forgotten a council that another node has ended. It may have read that in the claim, or
+    /// have heard it from a member.
+    fn log_end<const N: usize>(&mut self, node: &Node<N>) {
+        let had_council = core::mem::replace(&mut self.has_council, node.council().has_council());
+        if had_council && node.council().ended().is_some() && self.step == Step::None {
+            let note = "the founding claim says that the cluster of this node has ended, so the node forgets it";
+            say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
         }
     }
 

@@ -292,6 +292,29 @@ fn lost_voters_end_their_cluster_when_the_store_answers_late() {
     // Only the next cluster has greater tokens than the recovered one.
     council.leader_after(token);
     assert!(store.claim().contains(" ended-"), "{}", store.claim());
+    for at in LOST {
+        assert!(council.agents[at].log().contains("former_cluster=ended"), "agent {at}");
+    }
+}
+
+/// The backup is from the night before the cluster was founded. After the power cut, all voters read it.
+#[test]
+fn claim_from_a_backup_does_not_end_a_later_cluster() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    leave_all(&mut council);
+    let backup = store.claim();
+    council.restart(&[0, 1, 2]);
+    let token = council.leader_after(token).token;
+    council.wait_for_voters(3);
+    council.wait_for_three_live_voters();
+    council.agents.iter_mut().for_each(Agent::crash);
+    fs::write(store.directory.path("store.claim"), format!("{backup}\n")).unwrap();
+    council.restart(&[0, 1, 2]);
+    council.leader_after(token);
+    assert_eq!(store.claim(), backup, "a node has founded another cluster");
+    council.check_claims();
 }
 
 /// No inquiry asks this node for the claim, because the cluster has a leader all the time.

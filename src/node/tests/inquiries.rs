@@ -459,24 +459,55 @@ fn claim_that_names_the_council_ends_it_although_it_has_a_leader() {
     }
 }
 
-/// The claim may be from a backup. Only another council shows that it is not.
+/// The claim is from a backup that is older than the council.
 #[test]
-fn claim_of_another_founder_ends_a_council_with_a_leader_only_if_another_one_lives() {
+fn outdated_claim_ends_no_council_even_in_an_inquiry() {
     let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let [ended, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
-    for reader in 0..3 {
-        assert!(!cluster.read_end_of(reader, ended, founder));
+    let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
+    let ended = EndedCouncil { cluster: other, term: Term::ZERO };
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    for _ in 0..30 {
+        for (host, founder) in cluster.hosts.iter_mut().zip([0, founder, founder]) {
+            assert!(!host.node.note_ended_council(cluster.now, ended, founder));
+        }
+        cluster.run(500);
     }
-    cluster.run(5_000);
     assert!(cluster.leader().is_some());
+}
 
-    let other = cluster.start(9, None);
-    cluster.hosts[other].cut = true;
-    cluster.found_at_once(other);
-    cluster.run(10_000);
-    cluster.hosts[other].cut = false;
-    cluster.run(20_000);
-    assert!(cluster.read_end_of(0, ended, founder));
+/// The voters have returned after two councils, and have elected a leader in a later term than the last of these.
+#[test]
+fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
+    let ended =
+        EndedCouncil { cluster: other, term: cluster.hosts[0].node.council().record().term.next() };
+    for _ in 0..2 {
+        let leader = cluster.leader().unwrap();
+        cluster.hosts[leader].cut = true;
+        cluster.run(4_000);
+        cluster.hosts[leader].cut = false;
+        cluster.run(4_000);
+    }
+    assert!(cluster.hosts[0].node.council().record().state.id.term > ended.term);
+    assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, founder));
+    cluster.run(100);
+    assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+}
+
+/// The state directory is from a snapshot that was made before the node founded a council.
+#[test]
+fn node_takes_a_new_id_before_it_founds_after_an_end() {
+    let id = crate::node_id(0x1234_5678_9abc_def0, false);
+    for (founder, keeps_id) in [(0, false), (id, true)] {
+        let mut cluster = Cluster { id: Some(id), ..Cluster::new() };
+        let at = cluster.start(1, None);
+        let node = &mut cluster.hosts[at].node;
+        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::ZERO.next() };
+        assert!(node.note_ended_council(cluster.now, ended, founder));
+        assert_eq!(node.status().own.id == id, keeps_id);
+    }
 }
 
 #[test]
