@@ -117,11 +117,11 @@ impl Council {
     fn defers(&self, now: &Now, candidate: u64) -> bool {
         let mut until = self.awaits_votes_until();
         let is_slow = self.election.own_vote.patient_until().is_some();
-        let has_had_turn = self.peers.get(candidate).is_some_and(|peer| peer.has_had_turn);
-        if is_slow && has_had_turn && self.follows(Rule::TakeTurns) {
+        let turns = self.peers.get(candidate).map_or(0, |peer| u32::from(peer.turns));
+        if is_slow && turns > 0 && self.follows(Rule::TakeTurns) {
             let heard_at = self.election.last_leader().map_or(Instant::ZERO, |it| it.heard_at);
             let turn = self.record.state.constants.election_timeout().times(TIMEOUTS_A_TURN);
-            until = until.max(heard_at).max(self.attendance.written_at()) + turn;
+            until = until.max(heard_at).max(self.attendance.written_at()) + turn.times(turns);
         }
         now.mono < until
     }

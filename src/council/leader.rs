@@ -9,6 +9,10 @@ use crate::time::{Duration, Instant};
 /// configuration. A disk that takes longer counts as failed, and other voters may be able to do without it.
 pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
+/// For this long after its election, a node that has not led yet waits for slow disks in place of voters that have
+/// failed. It waits no longer, because its heartbeats may keep other voters from electing a better one.
+const CATCH_UP_TIME: Duration = Duration::from_secs(15);
+
 /// A leader whose lease is about to end does not repeat a version sooner than this.
 const SHORTEST_RESEND_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -167,7 +171,13 @@ impl Council {
                 .get(id)
                 .is_some_and(|it| it.accepted.term < self.record.term && !it.is_silent)
         };
-        let may_help = |id| may_be_writing(id) || self.can_sustain_lease(id, Duration::ZERO);
+        let heard_at = self.peers.iter().map(|peer| peer.heard_at).max().unwrap_or(Instant::ZERO);
+        let lease = self.record.state.constants.lease();
+        let still_answers =
+            |id| self.peers.get(id).is_none_or(|it| it.heard_at + lease >= heard_at);
+        let may_help = |id| {
+            may_be_writing(id) || still_answers(id) && self.can_sustain_lease(id, Duration::ZERO)
+        };
         let mut voters = self.record.state.configuration.voters();
         let has_led = self.leadership.has_led || !self.follows(Rule::AwaitSlowVoters);
         !self.has_committed_in_term()
@@ -186,6 +196,7 @@ impl Council {
     ///
     /// - While it [waits for disks](Self::awaits_first_writes), the leader has `change_timeout` from its election. As
     ///   long as a quorum answers, it has up to [`LONGEST_WRITE`]: the next leader would wait for the same disks again.
+    ///   But once it has had a lease, it only has [`CATCH_UP_TIME`].
     /// - After that, it still has at least the length of a lease from its election.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
     ///   voters acknowledges its heartbeats, because no other leader could abandon the change.
@@ -194,7 +205,8 @@ impl Council {
     fn leadership_ends_at(&self) -> Instant {
         let elected_at = self.leadership.elected_at();
         let constants = &self.record.state.constants;
-        if self.awaits_first_writes() {
+        let awaits_writes = self.awaits_first_writes();
+        if awaits_writes && !self.leadership.has_had_lease() {
             let heard_at =
                 |id| self.peers.get(id).map_or(Instant::FAR_FUTURE, |peer| peer.heard_at);
             let answered_at = self.quorum_value(heard_at).unwrap_or(Instant::ZERO);
@@ -202,7 +214,8 @@ impl Council {
             let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);
             return answered_until.max(elected_at + constants.change_timeout());
         }
-        let earliest_end = elected_at + constants.shortened(constants.lease());
+        let catch_up_time = if awaits_writes { CATCH_UP_TIME } else { Duration::ZERO };
+        let earliest_end = elected_at + constants.shortened(constants.lease()).max(catch_up_time);
         let end = self.lease_end().mono.max(earliest_end);
         if !self.may_abandon_change() {
             return end;

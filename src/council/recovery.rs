@@ -207,6 +207,7 @@ impl Council {
     pub(super) fn note_leading(&mut self, now: &Now) {
         self.inquiry.close();
         self.election.own_vote = OwnVote::NONE;
+        self.peers.clear_turns();
         let constants = self.record.state.constants;
         if self.attendance.has_just_returned(now.mono, &constants) {
             self.wait_for_news(now);

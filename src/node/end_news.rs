@@ -34,14 +34,14 @@ impl EndNews {
     };
 
     /// This node forgets that council, and tells these voters at once.
-    pub(super) fn new(
+    pub(super) fn begin(
+        &mut self,
         now: Instant,
         ended: EndedCouncil,
         voters: impl Iterator<Item = Address>,
-    ) -> Self {
-        let mut news = Self { ended, until: now + TELLING_TIME, ..Self::NONE };
-        voters.for_each(|voter| news.tell(voter));
-        news
+    ) {
+        (self.ended, self.until) = (ended, now + TELLING_TIME);
+        voters.for_each(|voter| self.tell(voter));
     }
 
     pub(super) fn note_leases(&mut self, until: Instant) {

@@ -5,11 +5,10 @@
 
 use super::Node;
 use super::announcements::Announcements;
-use super::end_news::EndNews;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{EndedCouncil, NOBODY, Record, Term};
+use crate::council::{EndedCouncil, NOBODY, Record, Relation, Term};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -146,6 +145,22 @@ impl<const N: usize> Node<N> {
         self.protocols.council.end_check_since()
     }
 
+    /// The term of the first version of its council that this node has had; zero if it has no version. This term tells
+    /// whether a founding claim is older than the council. Later terms do not, because lost voters that return elect a
+    /// leader in a term of the present time. So store it with each record, and pass it to
+    /// [`restore_first_term`](Self::restore_first_term) after a restart.
+    #[must_use]
+    pub const fn first_term(&self) -> Term {
+        self.first_term
+    }
+
+    /// Passes the [`first_term`](Self::first_term) that was stored with the record. Zero changes nothing.
+    pub fn restore_first_term(&mut self, term: Term) {
+        if term != Term::ZERO {
+            self.first_term = self.first_term.min(term);
+        }
+    }
+
     /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the
     /// next one; 0 = the claim names none. If this node belongs to the ended council, it forgets that council, and can
     /// found the next one. The same holds if the node belongs to another council whose founder held the founding claim:
@@ -158,9 +173,9 @@ impl<const N: usize> Node<N> {
     /// - This node belongs to any other council. That includes one whose terms show that it was founded after this end:
     ///   the store may have been restored from a backup.
     /// - It already knows of this end or a later one.
-    /// - It has a leader, and does not [need the claim](Self::end_check_since), and the terms do not show that its
-    ///   council has ended: it may be a successor of `ended`. But if a member belongs to an
-    ///   [unrelated council](Self::other_council), that one replaces the ended council.
+    /// - Its council is a successor of `ended` and has a leader, and this node does not [need the
+    ///   claim](Self::end_check_since). But if a member belongs to an [unrelated council](Self::other_council), that
+    ///   one replaces the ended council.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;
@@ -172,12 +187,11 @@ impl<const N: usize> Node<N> {
         let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| known.term >= ended.term);
-        let has_leader = announcements.known_leader(protocols, now).is_some()
-            && !ended.includes(cluster, term)
-            && !ended.is_after(cluster, first_term)
+        let lives_on = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor
+            && announcements.known_leader(protocols, now).is_some()
             && council.end_check_since().is_none()
             && announcements.unrelated_council(protocols, now).is_none();
-        let forgets = !is_other && !is_known && !has_leader;
+        let forgets = !is_other && !is_known && !lives_on;
         if forgets {
             self.learn_of_end(now, ended, founder);
         }
@@ -207,7 +221,7 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        self.end_news = EndNews::new(now, EndedCouncil { cluster, ..ended }, voters);
+        self.end_news.begin(now, EndedCouncil { cluster, ..ended }, voters);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);

@@ -111,8 +111,7 @@ pub struct Node<const N: usize> {
     id_conflicts: IdConflicts,
     /// When a new leader checks again whether earlier leases have ended.
     lease_check_at: Instant,
-    /// The term of the first version of its council that this node has had since its start; zero = it has none. Lost
-    /// voters that return elect a leader in a term of the present time, so later terms do not show the council's age.
+    /// See [`first_term`](Self::first_term).
     first_term: Term,
     /// How many sections for the council were malformed or refused.
     refused_sections: u32,
@@ -212,18 +211,12 @@ impl<const N: usize> Node<N> {
     pub fn handle_timeout(&mut self, now: Instant) {
         self.now = now;
         self.protocols.update_least_term(now);
-        let is_due = self.protocols.council.poll_timeout().is_some_and(|due| due <= now);
-        if is_due {
-            self.protocols.follow_moved_voters(now, None);
-            self.announcements.follow_successor(&mut self.protocols, now);
-        }
-        if is_due || self.lease_check_at <= now {
-            self.protocols.council.handle_timeout(&self.protocols.clocks(now));
-            self.follow_council(now);
-        }
+        self.handle_council_timeout(now);
         if self.tasks.poll_timeout() <= now {
             self.run_tasks(now);
             self.follow_council(now);
+            // A task may have found that the voters for which an elected node waits are gone.
+            self.handle_council_timeout(now);
         }
         self.inquiry_rounds.handle_timeout(&mut self.protocols, now);
         // Membership is last, because a task may have told it to leave.
@@ -513,6 +506,18 @@ impl<const N: usize> Node<N> {
         let claim_at = protocols.council.claim_starts_at(&protocols.clocks(now));
         self.lease_check_at =
             claim_at.map_or(Instant::FAR_FUTURE, |at| at.max(now + LEASE_CHECK_INTERVAL));
+    }
+
+    fn handle_council_timeout(&mut self, now: Instant) {
+        let is_due = self.protocols.council.poll_timeout().is_some_and(|due| due <= now);
+        if is_due {
+            self.protocols.follow_moved_voters(now, None);
+            self.announcements.follow_successor(&mut self.protocols, now);
+        }
+        if is_due || self.lease_check_at <= now {
+            self.protocols.council.handle_timeout(&self.protocols.clocks(now));
+            self.follow_council(now);
+        }
     }
 
     /// Handles the details that a member has just sent, if there are any.

@@ -100,7 +100,9 @@ pub(super) fn probe_writing_voters<const N: usize>(
     }
     let period = |at: Instant| at.since(elected_at).as_micros() / ANSWER_PERIOD.as_micros();
     if is_new || period(now) != period(last_run) {
-        council.note_silent(|voter| !is_new && !swim.has_answered(voter.address));
+        // A voter that has lost its disk answers as another node.
+        let answers = |voter: &Voter| swim.has_answered(voter.address) && is_live(swim, voter);
+        council.note_silent(|voter| !is_new && !answers(voter));
         swim.forget_answers();
     }
     if council.awaits_first_writes() {

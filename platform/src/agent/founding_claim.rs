@@ -99,7 +99,7 @@ pub(super) struct FoundingClaim {
     /// How many times in a row the program has failed.
     failures: u8,
     /// The program has started to write the id of this node, perhaps before a restart, and has not succeeded since. So
-    /// the entry may name this node.
+    /// the entry may name this node. This is also set after a restart of a last node, whose claim may still be there.
     pub(super) has_begun: bool,
     /// This node is leaving, and knows of no council.
     leaves_as_founder: bool,
@@ -114,6 +114,10 @@ pub(super) struct FoundingClaim {
     /// The council has a leader, and the program has not read the claim since this node learned of that council. An
     /// earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
     is_unconfirmed: bool,
+    /// The entry names no founder, and an end that is older than the council of this node.
+    is_outdated: bool,
+    /// This node has ended its council, and offers its new id for no claim.
+    pub(super) has_ended: bool,
     /// The node had a version of a council when [`advance`](Self::advance) last ran.
     has_council: bool,
     doubts: Doubts,
@@ -144,6 +148,8 @@ impl FoundingClaim {
             is_awaited: false,
             read_at: Instant::ZERO,
             is_unconfirmed: false,
+            is_outdated: false,
+            has_ended: false,
             has_council: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
         }
@@ -201,8 +207,9 @@ impl FoundingClaim {
                 Due::Now(match node.council().claimant() {
                     // Without a claim, a new node that reaches nobody would found a second cluster.
                     Some(founder) => {
-                        let new_entry = Some(Entry { founder, ended: None });
-                        Run { kind: RESTORE, new_entry, replaces: NO_ENTRY }
+                        let replaces = if self.is_outdated { self.entry } else { NO_ENTRY };
+                        let new_entry = Some(Entry { founder, ..replaces });
+                        Run { kind: RESTORE, new_entry, replaces }
                     }
                     None => Run::CHECK,
                 })
@@ -247,7 +254,7 @@ impl FoundingClaim {
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
-        let before = (self.step, self.entry);
+        let (before, was_outdated) = ((self.step, self.entry), self.is_outdated);
         let result = self.result.take();
         match &result {
             None => {}
@@ -259,6 +266,7 @@ impl FoundingClaim {
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
         self.log_end(node);
+        let begins_repair = self.is_outdated && !was_outdated;
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
@@ -309,6 +317,7 @@ impl FoundingClaim {
         }
         let may_found = self.step == Step::None && self.may_be_replaced(node.council().ended());
         has_new_doubts
+            || begins_repair
             || begins_to_leave
             || before.0 != self.step && matches!(self.step, Step::Read | Step::Replace)
             || before.1 != self.entry && may_found
@@ -344,6 +353,7 @@ impl FoundingClaim {
         read_at: Instant,
         council_since: Instant,
     ) {
+        let has_changed = self.entry != answer.entry;
         self.set_entry(answer.entry);
         let Entry { founder, ended } = answer.entry;
         // A program that started before this node learned of its council may have read an older claim.
@@ -352,6 +362,19 @@ impl FoundingClaim {
             || ended.is_some_and(|ended| node.note_ended_council(now, ended, founder))
             || founder == 0
             || node.handle_claimed_founder(now, founder);
+        let is_before = |ended: EndedCouncil| {
+            node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
+        };
+        // If the program cannot replace the entry, one attempt is enough.
+        self.is_outdated =
+            is_new && founder == 0 && ended.is_some_and(is_before) && !self.is_outdated;
+        if !is_of_council && has_changed && ended.is_some() {
+            let note = "the founding claim names the founder of another cluster. If no such cluster runs, remove the claim, and restart one node";
+            say(
+                Level::Warn,
+                format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
+            );
+        }
         // Only a program that started during the inquiry knows whether the council had ended by then. If the claim is
         // that of another council, this node waits for as long as it can, because it may soon hear of that council.
         let is_done = is_of_council || !self.is_awaited;
@@ -379,7 +402,7 @@ impl FoundingClaim {
         node: &Node<N>,
         council_since: Instant,
     ) -> bool {
-        let is_unconfirmed = self.read_at < council_since
+        let is_unconfirmed = (self.read_at < council_since || self.is_outdated)
             && node.council().claimant().is_some()
             && node.leader(now, None).leader.is_some();
         let was_unconfirmed = core::mem::replace(&mut self.is_unconfirmed, is_unconfirmed);
@@ -433,7 +456,7 @@ impl FoundingClaim {
             None => Step::None,
             Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
             Some(council) if read.can_replace && council.is_founded_by(founder) => {
-                node.end_council(now);
+                self.has_ended = node.end_council(now);
                 Step::End
             }
             Some(_) => {

@@ -16,7 +16,7 @@ use super::state_dir::{self, Unusable};
 use super::{DISK, StartError, fill_random};
 use crate::api::VotingStatus;
 use crate::clock::disruptions::Disruption;
-use crate::council_file::{CouncilFile, NewId, Owner, Trouble, VotingAddresses};
+use crate::council_file::{ClaimNotes, CouncilFile, NewId, Owner, Trouble, VotingAddresses};
 use crate::helper;
 use crate::logger::say;
 use crate::os;
@@ -94,7 +94,7 @@ impl Voting {
         let mut file = CouncilFile::new(owner);
         file.start_helper = start_helper;
         let read = file.read(directory);
-        let is_voter = file.voter().is_some();
+        let (is_voter, has_unused_id) = (file.voter().is_some(), file.notes.has_unused_id);
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
                         one. If there was no power cut, check the disk";
@@ -129,11 +129,12 @@ impl Voting {
             // A node without a file is usually new. It has lost no vote, so the API has nothing to explain.
             voting.new_id = Some(why).filter(|why| *why != NewId::NoFile);
         }
-        // The id of a node that was to found a cluster with `--bootstrap` cannot stand in a founding claim.
+        // The id of a node that was to found a cluster with `--bootstrap` cannot stand in a founding claim. Nor
+        // can the id with which the last node has left: a backup may have it, too, and would found a second cluster.
         let cannot_claim = |record: &Record| {
             voting.claim.is_used
                 && record.cluster == 0
-                && node_id(record.node, false) != record.node
+                && (has_unused_id || node_id(record.node, false) != record.node)
         };
         if record.as_ref().is_some_and(cannot_claim) {
             let id = new_id(settings.council.bootstrap)?;
@@ -143,7 +144,7 @@ impl Voting {
             Some(record) => record.node,
             None => new_id(settings.council.bootstrap)?,
         };
-        voting.claim.has_begun = id == voting.provisional_id;
+        voting.claim.has_begun = id == voting.provisional_id || has_unused_id;
         Ok((voting, id, record))
     }
 
@@ -364,6 +365,10 @@ impl Voting {
             }
             return;
         };
+        // The node may have started, or started again, since the last call.
+        node.restore_first_term(file.notes.first_term);
+        file.notes =
+            ClaimNotes { first_term: node.first_term(), has_unused_id: self.claim.has_ended };
         let is_away = self.is_away;
         if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its

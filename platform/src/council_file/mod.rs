@@ -22,7 +22,7 @@ use crate::os::{self, Reason};
 use crate::poll::{Events, Poll, Token};
 use crate::socket::Socket;
 use disk::{Files, NextWrite, Place};
-pub(crate) use slot::VotingAddresses;
+pub(crate) use slot::{ClaimNotes, VotingAddresses};
 pub use slot::{NewId, Owner, Refusal};
 use slot::{SLOT_BYTES, Slot};
 
@@ -115,6 +115,8 @@ pub struct CouncilFile {
     pub(crate) start_helper: helper::Start,
     /// An earlier address of the owner. When the machine has this address again, the owner returns to it with its vote.
     former: Option<Address>,
+    /// The notes that were read, or that the next record is stored with.
+    pub(crate) notes: ClaimNotes,
     next_write: NextWrite,
     helper: Option<Helper>,
     /// The number of the change that the helper writes.
@@ -146,6 +148,7 @@ impl CouncilFile {
             owner,
             start_helper: helper::fork,
             former: None,
+            notes: ClaimNotes::NONE,
             next_write: NextWrite::after(0),
             helper: None,
             change: 0,
@@ -201,6 +204,7 @@ impl CouncilFile {
         let (slot, sequence) = slot::newest(slots.each_ref())?;
         self.next_write = NextWrite::after(sequence);
         self.last = *slot;
+        self.notes = ClaimNotes::decode(slot);
         self.had_damaged_slot = !slots.iter().all(slot::is_valid);
         let why = slot::check_owner(slot, &self.owner)?;
         Ok((Some(slot::record(slot).ok_or(Refusal::Damaged)?), why))
@@ -241,6 +245,7 @@ impl CouncilFile {
                 self.fail(now, Trouble::Failed(Errno::EFBIG));
                 return None;
             }
+            self.notes.encode(&mut self.last);
         }
         slot::complete(&mut self.last, sequence, self.former);
         self.begin(now, poll, token, directory, place);

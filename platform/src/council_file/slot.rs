@@ -11,6 +11,8 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
+//! | 994 | 8 | the [first term](midge::Node::first_term) of the council; 0 if it is not known |
 //! | 1,002 | 18 | the former address of the voter, encoded like the address at 16; zeroes if there is none |
 //! | 1,020 | 4 | CRC-32C of all bytes before |
 //!
@@ -20,7 +22,7 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::Address;
-use midge::council::Record;
+use midge::council::{Record, Term};
 use midge::limits::CLUSTER_NAME_BYTES;
 use midge::wire::council::{decode_record, encode_record};
 use midge::wire::crc_32c;
@@ -46,6 +48,8 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const UNUSED_ID_AT: usize = FIRST_TERM_AT - 1;
+const FIRST_TERM_AT: usize = FORMER_AT - 8;
 const FORMER_AT: usize = SUM_AT - 18;
 const SUM_AT: usize = SLOT_BYTES - 4;
 
@@ -124,12 +128,40 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..FORMER_AT]) else { return false };
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..UNUSED_ID_AT]) else {
+        return false;
+    };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
     slot[FORMAT_AT..LENGTH_AT].copy_from_slice(&FORMAT.to_le_bytes());
     slot[LENGTH_AT..MACHINE_AT].copy_from_slice(&(len as u16).to_le_bytes());
     put_owner(slot, owner);
     true
+}
+
+/// What a node stores beside its record for the founding claim. Earlier releases write zeroes in its place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ClaimNotes {
+    /// See [`midge::Node::first_term`].
+    pub(crate) first_term: Term,
+    /// The node has ended its council, and no claim can name its present id.
+    pub(crate) has_unused_id: bool,
+}
+
+impl ClaimNotes {
+    pub(super) const NONE: Self = Self { first_term: Term::ZERO, has_unused_id: false };
+
+    pub(super) fn encode(self, slot: &mut Slot) {
+        slot[UNUSED_ID_AT] = self.has_unused_id.into();
+        slot[FIRST_TERM_AT..FORMER_AT].copy_from_slice(&self.first_term.token().to_le_bytes());
+    }
+
+    pub(super) fn decode(slot: &Slot) -> Self {
+        let first_term = Term::from_token(number(&slot[FIRST_TERM_AT..FORMER_AT]));
+        Self {
+            first_term: first_term.unwrap_or(Term::ZERO),
+            has_unused_id: slot[UNUSED_ID_AT] == 1,
+        }
+    }
 }
 
 /// Adds the sequence number, the former address of the voter, and the checksum.

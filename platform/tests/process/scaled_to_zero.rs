@@ -307,14 +307,62 @@ fn claim_from_a_backup_does_not_end_a_later_cluster() {
     let backup = store.claim();
     council.restart(&[0, 1, 2]);
     let token = council.leader_after(token).token;
+    let repaired = format!("{}00000000 {backup}", &store.claim()[..8]);
     council.wait_for_voters(3);
     council.wait_for_three_live_voters();
     council.agents.iter_mut().for_each(Agent::crash);
     fs::write(store.directory.path("store.claim"), format!("{backup}\n")).unwrap();
     council.restart(&[0, 1, 2]);
     council.leader_after(token);
-    assert_eq!(store.claim(), backup, "a node has founded another cluster");
+    eventually("the claim names the founder of this cluster again", || {
+        if store.claim() == repaired { Ok(()) } else { Err(store.claim()) }
+    });
     council.check_claims();
+}
+
+/// The machine of the last node is backed up at night, and restored after it has founded the next cluster. It
+/// must not take the claim of that cluster for its own.
+#[test]
+fn backup_of_the_last_node_founds_no_second_cluster() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    for at in [2, 1, 0] {
+        leave(&mut council, &[at]);
+    }
+    let file = council.state(0).join("council");
+    let backup = fs::read(&file).unwrap();
+    council.restart(&[0]);
+    council.leader_after(token);
+    let founder = store.claim()[..16].to_string();
+    council.agents[0].crash();
+    fs::write(&file, backup).unwrap();
+    council.restart(&[0]);
+    let id = eventually("the node runs", || Ok(council.agents[0].get("/v1/status")?["id"].clone()));
+    assert!(id.as_str().is_some_and(|id| id.len() == 16 && id != founder), "{id}");
+}
+
+/// The claim says that a later cluster has ended. But the store fails until the voters have led in later terms than
+/// that cluster, and have restarted again.
+#[test]
+fn voters_remember_the_age_of_their_cluster_when_they_restart() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    let mut token = council.leader_after(0).token;
+    let claim = format!("ended-8000000100000000-{token:016x}\n");
+    fs::write(store.program(), "exit 1").unwrap();
+    for _ in 0..2 {
+        // Each restart raises the term.
+        council.agents.iter_mut().for_each(Agent::crash);
+        council.restart(&[0, 1, 2]);
+        token = council.leader_after(token).token;
+    }
+    fs::write(store.directory.path("store.claim"), claim).unwrap();
+    fs::write(store.program(), REPLACING_COMMAND).unwrap();
+    eventually("a node has founded the next cluster", || {
+        if store.claim().contains(" ended-") { Ok(()) } else { Err(store.claim()) }
+    });
+    council.leader_after(token);
 }
 
 /// No inquiry asks this node for the claim, because the cluster has a leader all the time.

@@ -11,6 +11,10 @@ use crate::council::term::Version;
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 
+/// A peer waits for the other voters once for each of its turns. It may be the only one that can win, so only this many
+/// turns count.
+const MOST_TURNS: u8 = 4;
+
 /// Another voter, a learner, or a voter that has just been removed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Peer {
@@ -19,8 +23,8 @@ pub(crate) struct Peer {
     pub(crate) is_due: bool,
     /// It has voted for this node in the current term.
     pub(crate) has_voted: bool,
-    /// This node has stored a vote for it in a slow write: see [`Peers::note_turn`].
-    pub(crate) has_had_turn: bool,
+    /// How often this node has stored a vote for it in a slow write, since a node last led.
+    pub(crate) turns: u8,
     /// The number of the newest heartbeat of this term that it has acknowledged; 0 = none.
     pub(crate) number: u64,
     /// The version of its replicated state, as it last told this node.
@@ -70,7 +74,7 @@ impl Peer {
             voter,
             is_due: false,
             has_voted: false,
-            has_had_turn: false,
+            turns: 0,
             number: 0,
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
@@ -182,12 +186,14 @@ impl Peers {
         self.peers.iter_mut().for_each(|peer| peer.has_voted = false);
     }
 
-    /// Notes that a peer has had its turn as a candidate. Its second turn begins a new round for all others.
     pub(crate) fn note_turn(&mut self, id: u64) {
-        let is_new_round = self.get(id).is_some_and(|peer| peer.has_had_turn);
-        for peer in &mut self.peers {
-            peer.has_had_turn = peer.voter.id == id || peer.has_had_turn && !is_new_round;
+        if let Some(peer) = self.get_mut(id) {
+            peer.turns = MOST_TURNS.min(peer.turns + 1);
         }
+    }
+
+    pub(crate) fn clear_turns(&mut self) {
+        self.peers.iter_mut().for_each(|peer| peer.turns = 0);
     }
 
     pub(crate) fn send_to_all(&mut self) {

@@ -113,6 +113,27 @@ fn minority_in_restart_loops_does_not_keep_slower_voters_from_leading() {
     }
 }
 
+/// The slow voters restart at different times, so they do not agree on who has had a turn.
+#[test]
+fn restart_loops_end_although_the_voters_count_different_turns() {
+    for (run, forgetful, forgets_at_ms) in
+        [(0, 3, 9_000), (1, 4, 9_500), (2, 5, 8_000), (3, 3, 10_000)]
+    {
+        let mut cluster = Cluster::with_unequal_disks(run, 5, 0);
+        cluster.hosts[2..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+        (1..=5).for_each(|host| cluster.restart_host(host));
+        cluster.assert_leader_within(12 * 2_000 + WAITS_MS, |cluster, ms| {
+            let loops = |host: u8| ms > 0 && (ms + 700 * u64::from(host - 1)) % 4_000 == 0;
+            for host in (1..=2).filter(|host| loops(*host)) {
+                cluster.restart_host(host);
+            }
+            if ms == forgets_at_ms {
+                cluster.restart_host(forgetful);
+            }
+        });
+    }
+}
+
 #[test]
 fn taking_turns_is_needed() {
     assert_needed(
@@ -145,6 +166,40 @@ fn flapping_voter_does_not_keep_a_slow_one_from_catching_up() {
 #[test]
 fn waiting_for_slow_voters_is_needed() {
     assert_needed(Rule::AwaitSlowVoters, flapping_voter_does_not_keep_a_slow_one_from_catching_up);
+}
+
+/// One of five voters is never going to store the first version. While the elected node waits for seeds, it loses the
+/// link to a second voter, and becomes too distant for the other two.
+#[test]
+fn elected_node_that_gets_no_lease_any_more_leaves_the_others_an_election() {
+    for (has_lost_disk, is_cut_off) in [(true, true), (false, true), (true, false)] {
+        let mut cluster = Cluster::with_unequal_disks(0, 5, 0);
+        if has_lost_disk {
+            cluster.hosts[4].disk = None;
+        }
+        (1..=5).for_each(|host| cluster.restart_host(host));
+        cluster.run(200);
+        cluster.hosts[4].disk_hangs = !has_lost_disk;
+        let winner = |it: &Cluster| {
+            let has_won = |host: &&Host| {
+                let council = host.node.council();
+                council.role() == Role::Leader && council.committed().term == council.record().term
+            };
+            it.hosts.iter().find(has_won).map(|host| host.address.octets()[15])
+        };
+        cluster.run_until("a commit", |it| winner(it).is_some());
+        let winner = winner(&cluster).unwrap();
+        cluster.assert_leader_within(15_000 + 2 * WAITS_MS, |cluster, ms| {
+            if is_cut_off && ms == 300 {
+                cluster.walls.push([winner, if winner == 1 { 2 } else { 1 }]);
+            }
+            let delay = Duration::from_millis((ms.saturating_sub(300) / 2).min(600));
+            cluster.distant = [(winner, delay)].into();
+            if ms < 4_000 {
+                cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+            }
+        });
+    }
 }
 
 /// Both voters ask for pre-votes at about the same time, and the requests cross.
