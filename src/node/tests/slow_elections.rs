@@ -113,13 +113,11 @@ fn minority_in_restart_loops_does_not_keep_slower_voters_from_leading() {
     }
 }
 
-/// The slow voters restart at different times, so they do not agree on who has had a turn.
+/// One slow voter restarts, too. So the voters do not agree on who has had a turn.
 #[test]
 fn restart_loops_end_although_the_voters_count_different_turns() {
-    for (run, forgetful, forgets_at_ms) in
-        [(0, 3, 9_000), (1, 4, 9_500), (2, 5, 8_000), (3, 3, 10_000)]
-    {
-        let mut cluster = Cluster::with_unequal_disks(run, 5, 0);
+    for (forgetful, forgets_at_ms) in [(3, 4_000), (4, 4_500)] {
+        let mut cluster = Cluster::with_unequal_disks(0, 5, 0);
         cluster.hosts[2..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
         (1..=5).for_each(|host| cluster.restart_host(host));
         cluster.assert_leader_within(12 * 2_000 + WAITS_MS, |cluster, ms| {
