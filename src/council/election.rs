@@ -34,6 +34,9 @@ const ROUND_TRIPS_A_LEASE: u32 = 4;
 /// The turn of a voter with a slow disk, in shortest election timeouts. Its own timeout ends within two of them.
 const TIMEOUTS_A_TURN: u32 = 3;
 
+/// After the first turn, all timeouts have ended. Each further turn only has to outlast the repetition of a request.
+const LONGEST_FURTHER_TURN: Duration = Duration::from_millis(1_500);
+
 /// The turn of a listed founder to become the candidate, in multiples of the time for a step.
 const STEPS_A_TURN: u32 = 3;
 
@@ -121,7 +124,8 @@ impl Council {
         if is_slow && turns > 0 && self.follows(Rule::TakeTurns) {
             let heard_at = self.election.last_leader().map_or(Instant::ZERO, |it| it.heard_at);
             let turn = self.record.state.constants.election_timeout().times(TIMEOUTS_A_TURN);
-            until = until.max(heard_at).max(self.attendance.written_at()) + turn.times(turns);
+            let further_turns = turn.min(LONGEST_FURTHER_TURN).times(turns - 1);
+            until = until.max(heard_at).max(self.attendance.written_at()) + turn + further_turns;
         }
         now.mono < until
     }

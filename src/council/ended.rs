@@ -6,7 +6,9 @@
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
 use super::relation::origin;
-use super::{Council, Now, Record, Relation, Release, RemainingPromise, Term, relation};
+use super::{
+    Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term, relation,
+};
 
 /// A council that has ended. Another one may be founded in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -36,8 +38,8 @@ impl EndedCouncil {
         self.cluster != 0 && cluster & OF_CLAIMANT != 0 && term < self.term
     }
 
-    /// Whether a council that already had this term was founded after this one had ended: each founder begins above
-    /// both parts of the last term.
+    /// Whether a council that already had this term seems to be founded after this one had ended: a founder begins
+    /// above both parts of the last term.
     fn precedes(&self, term: Term) -> bool {
         term > self.term && term.greatest_parts(self.term) == term
     }
@@ -84,7 +86,7 @@ impl Council {
     }
 
     /// How this node's council is described once it has ended.
-    fn as_ended(&self) -> EndedCouncil {
+    pub(crate) fn as_ended(&self) -> EndedCouncil {
         let Record { cluster, term, state, .. } = self.record.get();
         EndedCouncil { cluster: *cluster, term: term.raised_by(state.id.seq) }
     }
@@ -136,8 +138,11 @@ impl Council {
             && state.id.term.generation() <= ended.term.generation();
         // There is one claim at a time, and it names the founder of the present council.
         let is_former = is_of_other_claimant(*cluster, founder);
-        // But the store may have been restored from a backup that is older than this council.
-        let is_outdated = origin(*cluster) != origin(ended.cluster) && ended.precedes(first_term);
+        // But the store may have been restored from a backup. Terms only suggest that: after a removal of the claim, a
+        // later council may have lower ones. So no node leads beside a founder that may be real.
+        let seems_old = origin(*cluster) != origin(ended.cluster) && ended.precedes(first_term);
+        let may_lead = self.role == Role::Leader || self.end_check_since().is_some();
+        let is_outdated = seems_old && (founder == NOBODY || !may_lead);
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
     }
 

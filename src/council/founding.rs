@@ -81,9 +81,9 @@ impl Council {
         }
     }
 
-    /// Another node has founded a council with the version `founded`, and wants to join this council instead. It joins
-    /// only if fencing tokens are greater here than in its own council. If they are not, and this node leads, this node
-    /// starts an election in a greater term, and returns `true`.
+    /// Another node has had a council with the version `founded`, and is to join this council instead. Fencing tokens
+    /// have to be greater here than there. If they are not, and this node leads, this node starts an election in a
+    /// greater term, and returns `true`.
     pub(crate) fn start_election_above(&mut self, now: &Now, founded: Version) -> bool {
         let Record { term, state, .. } = self.record();
         let is_above = *term > founded.term && state.id.lock_block() > founded.lock_block();

@@ -9,9 +9,9 @@ use crate::time::{Duration, Instant};
 /// configuration. A disk that takes longer counts as failed, and other voters may be able to do without it.
 pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
-/// For this long after its election, a node that has not led yet waits for slow disks in place of voters that have
-/// failed. It waits no longer, because its heartbeats may keep other voters from electing a better one.
-const CATCH_UP_TIME: Duration = Duration::from_secs(15);
+/// For this long after its election, a leader waits for slow disks in place of voters that have failed: for two writes
+/// of 10 s. It waits no longer, because its heartbeats may keep other voters from electing a better one.
+const CATCH_UP_TIME: Duration = Duration::from_secs(21);
 
 /// A leader whose lease is about to end does not repeat a version sooner than this.
 const SHORTEST_RESEND_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,10 +29,7 @@ impl Council {
     pub(super) fn note_own_leadership(&mut self, now: &Now) {
         let constants = &self.record.state.constants;
         match self.claim(now) {
-            Ok(_) => {
-                self.attendance.note_leader(now.mono, constants);
-                self.leadership.has_led = true;
-            }
+            Ok(_) => self.attendance.note_leader(now.mono, constants),
             Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
                 self.inquiry.note_waiting(now.mono);
             }
@@ -150,6 +147,11 @@ impl Council {
         self.lease_end().mono > now.mono
     }
 
+    /// Whether this leader has had a lease, and has lost it. It may still wait for slow disks.
+    pub(crate) fn is_stalled(&self, now: Instant) -> bool {
+        self.leadership.has_had_lease() && self.lease_end().mono <= now
+    }
+
     /// Whether the newest acknowledgement of this voter came early enough for a lease without gaps. `width` is that of
     /// the time window.
     fn can_sustain_lease(&self, id: u64, width: Duration) -> bool {
@@ -162,8 +164,8 @@ impl Council {
     }
 
     /// Whether this new leader still needs voters to store its first version. It may need them after the commit, too:
-    /// the quorum that has stored the version may be too distant for a lasting lease, or a voter of it may fail before
-    /// this node leads. Then it waits only if the voters that may still be writing could give it a lease. Otherwise
+    /// the quorum that has stored the version may be too distant for a lasting lease, or a voter of it may soon
+    /// fail. Then it waits only if the voters that may still be writing could give it a lease. Otherwise
     /// this leader may be the distant one.
     pub(crate) fn awaits_first_writes(&self) -> bool {
         let may_be_writing = |id| {
@@ -179,9 +181,12 @@ impl Council {
             may_be_writing(id) || still_answers(id) && self.can_sustain_lease(id, Duration::ZERO)
         };
         let mut voters = self.record.state.configuration.voters();
-        let has_led = self.leadership.has_led || !self.follows(Rule::AwaitSlowVoters);
+        let lease = &self.leadership.lease;
+        let last_sent_at = lease.sent_at(lease.last_heartbeat()).unwrap_or(Instant::FAR_FUTURE);
+        let is_new = last_sent_at < self.leadership.elected_at() + CATCH_UP_TIME
+            && self.follows(Rule::AwaitSlowVoters);
         !self.has_committed_in_term()
-            || !(has_led && self.leadership.has_had_lease())
+            || (is_new || !self.leadership.has_had_lease())
                 && voters.any(|voter| may_be_writing(voter.id))
                 && self.has_quorum(&may_help)
     }

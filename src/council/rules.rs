@@ -66,7 +66,7 @@ pub enum Rule {
     AwaitVotes,
     /// A voter with a slow disk helps no candidate a second time, until the other voters have had a turn.
     TakeTurns,
-    /// Until it has led, an elected node waits for voters that still write its first version, even after the commit.
+    /// A new leader waits for voters that still write its first version, even after it has had a lease.
     AwaitSlowVoters,
     /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,

@@ -1,12 +1,13 @@
 //! A node that has read in the founding claim that its council has ended tells the voters of that council. They may be
-//! unable to read the claim. It also tells new members for how long clients may still rely on a leader there.
-//! Section 2.16 of `docs/wire.md` has the rules.
+//! unable to read the claim. It also tells new members for how long clients may still rely on a leader there, and the
+//! next leader how great the fencing tokens were. Section 2.16 of `docs/wire.md` has the rules.
 
 use heapless::Vec;
 
+use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{EndedCouncil, PROMISE_MS_MAX};
+use crate::council::{EndedCouncil, PROMISE_MS_MAX, Term};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -19,6 +20,10 @@ pub(super) struct EndNews {
     /// The former cluster id of this node, and the term that the claim has.
     ended: EndedCouncil,
     until: Instant,
+    /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
+    last_term: Term,
+    /// The leader of another council, which has to be told of `last_term`; [`Address::NONE`] = none.
+    next_leader: Address,
     /// Until when clients may rely on a leader of an ended council, which need not be that of this node.
     leases_until: Instant,
     /// The nodes that still have to be told.
@@ -29,18 +34,22 @@ impl EndNews {
     pub(super) const NONE: Self = Self {
         ended: EndedCouncil::NONE,
         until: Instant::ZERO,
+        last_term: Term::ZERO,
+        next_leader: Address::NONE,
         leases_until: Instant::ZERO,
         to: Vec::new(),
     };
 
-    /// This node forgets that council, and tells these voters at once.
+    /// This node forgets its `own` council, and tells these voters at once. `claimed` is the term in the claim.
     pub(super) fn begin(
         &mut self,
         now: Instant,
-        ended: EndedCouncil,
+        own: EndedCouncil,
+        claimed: Term,
         voters: impl Iterator<Item = Address>,
     ) {
-        (self.ended, self.until) = (ended, now + TELLING_TIME);
+        self.ended = EndedCouncil { term: claimed, ..own };
+        (self.last_term, self.until) = (own.term, now + TELLING_TIME);
         voters.for_each(|voter| self.tell(voter));
     }
 
@@ -51,6 +60,16 @@ impl EndNews {
     /// Whether this node must not found the next council yet.
     pub(super) fn has_leases(&self, now: Instant) -> bool {
         now < self.leases_until
+    }
+
+    pub(super) fn note_announcement(&mut self, now: Instant, from: Address, told: &Announcement) {
+        if told.addresses.contains(&from) {
+            self.note_voter(now, from, told.cluster);
+        }
+        let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
+        if let Some(leader) = told.leader().filter(|_| is_behind && now < self.until) {
+            self.next_leader = leader;
+        }
     }
 
     /// Notes that a node has spoken for the council with this cluster id.
@@ -86,13 +105,13 @@ impl EndNews {
             self.leases_until.since(now).as_millis() as u32 + u32::from(self.has_leases(now));
         let own = protocols.own_address();
         self.to.retain(|to| *to != own);
-        self.to.pop().is_some_and(|to| {
-            protocols.swim.start_datagram(&to, out)
-                && leader::encode_ended(
-                    &self.ended,
-                    leases_ms.min(PROMISE_MS_MAX),
-                    &mut out.builder,
-                )
-        })
+        let (to, term) = match self.to.pop() {
+            Some(to) => (to, self.ended.term),
+            None => (core::mem::replace(&mut self.next_leader, Address::NONE), self.last_term),
+        };
+        let ended = EndedCouncil { term, ..self.ended };
+        ![Address::NONE, own].contains(&to)
+            && protocols.swim.start_datagram(&to, out)
+            && leader::encode_ended(&ended, leases_ms.min(PROMISE_MS_MAX), &mut out.builder)
     }
 }

@@ -8,7 +8,7 @@ use super::announcements::Announcements;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{EndedCouncil, NOBODY, Record, Relation, Term};
+use crate::council::{EndedCouncil, NOBODY, Record, Relation, Term, Version};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -170,8 +170,9 @@ impl<const N: usize> Node<N> {
     ///
     /// Returns `false`, and changes nothing, in these cases:
     ///
-    /// - This node belongs to any other council. That includes one whose terms show that it was founded after this end:
-    ///   the store may have been restored from a backup.
+    /// - This node belongs to any other council.
+    /// - Its [`first_term`](Self::first_term) is above this end, so the store may have been restored from a backup. But
+    ///   if this node is elected or [needs the claim](Self::end_check_since), it gives way to a `founder` all the same.
     /// - It already knows of this end or a later one.
     /// - Its council is a successor of `ended` and has a leader, and this node does not [need the
     ///   claim](Self::end_check_since). But if a member belongs to an [unrelated council](Self::other_council), that
@@ -207,6 +208,10 @@ impl<const N: usize> Node<N> {
         if cluster == ended.cluster && term.generation() <= ended.term.generation() {
             self.learn_of_end(now, ended, NOBODY);
             self.announcements.note_claimed_end(&ended);
+        } else if cluster != ended.cluster {
+            // The members of that council join this one, so its fencing tokens have to be greater.
+            let (clocks, last) = (self.protocols.clocks(now), Version { term: ended.term, seq: 0 });
+            self.protocols.council.start_election_above(&clocks, last);
         }
         self.end_news.note_leases(now + Duration::from_millis(leases_ms.into()));
     }
@@ -221,7 +226,7 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        self.end_news.begin(now, EndedCouncil { cluster, ..ended }, voters);
+        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);

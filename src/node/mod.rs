@@ -392,9 +392,7 @@ impl<const N: usize> Node<N> {
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
-                if announcement.addresses.contains(&from) {
-                    self.end_news.note_voter(now, from, announcement.cluster);
-                }
+                self.end_news.note_announcement(now, from, &announcement);
                 self.handle_announcement(now, from, announcement);
                 true
             }

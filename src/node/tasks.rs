@@ -18,6 +18,9 @@ const VOTER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const SEED_INTERVAL: Duration = Duration::from_secs(1);
 /// An elected node that waits for the news of a recovery asks lost nodes this often.
 const NEWS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The same while no quorum acknowledges the elected node any more. Then its wait for news goes on and on.
+const STALLED_NEWS_INTERVAL: Duration = Duration::from_millis(500);
 /// A node that founds a council or shuts down checks this often whether it can go on.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A node whose tasks run this much later than planned was paused. It may have missed datagrams.
@@ -99,7 +102,10 @@ impl Tasks {
             next_run = next_run.min(now + VOTER_CHECK_INTERVAL).min(self.contact_seeds_at);
             if protocols.council.awaits_news(now) {
                 // Any of these nodes may belong to a recovered council.
-                protocols.swim.contact_next_lost(now);
+                let period = |at: Instant| at.as_micros() / STALLED_NEWS_INTERVAL.as_micros();
+                if !protocols.council.is_stalled(now) || period(now) != period(self.last_run) {
+                    protocols.swim.contact_next_lost(now);
+                }
                 next_run = next_run.min(now + NEWS_INTERVAL);
             }
         }

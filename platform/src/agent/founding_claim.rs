@@ -114,8 +114,10 @@ pub(super) struct FoundingClaim {
     /// The council has a leader, and the program has not read the claim since this node learned of that council. An
     /// earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
     is_unconfirmed: bool,
-    /// The entry names no founder, and an end that is older than the council of this node.
+    /// The entry is from before the council of this node, and names no founder that may still have a council.
     is_outdated: bool,
+    /// The last council that this node knows to have ended.
+    pub(super) predecessor: Option<EndedCouncil>,
     /// This node has ended its council, and offers its new id for no claim.
     pub(super) has_ended: bool,
     /// The node had a version of a council when [`advance`](Self::advance) last ran.
@@ -149,6 +151,7 @@ impl FoundingClaim {
             read_at: Instant::ZERO,
             is_unconfirmed: false,
             is_outdated: false,
+            predecessor: None,
             has_ended: false,
             has_council: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
@@ -208,7 +211,10 @@ impl FoundingClaim {
                     // Without a claim, a new node that reaches nobody would found a second cluster.
                     Some(founder) => {
                         let replaces = if self.is_outdated { self.entry } else { NO_ENTRY };
-                        let new_entry = Some(Entry { founder, ..replaces });
+                        let known = self.predecessor.filter(|_| self.is_outdated);
+                        let ended =
+                            known.into_iter().chain(replaces.ended).max_by_key(|it| it.term);
+                        let new_entry = Some(Entry { founder, ended });
                         Run { kind: RESTORE, new_entry, replaces }
                     }
                     None => Run::CHECK,
@@ -358,26 +364,34 @@ impl FoundingClaim {
         let Entry { founder, ended } = answer.entry;
         // A program that started before this node learned of its council may have read an older claim.
         let is_new = read_at >= council_since;
+        let is_of_others = |node: &Node<N>, ended: EndedCouncil| {
+            node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
+        };
+        // The store was restored from a backup if the claim names the founder of a council that has ended.
+        let is_past =
+            |ended: EndedCouncil| ended.is_founded_by(founder) && is_of_others(node, ended);
+        let names_past_founder = self.predecessor.is_some_and(is_past);
         let is_of_council = !is_new
+            || names_past_founder
             || ended.is_some_and(|ended| node.note_ended_council(now, ended, founder))
             || founder == 0
             || node.handle_claimed_founder(now, founder);
-        let is_before = |ended: EndedCouncil| {
-            node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
-        };
+        let is_free = founder == 0 && ended.is_some_and(|ended| is_of_others(node, ended));
         // If the program cannot replace the entry, one attempt is enough.
-        self.is_outdated =
-            is_new && founder == 0 && ended.is_some_and(is_before) && !self.is_outdated;
+        self.is_outdated = is_new && (is_free || names_past_founder) && !self.is_outdated;
+        let is_own = node.council().claimant().is_some_and(|own| own >> 32 == founder >> 32);
+        self.predecessor = node.council().ended().or(ended.filter(|_| is_own)).or(self.predecessor);
         if !is_of_council && has_changed && ended.is_some() {
-            let note = "the founding claim names the founder of another cluster. If no such cluster runs, remove the claim, and restart one node";
+            let note = "the founding claim names the founder of another cluster, so this cluster ends at its next outage. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
             say(
                 Level::Warn,
                 format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
             );
         }
         // Only a program that started during the inquiry knows whether the council had ended by then. If the claim is
-        // that of another council, this node waits for as long as it can, because it may soon hear of that council.
-        let is_done = is_of_council || !self.is_awaited;
+        // that of another council, this node waits for as long as it can, because it may soon hear of that council. Any
+        // new node could take an outdated claim, so this node waits until it has replaced that.
+        let is_done = (is_of_council || !self.is_awaited) && !self.is_outdated;
         if is_done && node.end_check_since().is_some_and(|since| read_at >= since) {
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);

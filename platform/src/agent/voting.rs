@@ -94,7 +94,9 @@ impl Voting {
         let mut file = CouncilFile::new(owner);
         file.start_helper = start_helper;
         let read = file.read(directory);
-        let (is_voter, has_unused_id) = (file.voter().is_some(), file.notes.has_unused_id);
+        let is_voter = file.voter().is_some();
+        let ClaimNotes { predecessor, has_unused_id, .. } = file.notes();
+        voting.claim.predecessor = predecessor;
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
                         one. If there was no power cut, check the disk";
@@ -366,9 +368,7 @@ impl Voting {
             return;
         };
         // The node may have started, or started again, since the last call.
-        node.restore_first_term(file.notes.first_term);
-        file.notes =
-            ClaimNotes { first_term: node.first_term(), has_unused_id: self.claim.has_ended };
+        node.restore_first_term(file.notes().first_term);
         let is_away = self.is_away;
         if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its
@@ -376,6 +376,9 @@ impl Voting {
             node.handle_persisted(now, 0);
         } else {
             file.set_former(now, former);
+            let FoundingClaim { predecessor, has_ended: has_unused_id, .. } = self.claim;
+            let first_term = node.first_term();
+            file.set_notes(now, ClaimNotes { first_term, predecessor, has_unused_id });
         }
         let lacked_reserve = file.lacks_reserve;
         while let Some(written) =

@@ -115,8 +115,8 @@ pub struct CouncilFile {
     pub(crate) start_helper: helper::Start,
     /// An earlier address of the owner. When the machine has this address again, the owner returns to it with its vote.
     former: Option<Address>,
-    /// The notes that were read, or that the next record is stored with.
-    pub(crate) notes: ClaimNotes,
+    /// The notes that were read, or that the next write stores.
+    notes: ClaimNotes,
     next_write: NextWrite,
     helper: Option<Helper>,
     /// The number of the change that the helper writes.
@@ -179,6 +179,19 @@ impl CouncilFile {
         if former != self.former {
             (self.former, self.copy_at) = (former, now);
         }
+    }
+
+    pub(crate) const fn notes(&self) -> ClaimNotes {
+        self.notes
+    }
+
+    /// Sets the notes for the next write. Only the predecessor can change without the record, and then gets a write of
+    /// its own. Call this only if the owner has written a record, or has one to write.
+    pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
+        if notes.predecessor != self.notes.predecessor {
+            self.copy_at = now;
+        }
+        self.notes = notes;
     }
 
     /// The addresses and the record that were read or written last, if they are those of a voter.
@@ -245,8 +258,8 @@ impl CouncilFile {
                 self.fail(now, Trouble::Failed(Errno::EFBIG));
                 return None;
             }
-            self.notes.encode(&mut self.last);
         }
+        self.notes.encode(&mut self.last);
         slot::complete(&mut self.last, sequence, self.former);
         self.begin(now, poll, token, directory, place);
         None

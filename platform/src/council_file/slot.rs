@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
 //! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
 //! | 994 | 8 | the [first term](midge::Node::first_term) of the council; 0 if it is not known |
 //! | 1,002 | 18 | the former address of the voter, encoded like the address at 16; zeroes if there is none |
@@ -22,7 +23,7 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::Address;
-use midge::council::{Record, Term};
+use midge::council::{EndedCouncil, Record, Term};
 use midge::limits::CLUSTER_NAME_BYTES;
 use midge::wire::council::{decode_record, encode_record};
 use midge::wire::crc_32c;
@@ -48,6 +49,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const PREDECESSOR_AT: usize = UNUSED_ID_AT - 16;
 const UNUSED_ID_AT: usize = FIRST_TERM_AT - 1;
 const FIRST_TERM_AT: usize = FORMER_AT - 8;
 const FORMER_AT: usize = SUM_AT - 18;
@@ -128,7 +130,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..UNUSED_ID_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..PREDECESSOR_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -143,22 +145,32 @@ pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
 pub(crate) struct ClaimNotes {
     /// See [`midge::Node::first_term`].
     pub(crate) first_term: Term,
+    /// The last council that the node knows to have ended.
+    pub(crate) predecessor: Option<EndedCouncil>,
     /// The node has ended its council, and no claim can name its present id.
     pub(crate) has_unused_id: bool,
 }
 
 impl ClaimNotes {
-    pub(super) const NONE: Self = Self { first_term: Term::ZERO, has_unused_id: false };
+    pub(super) const NONE: Self =
+        Self { first_term: Term::ZERO, predecessor: None, has_unused_id: false };
 
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
-        slot[FIRST_TERM_AT..FORMER_AT].copy_from_slice(&self.first_term.token().to_le_bytes());
+        let mut put =
+            |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
+        put(PREDECESSOR_AT, self.predecessor.map_or(0, |ended| ended.cluster));
+        put(PREDECESSOR_AT + 8, self.predecessor.map_or(0, |ended| ended.term.token()));
+        put(FIRST_TERM_AT, self.first_term.token());
     }
 
     pub(super) fn decode(slot: &Slot) -> Self {
-        let first_term = Term::from_token(number(&slot[FIRST_TERM_AT..FORMER_AT]));
+        let term = |at: usize| Term::from_token(number(&slot[at..at + 8])).unwrap_or(Term::ZERO);
+        let cluster = number(&slot[PREDECESSOR_AT..PREDECESSOR_AT + 8]);
+        let predecessor = EndedCouncil { cluster, term: term(PREDECESSOR_AT + 8) };
         Self {
-            first_term: first_term.unwrap_or(Term::ZERO),
+            first_term: term(FIRST_TERM_AT),
+            predecessor: (cluster != 0).then_some(predecessor),
             has_unused_id: slot[UNUSED_ID_AT] == 1,
         }
     }

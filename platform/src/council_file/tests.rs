@@ -168,7 +168,8 @@ fn largest_record_and_empty_record_fit_into_a_slot() {
 fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_them() {
     let mut slot = slot(&OWNER, 1, &largest());
     assert_eq!(ClaimNotes::decode(&slot), ClaimNotes::NONE);
-    let notes = ClaimNotes { first_term: largest().term, has_unused_id: true };
+    let predecessor = Some(midge::council::EndedCouncil { cluster: u64::MAX, term: term(7) });
+    let notes = ClaimNotes { first_term: largest().term, predecessor, has_unused_id: true };
     notes.encode(&mut slot);
     complete(&mut slot, 1, Some(OWNER.address));
     assert_eq!((ClaimNotes::decode(&slot), load_record(&[slot, slot])), (notes, Ok(largest())));

@@ -297,17 +297,27 @@ fn lost_voters_end_their_cluster_when_the_store_answers_late() {
     }
 }
 
-/// The backup is from the night before the cluster was founded. After the power cut, all voters read it.
 #[test]
-fn claim_from_a_backup_does_not_end_a_later_cluster() {
+fn claim_from_the_last_night_does_not_end_the_cluster() {
+    restore_the_store(|_, night| night);
+}
+
+#[test]
+fn claim_from_the_last_day_does_not_end_the_cluster() {
+    restore_the_store(|day, _| day);
+}
+
+/// The store is restored during a power cut. `choose` gets the claims from before and after the last cluster ended.
+fn restore_the_store(choose: fn(String, String) -> String) {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = store.found();
-    let token = council.leader_after(0).token;
+    let (token, day) = (council.leader_after(0).token, store.claim());
     leave_all(&mut council);
-    let backup = store.claim();
+    let night = store.claim();
     council.restart(&[0, 1, 2]);
     let token = council.leader_after(token).token;
-    let repaired = format!("{}00000000 {backup}", &store.claim()[..8]);
+    let repaired = format!("{}00000000 {night}", &store.claim()[..8]);
+    let backup = choose(day, night);
     council.wait_for_voters(3);
     council.wait_for_three_live_voters();
     council.agents.iter_mut().for_each(Agent::crash);

@@ -21,8 +21,6 @@ pub(crate) struct Leadership {
     elected_at: Instant,
     /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease without gaps.
     has_had_lease: bool,
-    /// Its waits have ended, and it has led for certain.
-    pub(crate) has_led: bool,
     /// When this leader last committed a shorter lease. If it has committed none, this is the time of its election.
     /// While a shorter lease is proposed but not committed, this is [`Instant::FAR_FUTURE`].
     lease_lowered_at: Instant,
@@ -60,7 +58,6 @@ impl Leadership {
         lease: Lease::after(Promise::NONE, Promise::NONE),
         elected_at: Instant::ZERO,
         has_had_lease: false,
-        has_led: false,
         lease_lowered_at: Instant::ZERO,
         heartbeat_at: Instant::ZERO,
         last_heartbeat: 0,
@@ -78,7 +75,6 @@ impl Leadership {
         self.lease = Lease::after(own, earlier_leases);
         self.elected_at = now;
         self.has_had_lease = false;
-        self.has_led = false;
         self.lease_lowered_at = now;
         self.is_checking_end = false;
     }

@@ -459,21 +459,32 @@ fn claim_that_names_the_council_ends_it_although_it_has_a_leader() {
     }
 }
 
-/// The claim is from a backup that is older than the council.
+/// The end in the claim is just below the first term of the council, so the claim may be from a backup.
 #[test]
-fn outdated_claim_ends_no_council_even_in_an_inquiry() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
-    let ended = EndedCouncil { cluster: other, term: Term::ZERO };
-    (1..=3).for_each(|host| cluster.restart_host(host));
-    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
-    for _ in 0..30 {
-        for (host, founder) in cluster.hosts.iter_mut().zip([0, founder, founder]) {
-            assert!(!host.node.note_ended_council(cluster.now, ended, founder));
+fn claim_that_seems_old_ends_a_council_only_if_a_node_could_lead_beside_its_founder() {
+    for (has_founder, is_leader, has_inquiry, ends) in [
+        (false, true, false, false),
+        (false, false, true, false),
+        (true, false, false, false),
+        (true, true, false, true),
+        (true, false, true, true),
+    ] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
+        let term = Term::from_token(cluster.hosts[0].node.first_term().token() - 1).unwrap();
+        let mut at = usize::from(!is_leader);
+        if has_inquiry {
+            (1..=3).for_each(|host| cluster.restart_host(host));
+            cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+            cluster.run(30_000);
+            at = (cluster.leader().unwrap() + 1) % 3;
         }
-        cluster.run(500);
+        let (ended, founder) =
+            (EndedCouncil { cluster: other, term }, founder * u64::from(has_founder));
+        assert_eq!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, founder), ends);
+        cluster.run(1_000);
+        assert_eq!(cluster.leader().is_none(), ends, "{has_founder} {is_leader} {has_inquiry}");
     }
-    assert!(cluster.leader().is_some());
 }
 
 /// The voters have returned after two councils, and have elected a leader in a later term than the last of these.
@@ -494,6 +505,27 @@ fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
     assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, founder));
     cluster.run(100);
     assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+}
+
+/// The voters of the ended council have returned, and have had a greater token than the next council.
+#[test]
+fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    for to in [1, 2, 1, 2] {
+        cluster.transfer_to(to);
+        cluster.run(3_000);
+    }
+    let token = cluster.token(cluster.leader().unwrap());
+    let next = cluster.start(9, None);
+    cluster.hosts[next].cut = true;
+    cluster.found_at_once(next);
+    cluster.run(10_000);
+    assert!(cluster.token(next) < token);
+    cluster.hosts[next].cut = false;
+    let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
+    assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
+    cluster.run(20_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > token);
 }
 
 /// The state directory is from a snapshot that was made before the node founded a council.

@@ -161,6 +161,20 @@ fn flapping_voter_does_not_keep_a_slow_one_from_catching_up() {
     }
 }
 
+/// The flapping voter stays for long enough that a node leads for a moment.
+#[test]
+fn flapping_voter_does_not_keep_a_slow_one_from_catching_up_with_a_leader() {
+    for (run, up_ms, down_ms) in [(0, 1_200, 4_000), (1, 900, 3_000), (2, 1_500, 4_000)] {
+        let mut cluster = Cluster::with_unequal_disks(run, 3, 0);
+        cluster.hosts[2].write_time = Duration::from_secs(5);
+        for ms in (0..40_000).step_by(50) {
+            cluster.hosts[0].cut = ms % (down_ms + up_ms) < down_ms;
+            cluster.run(50);
+            assert!(ms < 30_000 || cluster.leader().is_some(), "run {run}, after {ms} ms");
+        }
+    }
+}
+
 #[test]
 fn waiting_for_slow_voters_is_needed() {
     assert_needed(Rule::AwaitSlowVoters, flapping_voter_does_not_keep_a_slow_one_from_catching_up);
@@ -187,7 +201,7 @@ fn elected_node_that_gets_no_lease_any_more_leaves_the_others_an_election() {
         };
         cluster.run_until("a commit", |it| winner(it).is_some());
         let winner = winner(&cluster).unwrap();
-        cluster.assert_leader_within(15_000 + 2 * WAITS_MS, |cluster, ms| {
+        cluster.assert_leader_within(21_000 + 2 * WAITS_MS, |cluster, ms| {
             if is_cut_off && ms == 300 {
                 cluster.walls.push([winner, if winner == 1 { 2 } else { 1 }]);
             }
