@@ -10,8 +10,8 @@ use crate::time::{Duration, Instant};
 pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
 /// For this long after its election, a leader waits for slow disks in place of voters that have failed: for two writes
-/// of 10 s. It waits no longer, because its heartbeats may keep other voters from electing a better one.
-const CATCH_UP_TIME: Duration = Duration::from_secs(21);
+/// of 5 s. It waits no longer, because its heartbeats may keep other voters from electing a better one.
+const CATCH_UP_TIME: Duration = Duration::from_secs(11);
 
 /// A leader whose lease is about to end does not repeat a version sooner than this.
 const SHORTEST_RESEND_INTERVAL: Duration = Duration::from_millis(50);
@@ -181,14 +181,20 @@ impl Council {
             may_be_writing(id) || still_answers(id) && self.can_sustain_lease(id, Duration::ZERO)
         };
         let mut voters = self.record.state.configuration.voters();
-        let lease = &self.leadership.lease;
-        let last_sent_at = lease.sent_at(lease.last_heartbeat()).unwrap_or(Instant::FAR_FUTURE);
-        let is_new = last_sent_at < self.leadership.elected_at() + CATCH_UP_TIME
-            && self.follows(Rule::AwaitSlowVoters);
         !self.has_committed_in_term()
-            || (is_new || !self.leadership.has_had_lease())
+            || (self.lets_voters_catch_up() || !self.leadership.has_had_lease())
                 && voters.any(|voter| may_be_writing(voter.id))
                 && self.has_quorum(&may_help)
+    }
+
+    /// Whether this leader may stay in its term without a lease. It must not if the voters of a replaced council could
+    /// lead meanwhile, because only an elected node waits for their clients.
+    fn lets_voters_catch_up(&self) -> bool {
+        let lease = &self.leadership.lease;
+        let last_sent_at = lease.sent_at(lease.last_heartbeat()).unwrap_or(Instant::FAR_FUTURE);
+        last_sent_at < self.leadership.elected_at() + CATCH_UP_TIME
+            && !self.may_have_old_voters()
+            && self.follows(Rule::AwaitSlowVoters)
     }
 
     /// Tells this leader which voters are out of its reach. It does not wait for their disks.

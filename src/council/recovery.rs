@@ -153,6 +153,12 @@ impl Council {
         }
     }
 
+    /// Whether this council may have replaced another one, by a forced recovery or by overtaking it.
+    pub(super) fn may_have_old_voters(&self) -> bool {
+        let Record { cluster, state, .. } = self.record();
+        *cluster as u32 != 0 || state.constants.promise() > usual_promise(&state.constants)
+    }
+
     /// This council may have replaced another one, whose voters may have had time to lead again.
     fn wait_for_clients_of_old_voters(&mut self, now: &Now) {
         let Record { cluster, state, .. } = self.record();

@@ -67,7 +67,7 @@ impl EndNews {
             self.note_voter(now, from, told.cluster);
         }
         let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
-        if let Some(leader) = told.leader().filter(|_| is_behind && now < self.until) {
+        if let Some(leader) = told.leader().filter(|_| is_behind && self.ended.cluster != 0) {
             self.next_leader = leader;
         }
     }

@@ -211,7 +211,7 @@ impl FoundingClaim {
                     // Without a claim, a new node that reaches nobody would found a second cluster.
                     Some(founder) => {
                         let replaces = if self.is_outdated { self.entry } else { NO_ENTRY };
-                        let known = self.predecessor.filter(|_| self.is_outdated);
+                        let known = self.predecessor.filter(|ended| !ended.is_founded_by(founder));
                         let ended =
                             known.into_iter().chain(replaces.ended).max_by_key(|it| it.term);
                         let new_entry = Some(Entry { founder, ended });
@@ -379,10 +379,12 @@ impl FoundingClaim {
         let is_free = founder == 0 && ended.is_some_and(|ended| is_of_others(node, ended));
         // If the program cannot replace the entry, one attempt is enough.
         self.is_outdated = is_new && (is_free || names_past_founder) && !self.is_outdated;
-        let is_own = node.council().claimant().is_some_and(|own| own >> 32 == founder >> 32);
+        let is_own = node.council().claimant().is_some_and(|own| {
+            ended.is_some_and(|ended| EndedCouncil { cluster: own, ..ended }.is_founded_by(founder))
+        });
         self.predecessor = node.council().ended().or(ended.filter(|_| is_own)).or(self.predecessor);
         if !is_of_council && has_changed && ended.is_some() {
-            let note = "the founding claim names the founder of another cluster, so this cluster ends at its next outage. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
+            let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
             say(
                 Level::Warn,
                 format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
@@ -469,7 +471,9 @@ impl FoundingClaim {
             // Another node has joined, and takes over.
             None => Step::None,
             Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
-            Some(council) if read.can_replace && council.is_founded_by(founder) => {
+            Some(council)
+                if read.can_replace && (council.is_founded_by(founder) || self.is_outdated) =>
+            {
                 self.has_ended = node.end_council(now);
                 Step::End
             }

@@ -66,6 +66,10 @@ fi"#;
         fs::read_to_string(self.directory.path("store.claim")).unwrap_or_default().trim().into()
     }
 
+    fn put_claim(&self, claim: &str) {
+        fs::write(self.directory.path("store.claim"), format!("{claim}\n")).unwrap();
+    }
+
     pub(crate) fn remove_claim(&self) {
         fs::remove_file(self.directory.path("store.claim")).unwrap();
     }
@@ -310,24 +314,53 @@ fn claim_from_the_last_day_does_not_end_the_cluster() {
 /// The store is restored during a power cut. `choose` gets the claims from before and after the last cluster ended.
 fn restore_the_store(choose: fn(String, String) -> String) {
     let store = Store::new(REPLACING_COMMAND);
-    let mut council = store.found();
-    let (token, day) = (council.leader_after(0).token, store.claim());
-    leave_all(&mut council);
-    let night = store.claim();
-    council.restart(&[0, 1, 2]);
-    let token = council.leader_after(token).token;
+    let (mut council, day, night) = second_cluster(&store);
+    let token = council.leader_after(0).token;
     let repaired = format!("{}00000000 {night}", &store.claim()[..8]);
     let backup = choose(day, night);
-    council.wait_for_voters(3);
-    council.wait_for_three_live_voters();
     council.agents.iter_mut().for_each(Agent::crash);
-    fs::write(store.directory.path("store.claim"), format!("{backup}\n")).unwrap();
+    store.put_claim(&backup);
     council.restart(&[0, 1, 2]);
     council.leader_after(token);
     eventually("the claim names the founder of this cluster again", || {
         if store.claim() == repaired { Ok(()) } else { Err(store.claim()) }
     });
     council.check_claims();
+}
+
+/// Starts a cluster, ends it, and starts the next one. Also returns the claims from before and after that end.
+fn second_cluster(store: &Store) -> (Council, String, String) {
+    let mut council = store.found();
+    let (token, day) = (council.leader_after(0).token, store.claim());
+    leave_all(&mut council);
+    let night = store.claim();
+    council.restart(&[0, 1, 2]);
+    council.leader_after(token);
+    council.wait_for_voters(3);
+    council.wait_for_three_live_voters();
+    (council, day, night)
+}
+
+/// Without that end, lost voters of the first cluster could lead when they return.
+#[test]
+fn removed_claim_is_written_again_with_the_last_end() {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, _, night) = second_cluster(&store);
+    council.agents.iter_mut().for_each(Agent::crash);
+    store.remove_claim();
+    council.restart(&[0, 1, 2]);
+    eventually("a node has made the claim again", || {
+        if store.claim().ends_with(&format!(" {night}")) { Ok(()) } else { Err(store.claim()) }
+    });
+}
+
+#[test]
+fn last_node_gives_back_a_claim_from_a_backup() {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, day, night) = second_cluster(&store);
+    store.put_claim(&day);
+    leave_all(&mut council);
+    assert!(store.claim().starts_with("ended-") && store.claim() != night, "{}", store.claim());
 }
 
 /// The machine of the last node is backed up at night, and restored after it has founded the next cluster. It
@@ -359,7 +392,7 @@ fn voters_remember_the_age_of_their_cluster_when_they_restart() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = store.found();
     let mut token = council.leader_after(0).token;
-    let claim = format!("ended-8000000100000000-{token:016x}\n");
+    let claim = format!("ended-8000000100000000-{token:016x}");
     fs::write(store.program(), "exit 1").unwrap();
     for _ in 0..2 {
         // Each restart raises the term.
@@ -367,7 +400,7 @@ fn voters_remember_the_age_of_their_cluster_when_they_restart() {
         council.restart(&[0, 1, 2]);
         token = council.leader_after(token).token;
     }
-    fs::write(store.directory.path("store.claim"), claim).unwrap();
+    store.put_claim(&claim);
     fs::write(store.program(), REPLACING_COMMAND).unwrap();
     eventually("a node has founded the next cluster", || {
         if store.claim().contains(" ended-") { Ok(()) } else { Err(store.claim()) }

@@ -510,22 +510,26 @@ fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
 /// The voters of the ended council have returned, and have had a greater token than the next council.
 #[test]
 fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    for to in [1, 2, 1, 2] {
-        cluster.transfer_to(to);
-        cluster.run(3_000);
+    for apart_ms in [0, 70_000] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        for to in [1, 2, 1, 2] {
+            cluster.transfer_to(to);
+            cluster.run(3_000);
+        }
+        let token = cluster.token(cluster.leader().unwrap());
+        let next = cluster.start(9, None);
+        cluster.hosts[next].cut = true;
+        cluster.found_at_once(next);
+        cluster.run(10_000);
+        assert!(cluster.token(next) < token);
+        let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
+        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
+        cluster.run(apart_ms);
+        cluster.hosts[next].cut = false;
+        cluster.hosts[next].node.join(cluster.now, address(1)).unwrap();
+        cluster.run(30_000);
+        assert!(cluster.token(cluster.leader().unwrap()) > token, "{apart_ms} ms apart");
     }
-    let token = cluster.token(cluster.leader().unwrap());
-    let next = cluster.start(9, None);
-    cluster.hosts[next].cut = true;
-    cluster.found_at_once(next);
-    cluster.run(10_000);
-    assert!(cluster.token(next) < token);
-    cluster.hosts[next].cut = false;
-    let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
-    assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
-    cluster.run(20_000);
-    assert!(cluster.token(cluster.leader().unwrap()) > token);
 }
 
 /// The state directory is from a snapshot that was made before the node founded a council.

@@ -501,3 +501,23 @@ fn tokens_do_not_fall_when_the_lost_voters_meet_a_member_of_the_recovered_counci
     }
     cluster.expect_greater_terms(last);
 }
+
+/// Old voters may lead while the lease is lost. So the leader must not lead again without an election, even if a slow
+/// voter still writes its first version.
+#[test]
+fn new_leader_of_a_recovered_council_steps_down_with_its_lease() {
+    let (mut cluster, _) = recovered_without_two_voters(4);
+    let leader = cluster.leader().unwrap();
+    let voters = cluster.voters(leader).into_iter().map(|host| cluster.position(host));
+    let [next, slow] = voters.filter(|at| *at != leader).collect::<List<_>>()[..] else {
+        panic!("three voters")
+    };
+    cluster.hosts[slow].write_time = Duration::from_secs(8);
+    cluster.transfer_to(next);
+    cluster.run_until("the transfer", |it| it.leader() == Some(next));
+    cluster.run(600);
+    cluster.hosts[next].cut = true;
+    let lease = cluster.hosts[next].node.council().record().state.constants.lease();
+    cluster.run(lease.as_millis() + 100);
+    assert_ne!(cluster.hosts[next].node.council().role(), Role::Leader);
+}

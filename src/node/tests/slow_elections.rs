@@ -201,7 +201,7 @@ fn elected_node_that_gets_no_lease_any_more_leaves_the_others_an_election() {
         };
         cluster.run_until("a commit", |it| winner(it).is_some());
         let winner = winner(&cluster).unwrap();
-        cluster.assert_leader_within(21_000 + 2 * WAITS_MS, |cluster, ms| {
+        cluster.assert_leader_within(11_000 + 2 * WAITS_MS, |cluster, ms| {
             if is_cut_off && ms == 300 {
                 cluster.walls.push([winner, if winner == 1 { 2 } else { 1 }]);
             }
