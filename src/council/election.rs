@@ -9,6 +9,7 @@
 
 use super::local::{Answer, LastLeader, OwnVote};
 use super::promise::Promise;
+use super::reconfigure::ROUND_TRIPS_A_LEASE;
 use super::{
     Append, Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version,
     VoterChange,
@@ -27,9 +28,6 @@ const LEASES_AT_FULL_PACE: u32 = 3;
 /// After a split vote, the candidate with the lesser id starts no election for this many leases, but for
 /// [`CANDIDATE_TIME`] at most.
 const LEASES_AFTER_SPLIT_VOTE: u32 = 2;
-
-/// Operators choose a lease of at least this many round trips between the voters.
-const ROUND_TRIPS_A_LEASE: u32 = 4;
 
 /// The turn of a voter with a slow disk, in shortest election timeouts. Its own timeout ends within two of them.
 const TIMEOUTS_A_TURN: u32 = 3;

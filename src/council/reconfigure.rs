@@ -16,7 +16,7 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
 /// another election before the present one has ended.
-const ROUND_TRIPS_A_LEASE: u32 = 4;
+pub(super) const ROUND_TRIPS_A_LEASE: u32 = 4;
 
 impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.

@@ -113,7 +113,7 @@ fn minority_in_restart_loops_does_not_keep_slower_voters_from_leading() {
     }
 }
 
-/// One slow voter restarts, too. So the voters do not agree on who has had a turn.
+/// One slow voter restarts, too. So the voters count different turns for the same candidate.
 #[test]
 fn restart_loops_end_although_the_voters_count_different_turns() {
     for (forgetful, forgets_at_ms) in [(3, 4_000), (4, 4_500)] {
