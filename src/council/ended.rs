@@ -106,16 +106,22 @@ impl Council {
         (cluster & OF_CLAIMANT != 0).then(|| cluster_of_claimant(cluster))
     }
 
+    /// Whether the node with this id founded the council of this node, or its predecessor, and held the founding claim.
+    #[must_use]
+    pub fn is_founded_by(&self, claimant: u64) -> bool {
+        self.claimant() == Some(cluster_of_claimant(claimant))
+    }
+
     /// Records that a council has ended. After this, the node belongs to no council. If it belonged to one, it needs a
-    /// `new_id`: it forgets its votes there, so with the old id it could vote twice.
+    /// `new_id`: it forgets its votes there, so with the old id it could vote twice. The node keeps its term, because
+    /// lost voters that have returned may have had greater fencing tokens than the claim says.
     pub(crate) fn note_end(&mut self, now: &Now, ended: &EndedCouncil, new_id: Option<u64>) {
+        let last_term = self.as_ended().term.greatest_parts(ended.term);
         match new_id {
             Some(id) => self.replace_id(now, id),
             None => self.leave_council(now),
         }
-        if ended.term > self.record.term {
-            self.enter_term(now, ended.term);
-        }
+        self.enter_term(now, last_term);
         let told = RemainingPromise::NONE;
         self.record.change(|record| {
             record.state.release = Some(Release { term: ended.term, holder: ended.cluster, told });

@@ -153,24 +153,26 @@ impl Council {
         }
     }
 
-    /// Whether this council may have replaced another one, by a forced recovery or by overtaking it.
-    pub(super) fn may_have_old_voters(&self) -> bool {
-        let Record { cluster, state, .. } = self.record();
-        *cluster as u32 != 0 || state.constants.promise() > usual_promise(&state.constants)
+    /// Whether a forced recovery has made this council.
+    fn is_recovered(&self) -> bool {
+        self.record.cluster as u32 != 0
+    }
+
+    /// A council that has overtaken another one keeps its id, but has raised its longest promise.
+    fn may_have_overtaken(&self) -> bool {
+        let constants = &self.record.state.constants;
+        constants.promise() > usual_promise(constants)
     }
 
     /// This council may have replaced another one, whose voters may have had time to lead again.
     fn wait_for_clients_of_old_voters(&mut self, now: &Now) {
-        let Record { cluster, state, .. } = self.record();
-        let (constants, attendance) = (state.constants, &self.attendance);
-        let is_recovered = *cluster as u32 != 0;
-        // A council that has overtaken another one keeps its id, but has raised its longest promise.
-        let may_have_overtaken = constants.promise() > usual_promise(&constants);
+        let (constants, attendance) = (self.record.state.constants, &self.attendance);
+        let may_have_overtaken = self.may_have_overtaken();
         let is_long = attendance.has_been_absent_long(now.mono, &constants);
         if !is_long && !attendance.is_absent_for(now.mono, time_for_old_voters(&constants)) {
             return;
         }
-        if is_recovered || may_have_overtaken && is_long {
+        if self.is_recovered() || may_have_overtaken && is_long {
             self.wait_for_longest_promise(now);
         } else if may_have_overtaken {
             // More likely, an operator has raised the promise. A short outage must not cost all of it.
@@ -194,8 +196,12 @@ impl Council {
     }
 
     /// Call this before a heartbeat. A leader that waits for disks does not step down when its lease ends. So it may
-    /// get a lease again after it was cut off or suspended for long enough for a recovery.
+    /// get a lease again after it was cut off or suspended for long enough for a recovery, or for old voters to lead.
     pub(super) fn wait_for_news_if_out_of_touch(&mut self, now: &Now) {
+        let may_have_old_voters = self.is_recovered() || self.may_have_overtaken();
+        if may_have_old_voters && self.is_stalled(now.mono) && self.awaits_first_writes() {
+            self.wait_for_longest_promise(now);
+        }
         let constants = &self.record.state.constants;
         let lease_end =
             || self.lease_end().mono.max(self.leadership.elected_at() + constants.lease());

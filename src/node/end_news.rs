@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{EndedCouncil, PROMISE_MS_MAX, Term};
+use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Term};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -39,6 +39,13 @@ impl EndNews {
         leases_until: Instant::ZERO,
         to: Vec::new(),
     };
+
+    /// A node may restart before it meets the next council, and still has to tell the leader there of its last term.
+    pub(super) fn after_start(council: &Council) -> Self {
+        let last_term = council.record().term;
+        let ended = council.ended().filter(|ended| last_term > ended.term);
+        ended.map_or(Self::NONE, |ended| Self { ended, last_term, ..Self::NONE })
+    }
 
     /// This node forgets its `own` council, and tells these voters at once. `claimed` is the term in the claim.
     pub(super) fn begin(

@@ -168,7 +168,7 @@ impl<const N: usize> Node<N> {
         }
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.inquiry_rounds = InquiryRounds::NONE;
-        self.end_news = EndNews::NONE;
+        self.end_news = EndNews::after_start(&self.protocols.council);
         self.first_term = self.protocols.council.record().state.id.term;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;

@@ -510,7 +510,7 @@ fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
 /// The voters of the ended council have returned, and have had a greater token than the next council.
 #[test]
 fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
-    for apart_ms in [0, 70_000] {
+    for (apart_ms, restarts) in [(0, false), (70_000, false), (1_000, true)] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
         for to in [1, 2, 1, 2] {
             cluster.transfer_to(to);
@@ -525,6 +525,10 @@ fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
         let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
         assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
         cluster.run(apart_ms);
+        if restarts {
+            (1..=3).for_each(|host| cluster.restart_host(host));
+        }
+        let next = cluster.position(9);
         cluster.hosts[next].cut = false;
         cluster.hosts[next].node.join(cluster.now, address(1)).unwrap();
         cluster.run(30_000);

@@ -502,10 +502,10 @@ fn tokens_do_not_fall_when_the_lost_voters_meet_a_member_of_the_recovered_counci
     cluster.expect_greater_terms(last);
 }
 
-/// Old voters may lead while the lease is lost. So the leader must not lead again without an election, even if a slow
-/// voter still writes its first version.
+/// Old voters may lead while the lease is lost. The leader stays in its term, because a slow voter still writes its
+/// first version. So it has to wait for their clients like a node that is elected.
 #[test]
-fn new_leader_of_a_recovered_council_steps_down_with_its_lease() {
+fn new_leader_of_a_recovered_council_waits_for_the_longest_promise_after_a_lost_lease() {
     let (mut cluster, _) = recovered_without_two_voters(4);
     let leader = cluster.leader().unwrap();
     let voters = cluster.voters(leader).into_iter().map(|host| cluster.position(host));
@@ -517,7 +517,11 @@ fn new_leader_of_a_recovered_council_steps_down_with_its_lease() {
     cluster.run_until("the transfer", |it| it.leader() == Some(next));
     cluster.run(600);
     cluster.hosts[next].cut = true;
-    let lease = cluster.hosts[next].node.council().record().state.constants.lease();
-    cluster.run(lease.as_millis() + 100);
-    assert_ne!(cluster.hosts[next].node.council().role(), Role::Leader);
+    let Record { term, ref state, .. } = *cluster.hosts[next].node.council().record();
+    let constants = state.constants;
+    cluster.run(constants.lease().as_millis() + 100);
+    cluster.hosts[next].cut = false;
+    let waited_ms = cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(waited_ms >= constants.promise().as_millis(), "{waited_ms} ms");
+    assert_eq!(cluster.hosts[next].node.council().record().term, term);
 }

@@ -24,6 +24,7 @@ impl Cluster {
         let old = self.remove(self.position(host));
         let at = self.start(host, old.disk.as_ref());
         self.hosts[at].write_time = old.write_time;
+        self.hosts[at].node.restore_first_term(old.node.first_term());
     }
 
     /// Runs until a host leads, which has to happen within `limit_ms`. `drive` gets the time so far, every 50 ms.
@@ -144,7 +145,7 @@ fn taking_turns_is_needed() {
 #[test]
 fn flapping_voter_does_not_keep_a_slow_one_from_catching_up() {
     for (write_ms, up_ms, down_ms) in
-        [(2_000, 500, 1_500), (3_000, 700, 3_000), (5_000, 700, 5_000)]
+        [(2_000, 500, 1_500), (3_000, 700, 3_000), (5_000, 700, 5_000), (10_000, 700, 5_000)]
     {
         for restarts in [false, true] {
             let mut cluster = Cluster::with_unequal_disks(2, 3, 0);
@@ -164,8 +165,19 @@ fn flapping_voter_does_not_keep_a_slow_one_from_catching_up() {
 /// The flapping voter stays for long enough that a node leads for a moment.
 #[test]
 fn flapping_voter_does_not_keep_a_slow_one_from_catching_up_with_a_leader() {
+    flap_beside_a_slow_voter(Constants::of_lease(1_000));
+}
+
+/// A council that has overtaken another one has such a promise, too.
+#[test]
+fn flapping_voter_does_not_keep_a_slow_one_from_catching_up_with_a_raised_promise() {
+    flap_beside_a_slow_voter(Constants { promise_ms: 2_500, ..Constants::of_lease(1_000) });
+}
+
+fn flap_beside_a_slow_voter(constants: Constants) {
     for (run, up_ms, down_ms) in [(0, 1_200, 4_000), (1, 900, 3_000), (2, 1_500, 4_000)] {
-        let mut cluster = Cluster::with_unequal_disks(run, 3, 0);
+        let mut cluster = Cluster::founded_after(10 * run, constants, 2);
+        cluster.run(12_000 + 37 * run);
         cluster.hosts[2].write_time = Duration::from_secs(5);
         for ms in (0..40_000).step_by(50) {
             cluster.hosts[0].cut = ms % (down_ms + up_ms) < down_ms;
