@@ -512,6 +512,9 @@ impl<E: Embedder> Driver<'_, E> {
             // A node that knows a leader is ready, even if no seed answers.
             self.api.is_ready |= matches!(record.kind, Kind::Joined | Kind::First | Kind::Leader);
             let has_new_details = matches!(record.kind, Kind::MemberJoined | Kind::MemberUpdated);
+            if record.kind == Kind::MemberJoined {
+                self.voting.claim.joined_at = os::now();
+            }
             self.api.wake();
             if has_new_details && !self.has_warned_of_truncated_name {
                 self.has_warned_of_truncated_name = log_lines::warn_truncated_name(self.node);

@@ -18,6 +18,9 @@ const LEADERLESS: Duration = Duration::from_secs(10);
 /// A node adds up to this many milliseconds to [`LEADERLESS`], depending on its id.
 const LEADERLESS_JITTER_MS: u64 = 5_000;
 
+/// While members join, a voter reads the claim at most this often. Hooks cannot run beside the program.
+const JOIN_PAUSE: Duration = Duration::from_secs(5);
+
 /// If the program has failed this many times in a row, a node leaves without giving the claim back.
 const ATTEMPTS: u8 = 5;
 
@@ -111,11 +114,11 @@ pub(super) struct FoundingClaim {
     is_awaited: bool,
     /// When the last successful run of the program has started.
     read_at: Instant,
-    /// The council has a leader, and the program has not read the claim since this node learned of that council. An
-    /// earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
+    /// When the last member has joined.
+    pub(super) joined_at: Instant,
+    /// The last value of [`needs_confirmation`](Self::needs_confirmation).
     is_unconfirmed: bool,
-    /// The entry is from before the council of this node, and names no founder that may still have a council.
-    is_outdated: bool,
+    standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
     /// This node has ended its council, and offers its new id for no claim.
@@ -123,6 +126,19 @@ pub(super) struct FoundingClaim {
     /// The node had a version of a council when [`advance`](Self::advance) last ran.
     has_council: bool,
     doubts: Doubts,
+}
+
+/// How the entry fits the council of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// Nothing shows that the entry is of another council.
+    Fitting,
+    /// The entry is from before this council, and names no founder that may still have a council.
+    Outdated,
+    /// The entry is outdated, and the program has not replaced it. One attempt is enough.
+    Unrepaired,
+    /// The entry names another founder, and seems old. But that founder may be a real one.
+    Foreign,
 }
 
 /// Why the council of this node may have ended. Then the node reads the claim.
@@ -149,8 +165,9 @@ impl FoundingClaim {
             is_unread: false,
             is_awaited: false,
             read_at: Instant::ZERO,
+            joined_at: Instant::ZERO,
             is_unconfirmed: false,
-            is_outdated: false,
+            standing: Standing::Fitting,
             predecessor: None,
             has_ended: false,
             has_council: false,
@@ -169,6 +186,10 @@ impl FoundingClaim {
     /// Whether this node still has to read the claim, although no elected node waits for that.
     pub(super) const fn is_outstanding(&self) -> bool {
         (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
+    }
+
+    const fn is_outdated(&self) -> bool {
+        matches!(self.standing, Standing::Outdated | Standing::Unrepaired)
     }
 
     pub(super) const fn set_result(&mut self, result: RunResult) {
@@ -210,7 +231,7 @@ impl FoundingClaim {
                 Due::Now(match node.council().claimant() {
                     // Without a claim, a new node that reaches nobody would found a second cluster.
                     Some(founder) => {
-                        let replaces = if self.is_outdated { self.entry } else { NO_ENTRY };
+                        let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
                         let known = self.predecessor.filter(|ended| !ended.is_founded_by(founder));
                         let ended =
                             known.into_iter().chain(replaces.ended).max_by_key(|it| it.term);
@@ -260,19 +281,20 @@ impl FoundingClaim {
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
-        let (before, was_outdated) = ((self.step, self.entry), self.is_outdated);
+        let (before, was_outdated) = ((self.step, self.entry), self.standing == Standing::Outdated);
         let result = self.result.take();
         match &result {
             None => {}
-            Some(RunResult { answer: Ok(answer), started_at, .. }) => {
+            Some(RunResult { answer: Ok(answer), started_at, kind }) => {
                 (self.failures, self.has_begun) = (0, false);
                 self.read_at = *started_at;
-                self.note_claim(now, node, answer, *started_at, council_since);
+                let has_tried_repair = *kind == RESTORE && self.is_outdated();
+                self.note_claim(now, node, answer.entry, council_since, has_tried_repair);
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
         self.log_end(node);
-        let begins_repair = self.is_outdated && !was_outdated;
+        let begins_repair = self.standing == Standing::Outdated && !was_outdated;
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
@@ -350,53 +372,63 @@ impl FoundingClaim {
         self.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
     }
 
-    /// Handles what the program has read: `answer`, at `read_at` or later.
+    /// Handles the `entry` that the program has read.
     fn note_claim<const N: usize>(
         &mut self,
         now: Instant,
         node: &mut Node<N>,
-        answer: &Answer,
-        read_at: Instant,
+        entry: Entry,
         council_since: Instant,
+        has_tried_repair: bool,
     ) {
-        let has_changed = self.entry != answer.entry;
-        self.set_entry(answer.entry);
-        let Entry { founder, ended } = answer.entry;
+        let has_changed = self.entry != entry;
+        self.set_entry(entry);
         // A program that started before this node learned of its council may have read an older claim.
-        let is_new = read_at >= council_since;
-        let is_of_others = |node: &Node<N>, ended: EndedCouncil| {
-            node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
+        let is_new = self.read_at >= council_since;
+        self.standing = match if is_new { self.apply_entry(now, node) } else { Standing::Fitting } {
+            Standing::Outdated if has_tried_repair && !has_changed => Standing::Unrepaired,
+            standing => standing,
         };
-        // The store was restored from a backup if the claim names the founder of a council that has ended.
-        let is_past =
-            |ended: EndedCouncil| ended.is_founded_by(founder) && is_of_others(node, ended);
-        let names_past_founder = self.predecessor.is_some_and(is_past);
-        let is_of_council = !is_new
-            || names_past_founder
-            || ended.is_some_and(|ended| node.note_ended_council(now, ended, founder))
-            || founder == 0
-            || node.handle_claimed_founder(now, founder);
-        let is_free = founder == 0 && ended.is_some_and(|ended| is_of_others(node, ended));
-        // If the program cannot replace the entry, one attempt is enough.
-        self.is_outdated = is_new && (is_free || names_past_founder) && !self.is_outdated;
-        let is_own = node.council().claimant().is_some_and(|own| {
-            ended.is_some_and(|ended| EndedCouncil { cluster: own, ..ended }.is_founded_by(founder))
-        });
-        self.predecessor = node.council().ended().or(ended.filter(|_| is_own)).or(self.predecessor);
-        if !is_of_council && has_changed && ended.is_some() {
+        let Entry { founder, ended } = entry;
+        let before_own = ended.filter(|_| node.council().is_founded_by(founder));
+        self.predecessor = node.council().ended().or(before_own).or(self.predecessor);
+        if self.standing == Standing::Foreign && has_changed && ended.is_some() {
             let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
             say(
                 Level::Warn,
                 format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
             );
         }
-        // Only a program that started during the inquiry knows whether the council had ended by then. If the claim is
-        // that of another council, this node waits for as long as it can, because it may soon hear of that council. Any
-        // new node could take an outdated claim, so this node waits until it has replaced that.
-        let is_done = (is_of_council || !self.is_awaited) && !self.is_outdated;
-        if is_done && node.end_check_since().is_some_and(|since| read_at >= since) {
+        let is_done = match self.standing {
+            Standing::Fitting | Standing::Unrepaired => true,
+            // Any new node could take this claim, so an elected node waits until it has replaced it.
+            Standing::Outdated => false,
+            // An elected node waits for as long as it can, because it may soon hear of the other council.
+            Standing::Foreign => !self.is_awaited,
+        };
+        // Only a program that started during the inquiry knows whether the council had ended by then.
+        if is_done && node.end_check_since().is_some_and(|since| self.read_at >= since) {
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);
+        }
+    }
+
+    /// Tells the node of the entry, unless that is known to be from a backup. The node may forget its council.
+    fn apply_entry<const N: usize>(&self, now: Instant, node: &mut Node<N>) -> Standing {
+        let Entry { founder, ended } = self.entry;
+        let is_of_others = |node: &Node<N>, ended: EndedCouncil| {
+            node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
+        };
+        if self.predecessor.is_some_and(|it| it.is_founded_by(founder) && is_of_others(node, it)) {
+            Standing::Outdated
+        } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
+            Standing::Fitting
+        } else if founder != 0 && !node.handle_claimed_founder(now, founder) {
+            Standing::Foreign
+        } else if founder == 0 && ended.is_some_and(|ended| is_of_others(node, ended)) {
+            Standing::Outdated
+        } else {
+            Standing::Fitting
         }
     }
 
@@ -418,9 +450,7 @@ impl FoundingClaim {
         node: &Node<N>,
         council_since: Instant,
     ) -> bool {
-        let is_unconfirmed = (self.read_at < council_since || self.is_outdated)
-            && node.council().claimant().is_some()
-            && node.leader(now, None).leader.is_some();
+        let is_unconfirmed = self.needs_confirmation(now, node, council_since);
         let was_unconfirmed = core::mem::replace(&mut self.is_unconfirmed, is_unconfirmed);
         self.is_unread = node.end_check_since().is_some();
         let is_awaited = self.is_unread && node.inquires_since().is_some();
@@ -439,6 +469,31 @@ impl FoundingClaim {
             || doubts.hears_other && !before.hears_other
             || is_awaited && !was_awaited
             || is_unconfirmed && !was_unconfirmed
+    }
+
+    /// Whether this node has to read the claim, although its council has a leader.
+    fn needs_confirmation<const N: usize>(
+        &self,
+        now: Instant,
+        node: &Node<N>,
+        council_since: Instant,
+    ) -> bool {
+        // An earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
+        let is_unread = self.read_at < council_since;
+        let may_be_from_backup = match self.predecessor {
+            // A member that has joined after the store was restored does not know the last end. It could take the
+            // founder of that council for a new one. So the voters repair the claim, ...
+            Some(_) => {
+                node.council().has_vote()
+                    && self.read_at < self.joined_at
+                    && now.since(self.read_at) >= JOIN_PAUSE
+            }
+            // ... and the member learns the last end from it.
+            None => self.standing == Standing::Foreign && self.entry.ended.is_some(),
+        };
+        (is_unread || may_be_from_backup || self.standing == Standing::Outdated)
+            && node.council().claimant().is_some()
+            && node.leader(now, None).leader.is_some()
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.
@@ -472,7 +527,7 @@ impl FoundingClaim {
             None => Step::None,
             Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
             Some(council)
-                if read.can_replace && (council.is_founded_by(founder) || self.is_outdated) =>
+                if read.can_replace && (council.is_founded_by(founder) || self.is_outdated()) =>
             {
                 self.has_ended = node.end_council(now);
                 Step::End

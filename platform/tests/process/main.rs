@@ -46,6 +46,7 @@ mod names;
 mod nameserver;
 mod page;
 mod removed_claim;
+mod restored_claim;
 mod scaled_to_zero;
 mod sealing;
 mod seeds;

@@ -56,7 +56,7 @@ fi"#;
         self.directory.path("store.hangs")
     }
 
-    fn program(&self) -> PathBuf {
+    pub(crate) fn program(&self) -> PathBuf {
         self.directory.path("store")
     }
 
@@ -66,7 +66,7 @@ fi"#;
         fs::read_to_string(self.directory.path("store.claim")).unwrap_or_default().trim().into()
     }
 
-    fn put_claim(&self, claim: &str) {
+    pub(crate) fn put_claim(&self, claim: &str) {
         fs::write(self.directory.path("store.claim"), format!("{claim}\n")).unwrap();
     }
 
@@ -94,7 +94,7 @@ pub(crate) fn leave_all(council: &mut Council) {
     leave(council, &[0, 1, 2]);
 }
 
-fn leave(council: &mut Council, agents: &[usize]) {
+pub(crate) fn leave(council: &mut Council, agents: &[usize]) {
     for &at in agents {
         council.agents[at].signal(Signal::SIGTERM);
     }
@@ -299,129 +299,6 @@ fn lost_voters_end_their_cluster_when_the_store_answers_late() {
     for at in LOST {
         assert!(council.agents[at].log().contains("former_cluster=ended"), "agent {at}");
     }
-}
-
-#[test]
-fn claim_from_the_last_night_does_not_end_the_cluster() {
-    restore_the_store(|_, night| night);
-}
-
-#[test]
-fn claim_from_the_last_day_does_not_end_the_cluster() {
-    restore_the_store(|day, _| day);
-}
-
-/// The store is restored during a power cut. `choose` gets the claims from before and after the last cluster ended.
-fn restore_the_store(choose: fn(String, String) -> String) {
-    let store = Store::new(REPLACING_COMMAND);
-    let (mut council, day, night) = second_cluster(&store);
-    let token = council.leader_after(0).token;
-    let repaired = format!("{}00000000 {night}", &store.claim()[..8]);
-    let backup = choose(day, night);
-    council.agents.iter_mut().for_each(Agent::crash);
-    store.put_claim(&backup);
-    council.restart(&[0, 1, 2]);
-    council.leader_after(token);
-    eventually("the claim names the founder of this cluster again", || {
-        if store.claim() == repaired { Ok(()) } else { Err(store.claim()) }
-    });
-    council.check_claims();
-}
-
-/// Starts a cluster, ends it, and starts the next one. Also returns the claims from before and after that end.
-fn second_cluster(store: &Store) -> (Council, String, String) {
-    let mut council = store.found();
-    let (token, day) = (council.leader_after(0).token, store.claim());
-    leave_all(&mut council);
-    let night = store.claim();
-    council.restart(&[0, 1, 2]);
-    council.leader_after(token);
-    council.wait_for_voters(3);
-    council.wait_for_three_live_voters();
-    (council, day, night)
-}
-
-/// Without that end, lost voters of the first cluster could lead when they return.
-#[test]
-fn removed_claim_is_written_again_with_the_last_end() {
-    let store = Store::new(REPLACING_COMMAND);
-    let (mut council, _, night) = second_cluster(&store);
-    council.agents.iter_mut().for_each(Agent::crash);
-    store.remove_claim();
-    council.restart(&[0, 1, 2]);
-    eventually("a node has made the claim again", || {
-        if store.claim().ends_with(&format!(" {night}")) { Ok(()) } else { Err(store.claim()) }
-    });
-}
-
-#[test]
-fn last_node_gives_back_a_claim_from_a_backup() {
-    let store = Store::new(REPLACING_COMMAND);
-    let (mut council, day, night) = second_cluster(&store);
-    store.put_claim(&day);
-    leave_all(&mut council);
-    assert!(store.claim().starts_with("ended-") && store.claim() != night, "{}", store.claim());
-}
-
-/// The machine of the last node is backed up at night, and restored after it has founded the next cluster. It
-/// must not take the claim of that cluster for its own.
-#[test]
-fn backup_of_the_last_node_founds_no_second_cluster() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = store.found();
-    let token = council.leader_after(0).token;
-    for at in [2, 1, 0] {
-        leave(&mut council, &[at]);
-    }
-    let file = council.state(0).join("council");
-    let backup = fs::read(&file).unwrap();
-    council.restart(&[0]);
-    council.leader_after(token);
-    let founder = store.claim()[..16].to_string();
-    council.agents[0].crash();
-    fs::write(&file, backup).unwrap();
-    council.restart(&[0]);
-    let id = eventually("the node runs", || Ok(council.agents[0].get("/v1/status")?["id"].clone()));
-    assert!(id.as_str().is_some_and(|id| id.len() == 16 && id != founder), "{id}");
-}
-
-/// The claim says that a later cluster has ended. But the store fails until the voters have led in later terms than
-/// that cluster, and have restarted again.
-#[test]
-fn voters_remember_the_age_of_their_cluster_when_they_restart() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = store.found();
-    let mut token = council.leader_after(0).token;
-    let claim = format!("ended-8000000100000000-{token:016x}");
-    fs::write(store.program(), "exit 1").unwrap();
-    for _ in 0..2 {
-        // Each restart raises the term.
-        council.agents.iter_mut().for_each(Agent::crash);
-        council.restart(&[0, 1, 2]);
-        token = council.leader_after(token).token;
-    }
-    store.put_claim(&claim);
-    fs::write(store.program(), REPLACING_COMMAND).unwrap();
-    eventually("a node has founded the next cluster", || {
-        if store.claim().contains(" ended-") { Ok(()) } else { Err(store.claim()) }
-    });
-    council.leader_after(token);
-}
-
-/// No inquiry asks this node for the claim, because the cluster has a leader all the time.
-#[test]
-fn node_reads_the_claim_after_its_restart() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = store.found();
-    let (leader, claim) = (council.leader_after(0), store.claim());
-    let follower = (leader.agent + 1) % 3;
-    council.agents[follower].crash();
-    store.remove_claim();
-    council.restart(&[follower]);
-    eventually("the node has made the claim again", || {
-        let is_restored = store.claim() == format!("{}00000000", &claim[..8]);
-        if is_restored { Ok(()) } else { Err(store.claim()) }
-    });
 }
 
 /// The last node ends its council, and is killed before it has given the claim back. This happens twice, because the
