@@ -137,8 +137,19 @@ enum Standing {
     Outdated,
     /// The entry is outdated, and the program has not replaced it. One attempt is enough.
     Unrepaired,
-    /// The entry names another founder, and seems old. But that founder may be a real one.
+    /// The entry names another founder. It may be from a backup, but that founder may also be a real one.
     Foreign,
+}
+
+/// What a reading of the claim was for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Occasion {
+    /// The council of this node may have ended, or the node has none.
+    Doubt,
+    /// The program had to replace an outdated entry.
+    Repair,
+    /// The node only looks for an entry from a backup. Nothing suggests that its council has ended.
+    Precaution,
 }
 
 /// Why the council of this node may have ended. Then the node reads the claim.
@@ -287,9 +298,9 @@ impl FoundingClaim {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
                 (self.failures, self.has_begun) = (0, false);
+                let occasion = self.occasion(kind, council_since);
                 self.read_at = *started_at;
-                let has_tried_repair = *kind == RESTORE && self.is_outdated();
-                self.note_claim(now, node, answer.entry, council_since, has_tried_repair);
+                self.note_claim(now, node, answer.entry, council_since, occasion);
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
@@ -372,6 +383,17 @@ impl FoundingClaim {
         self.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
     }
 
+    /// Why the program has just run with this kind.
+    fn occasion(&self, kind: &str, council_since: Instant) -> Occasion {
+        let has_doubts =
+            self.read_at < council_since || self.is_unread || self.doubts != Doubts::default();
+        match kind {
+            RESTORE if self.is_outdated() => Occasion::Repair,
+            RESTORE if !has_doubts => Occasion::Precaution,
+            _ => Occasion::Doubt,
+        }
+    }
+
     /// Handles the `entry` that the program has read.
     fn note_claim<const N: usize>(
         &mut self,
@@ -379,16 +401,17 @@ impl FoundingClaim {
         node: &mut Node<N>,
         entry: Entry,
         council_since: Instant,
-        has_tried_repair: bool,
+        occasion: Occasion,
     ) {
         let has_changed = self.entry != entry;
         self.set_entry(entry);
         // A program that started before this node learned of its council may have read an older claim.
         let is_new = self.read_at >= council_since;
-        self.standing = match if is_new { self.apply_entry(now, node) } else { Standing::Fitting } {
-            Standing::Outdated if has_tried_repair && !has_changed => Standing::Unrepaired,
-            standing => standing,
-        };
+        self.standing =
+            if is_new { self.apply_entry(now, node, occasion) } else { Standing::Fitting };
+        if self.is_outdated() && occasion == Occasion::Repair && !has_changed {
+            self.standing = Standing::Unrepaired;
+        }
         let Entry { founder, ended } = entry;
         let before_own = ended.filter(|_| node.council().is_founded_by(founder));
         self.predecessor = node.council().ended().or(before_own).or(self.predecessor);
@@ -414,13 +437,23 @@ impl FoundingClaim {
     }
 
     /// Tells the node of the entry, unless that is known to be from a backup. The node may forget its council.
-    fn apply_entry<const N: usize>(&self, now: Instant, node: &mut Node<N>) -> Standing {
+    fn apply_entry<const N: usize>(
+        &self,
+        now: Instant,
+        node: &mut Node<N>,
+        occasion: Occasion,
+    ) -> Standing {
         let Entry { founder, ended } = self.entry;
         let is_of_others = |node: &Node<N>, ended: EndedCouncil| {
             node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
         };
         if self.predecessor.is_some_and(|it| it.is_founded_by(founder) && is_of_others(node, it)) {
             Standing::Outdated
+        } else if occasion == Occasion::Precaution
+            && founder != 0
+            && !node.council().is_founded_by(founder)
+        {
+            Standing::Foreign
         } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
             Standing::Fitting
         } else if founder != 0 && !node.handle_claimed_founder(now, founder) {

@@ -4,8 +4,11 @@
 use std::fs;
 
 use crate::electing::{Council, hosts, wait_for_probes};
-use crate::harness::{Agent, eventually, run};
+use crate::harness::{Agent, eventually, midge, run};
 use crate::scaled_to_zero::{REPLACING_COMMAND, Store, leave, leave_all};
+
+/// A claim from long ago, whose founder no node knows.
+const UNKNOWN_FOUNDER: &str = "8000000200000007 ended-8000000100000000-0000010000000001";
 
 #[test]
 fn claim_from_the_last_night_does_not_end_the_cluster() {
@@ -152,6 +155,41 @@ fn voters_repair_the_claim_when_a_node_joins() {
     wait_for_claim(&store, &repaired);
     council.leader_after(token);
     council.check_claims();
+}
+
+/// The voters cannot tell that this claim is from a backup. But a new member is no reason to end their cluster.
+#[test]
+fn claim_of_an_unknown_founder_does_not_end_the_cluster_when_a_node_joins() {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, _, _) = second_cluster(&store);
+    council.agents.iter().for_each(|agent| wait_for_probes(agent, 5));
+    store.put_claim(UNKNOWN_FOUNDER);
+    council.join(store.options(&hosts(1)));
+    run(&council.agents[3], &["join", council.agents[0].addr()]);
+    for agent in &council.agents[..3] {
+        agent.wait_for_log(&["bootstrap_claim=other"]);
+        assert_ne!(agent.get("/v1/status").unwrap()["council"]["voters"], 0, "{}", agent.log());
+    }
+    council.leader_after(0);
+}
+
+/// Operators continue a rolling restart when this check succeeds.
+#[test]
+fn check_fails_on_nodes_that_wait_for_the_founder_of_the_next_cluster() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    leave_all(&mut council);
+    store.put_claim(&format!("{} {}", &UNKNOWN_FOUNDER[..16], store.claim()));
+    council.restart(&[0, 1, 2]);
+    for agent in &council.agents {
+        eventually("the node has joined, and has forgotten its cluster", || {
+            let status = agent.get("/v1/status")?;
+            let waits = status["joined"] == true && status["council"]["voters"] == 0;
+            if waits { Ok(()) } else { Err(status.to_string()) }
+        });
+        let check = midge(&["status", "--check", "--api", agent.api().to_str().unwrap()]);
+        assert_eq!(check.status.code(), Some(3));
+    }
 }
 
 fn wait_for_claim(store: &Store, claim: &str) {
