@@ -108,7 +108,7 @@ impl Council {
 
     /// Whether the node with this id founded the council of this node, or its predecessor, and held the founding claim.
     #[must_use]
-    pub fn is_founded_by(&self, claimant: u64) -> bool {
+    pub fn has_claimant(&self, claimant: u64) -> bool {
         self.claimant() == Some(cluster_of_claimant(claimant))
     }
 
@@ -156,6 +156,11 @@ impl Council {
     #[must_use]
     pub fn ended(&self) -> Option<EndedCouncil> {
         self.record.get().ended()
+    }
+
+    /// The [ended](Self::ended) council, if this node has had a later term than its last one.
+    pub(crate) fn outlived_end(&self) -> Option<EndedCouncil> {
+        self.ended().filter(|ended| self.record.term > ended.term)
     }
 
     /// Whether a client may still rely on this node as the leader.

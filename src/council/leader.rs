@@ -10,12 +10,12 @@ use crate::time::{Duration, Instant};
 pub(crate) const LONGEST_WRITE: Duration = Duration::from_secs(120);
 
 /// For this long after its election, a leader waits for slow disks in place of voters that have failed: for two writes
-/// of 5 s. It waits no longer, because its heartbeats may keep other voters from electing a better one.
-const CATCH_UP_TIME: Duration = Duration::from_secs(11);
+/// of 10 s.
+const CATCH_UP_TIME: Duration = Duration::from_secs(21);
 
-/// Among three voters, each quorum without the slow disk would give this leader a lease, too. So no other node could
-/// lead sooner, and the leader waits for two writes of 10 s.
-const CATCH_UP_TIME_OF_THREE: Duration = Duration::from_secs(21);
+/// With more than three voters, it waits for no longer than this without a lease, because its heartbeats may keep a
+/// quorum without the slow disks from electing another node. Among three, such a quorum would give it a lease.
+const LONGEST_STALL: Duration = Duration::from_secs(10);
 
 /// A leader whose lease is about to end does not repeat a version sooner than this.
 const SHORTEST_RESEND_INTERVAL: Duration = Duration::from_millis(50);
@@ -195,13 +195,16 @@ impl Council {
     fn lets_voters_catch_up(&self) -> bool {
         let lease = &self.leadership.lease;
         let last_sent_at = lease.sent_at(lease.last_heartbeat()).unwrap_or(Instant::FAR_FUTURE);
-        last_sent_at < self.leadership.elected_at() + self.catch_up_time()
-            && self.follows(Rule::AwaitSlowVoters)
+        last_sent_at < self.catch_up_ends_at() && self.follows(Rule::AwaitSlowVoters)
     }
 
-    fn catch_up_time(&self) -> Duration {
-        let voters = self.record.state.configuration.voters().count();
-        if voters <= 3 { CATCH_UP_TIME_OF_THREE } else { CATCH_UP_TIME }
+    fn catch_up_ends_at(&self) -> Instant {
+        let elected_at = self.leadership.elected_at();
+        let latest = elected_at + CATCH_UP_TIME;
+        if self.record.state.configuration.voters().count() <= 3 {
+            return latest;
+        }
+        latest.min(self.lease_end().mono.max(elected_at) + LONGEST_STALL)
     }
 
     /// Tells this leader which voters are out of its reach. It does not wait for their disks.
@@ -214,7 +217,7 @@ impl Council {
     ///
     /// - While it [waits for disks](Self::awaits_first_writes), the leader has `change_timeout` from its election. As
     ///   long as a quorum answers, it has up to [`LONGEST_WRITE`]: the next leader would wait for the same disks again.
-    ///   But once it has had a lease, it only has [`catch_up_time`](Self::catch_up_time).
+    ///   But once it has had a lease, it only has [`CATCH_UP_TIME`] or [`LONGEST_STALL`].
     /// - After that, it still has at least the length of a lease from its election.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
     ///   voters acknowledges its heartbeats, because no other leader could abandon the change.
@@ -232,8 +235,8 @@ impl Council {
             let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);
             return answered_until.max(elected_at + constants.change_timeout());
         }
-        let catch_up_time = if awaits_writes { self.catch_up_time() } else { Duration::ZERO };
-        let earliest_end = elected_at + constants.shortened(constants.lease()).max(catch_up_time);
+        let caught_up_at = if awaits_writes { self.catch_up_ends_at() } else { Instant::ZERO };
+        let earliest_end = (elected_at + constants.shortened(constants.lease())).max(caught_up_at);
         let end = self.lease_end().mono.max(earliest_end);
         if !self.may_abandon_change() {
             return end;

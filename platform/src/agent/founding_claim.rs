@@ -413,7 +413,7 @@ impl FoundingClaim {
             self.standing = Standing::Unrepaired;
         }
         let Entry { founder, ended } = entry;
-        let before_own = ended.filter(|_| node.council().is_founded_by(founder));
+        let before_own = ended.filter(|_| node.council().has_claimant(founder));
         self.predecessor = node.council().ended().or(before_own).or(self.predecessor);
         if self.standing == Standing::Foreign && has_changed && ended.is_some() {
             let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
@@ -451,7 +451,7 @@ impl FoundingClaim {
             Standing::Outdated
         } else if occasion == Occasion::Precaution
             && founder != 0
-            && !node.council().is_founded_by(founder)
+            && !node.council().has_claimant(founder)
         {
             Standing::Foreign
         } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {

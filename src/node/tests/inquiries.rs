@@ -443,6 +443,30 @@ impl Cluster {
         node.note_ended_council(self.now, EndedCouncil { cluster, term }, founder)
     }
 
+    /// Hosts 1 to 3 read that their council has ended. Host 9, behind walls, leads the next one. Also returns the last
+    /// token of the ended council.
+    fn ended_beside_a_council_of_lower_tokens() -> (Self, u64) {
+        let mut cluster = Self::founded_with_the_claim(1_000);
+        for to in [1, 2, 1, 2] {
+            cluster.transfer_to(to);
+            cluster.run(3_000);
+        }
+        let token = cluster.token(cluster.leader().unwrap());
+        cluster.walls = (1..=3).map(|host| [host, 9]).collect();
+        let next = cluster.start(9, None);
+        cluster.found_at_once(next);
+        cluster.run(10_000);
+        assert!(cluster.token(next) < token);
+        let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
+        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
+        (cluster, token)
+    }
+
+    fn join(&mut self, host: u8, seed: u8) {
+        let at = self.position(host);
+        self.hosts[at].node.join(self.now, address(seed)).unwrap();
+    }
+
     fn cluster_id(&self) -> u64 {
         self.hosts[0].node.council().record().cluster
     }
@@ -511,29 +535,36 @@ fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
 #[test]
 fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
     for (apart_ms, restarts) in [(0, false), (70_000, false), (1_000, true)] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        for to in [1, 2, 1, 2] {
-            cluster.transfer_to(to);
-            cluster.run(3_000);
-        }
-        let token = cluster.token(cluster.leader().unwrap());
-        let next = cluster.start(9, None);
-        cluster.hosts[next].cut = true;
-        cluster.found_at_once(next);
-        cluster.run(10_000);
-        assert!(cluster.token(next) < token);
-        let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
-        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
+        let (mut cluster, token) = Cluster::ended_beside_a_council_of_lower_tokens();
         cluster.run(apart_ms);
         if restarts {
             (1..=3).for_each(|host| cluster.restart_host(host));
         }
-        let next = cluster.position(9);
-        cluster.hosts[next].cut = false;
-        cluster.hosts[next].node.join(cluster.now, address(1)).unwrap();
+        cluster.walls.clear();
+        cluster.join(9, 1);
         cluster.run(30_000);
         assert!(cluster.token(cluster.leader().unwrap()) > token, "{apart_ms} ms apart");
     }
+}
+
+/// The nodes restart when they have heard of the next council, but have not reached its leader yet.
+#[test]
+fn next_council_rises_above_the_tokens_of_nodes_that_restart_while_they_join_it() {
+    let (mut cluster, token) = Cluster::ended_beside_a_council_of_lower_tokens();
+    // With three voters, the leader asks no other node to vote, and so does not learn its term.
+    for voter in [7, 8] {
+        cluster.start(voter, None);
+        cluster.walls.extend((1..=3).map(|host| [host, voter]));
+        cluster.join(voter, 9);
+    }
+    cluster.run(15_000);
+    cluster.walls.retain(|wall| wall[1] == 9);
+    (1..=3).for_each(|host| cluster.join(host, 8));
+    cluster.run(400);
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.walls.clear();
+    cluster.run(30_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > token);
 }
 
 /// The state directory is from a snapshot that was made before the node founded a council.

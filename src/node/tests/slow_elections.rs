@@ -187,6 +187,21 @@ fn flap_beside_a_slow_voter(constants: Constants) {
     }
 }
 
+/// All voters of the minority come and go together.
+#[test]
+fn flapping_minority_does_not_keep_a_very_slow_voter_from_catching_up() {
+    for (voters, write_ms, down_ms) in [(5, 10_000, 5_000), (5, 8_000, 5_000), (7, 7_000, 3_000)] {
+        let mut cluster = Cluster::with_unequal_disks(2, voters, 0);
+        cluster.hosts.last_mut().unwrap().write_time = Duration::from_millis(write_ms);
+        for ms in (0..60_000).step_by(50) {
+            let minority = &mut cluster.hosts[..usize::from(voters / 2)];
+            minority.iter_mut().for_each(|host| host.cut = ms % (down_ms + 700) < down_ms);
+            cluster.run(50);
+            assert!(ms < 45_000 || cluster.leader().is_some(), "{voters} voters, after {ms} ms");
+        }
+    }
+}
+
 #[test]
 fn waiting_for_slow_voters_is_needed() {
     assert_needed(Rule::AwaitSlowVoters, flapping_voter_does_not_keep_a_slow_one_from_catching_up);
