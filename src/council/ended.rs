@@ -158,11 +158,6 @@ impl Council {
         self.record.get().ended()
     }
 
-    /// The [ended](Self::ended) council, if this node has had a later term than its last one.
-    pub(crate) fn outlived_end(&self) -> Option<EndedCouncil> {
-        self.ended().filter(|ended| self.record.term > ended.term)
-    }
-
     /// Whether a client may still rely on this node as the leader.
     pub(crate) fn has_client_lease(&self, now: &Now) -> bool {
         let lease = self.promises.client_lease();

@@ -143,16 +143,12 @@ impl Council {
     /// the node changes its record only if the cluster id is different, the longest promise of the council is longer
     /// than the stored one, or the generation is later. A voter stores only a later generation here. It receives the
     /// rest with the replicated state.
-    ///
-    /// A node that has had greater fencing tokens in an [ended](Self::ended) council stores the next one only when its
-    /// term is greater. Until then, the node has to remember the end, so that it tells the leader of its tokens.
     pub fn remember_council(&mut self, now: &Now, cluster: u64, term: Term, promise_ms: u32) {
         let longest_ms = self.record.state.constants.promise_ms;
         let is_known =
             self.has_vote() || self.record.cluster == cluster && promise_ms <= longest_ms;
         let has_risen = term.generation() > self.record.term.generation();
-        let is_ahead = self.outlived_end().is_some() && term <= self.record.term;
-        if is_known && !has_risen || is_ahead || promise_ms > PROMISE_MS_MAX {
+        if is_known && !has_risen || promise_ms > PROMISE_MS_MAX {
             return;
         }
         if term > self.record.term {

@@ -43,7 +43,8 @@ impl EndNews {
     /// A node may restart before it meets the next council, and still has to tell the leader there of its last term.
     pub(super) fn after_start(council: &Council) -> Self {
         let last_term = council.record().term;
-        council.outlived_end().map_or(Self::NONE, |ended| Self { ended, last_term, ..Self::NONE })
+        let ended = council.ended().filter(|ended| last_term > ended.term);
+        ended.map_or(Self::NONE, |ended| Self { ended, last_term, ..Self::NONE })
     }
 
     /// This node forgets its `own` council, and tells these voters at once. `claimed` is the term in the claim.

@@ -388,7 +388,7 @@ impl FoundingClaim {
         let has_doubts =
             self.read_at < council_since || self.is_unread || self.doubts != Doubts::default();
         match kind {
-            RESTORE if self.is_outdated() => Occasion::Repair,
+            RESTORE if self.standing == Standing::Outdated => Occasion::Repair,
             RESTORE if !has_doubts => Occasion::Precaution,
             _ => Occasion::Doubt,
         }

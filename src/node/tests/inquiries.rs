@@ -547,9 +547,10 @@ fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
     }
 }
 
-/// The nodes restart when they have heard of the next council, but have not reached its leader yet.
+/// Otherwise they could found a second council after a restart. They do not reach the leader, so their terms stay
+/// greater than its term.
 #[test]
-fn next_council_rises_above_the_tokens_of_nodes_that_restart_while_they_join_it() {
+fn nodes_with_greater_tokens_store_the_next_council() {
     let (mut cluster, token) = Cluster::ended_beside_a_council_of_lower_tokens();
     // With three voters, the leader asks no other node to vote, and so does not learn its term.
     for voter in [7, 8] {
@@ -560,11 +561,11 @@ fn next_council_rises_above_the_tokens_of_nodes_that_restart_while_they_join_it(
     cluster.run(15_000);
     cluster.walls.retain(|wall| wall[1] == 9);
     (1..=3).for_each(|host| cluster.join(host, 8));
-    cluster.run(400);
-    (1..=3).for_each(|host| cluster.restart_host(host));
-    cluster.walls.clear();
-    cluster.run(30_000);
-    assert!(cluster.token(cluster.leader().unwrap()) > token);
+    cluster.run(5_000);
+    let leader = cluster.position(9);
+    assert!(cluster.token(leader) < token);
+    let next = cluster.hosts[leader].node.council().record().cluster;
+    assert!(cluster.hosts.iter().all(|host| host.disk.as_ref().unwrap().cluster == next));
 }
 
 /// The state directory is from a snapshot that was made before the node founded a council.
