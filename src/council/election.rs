@@ -22,6 +22,10 @@ const HURRIED_TIMEOUT: Duration = Duration::from_millis(500);
 /// A candidate needs this long at most to collect its votes, even if disks are slow.
 pub(super) const CANDIDATE_TIME: Duration = Duration::from_secs(5);
 
+/// A voter that is writing gives up a leader that it has not heard for this long. A leader that is away for less time
+/// may still need the write.
+const LOST_LEADER_TIME: Duration = Duration::from_secs(5);
+
 /// For this many leases, a node repeats its requests for pre-votes quickly.
 const LEASES_AT_FULL_PACE: u32 = 3;
 
@@ -71,8 +75,8 @@ impl Council {
         self.role == Role::Leader || self.election.last_leader().is_some_and(is_another)
     }
 
-    /// Rule 2: answers a pre-vote request, and stores nothing. While this node writes its record, it refuses, because
-    /// its vote would have to wait for the disk.
+    /// Rule 2: answers a pre-vote request, and stores nothing. While this node writes its record, it usually
+    /// refuses, because its vote would have to wait for the disk.
     pub(super) fn receive_pre_vote_request(
         &mut self,
         now: &Now,
@@ -82,7 +86,8 @@ impl Council {
         if version < self.record.state.id {
             self.stop_giving_way(now);
         }
-        let would_vote = self.would_vote(now, message, version, false) && self.is_durable();
+        let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
+        let would_vote = self.would_vote(now, message, version, false) && can_store_vote;
         let granted = would_vote && !self.defers(now, message.from.id);
         if granted {
             self.avoid_split_vote(now, message.from.id);
@@ -102,6 +107,13 @@ impl Council {
 
     fn has_heard_leader_of_term(&self) -> bool {
         self.election.last_leader().is_some_and(|leader| leader.term >= self.record.term)
+    }
+
+    /// Whether the leader of this term seems to have failed. Then a slow disk need not finish its work for that leader:
+    /// its next write can store the next vote, too.
+    fn has_lost_leader_of_term(&self, now: &Now) -> bool {
+        let is_silent = |leader: LastLeader| now.mono.since(leader.heard_at) >= LOST_LEADER_TIME;
+        self.has_heard_leader_of_term() && self.election.last_leader().is_some_and(is_silent)
     }
 
     /// Until when this node takes part in no further election. Its disk was slow to store its vote, so other voters may

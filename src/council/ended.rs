@@ -16,12 +16,20 @@ pub struct EndedCouncil {
     /// Its cluster id.
     pub cluster: u64,
     /// Its last term plus the `seq` of its last version, because lock tokens rise with both. The next council begins in
-    /// a greater term, so its lock tokens are greater, too.
+    /// a greater term, so its lock tokens are greater, too. If the end [is inferred](Self::is_inferred), only the
+    /// generation is known, and the number is 0.
     pub term: Term,
 }
 
 impl EndedCouncil {
     pub(crate) const NONE: Self = Self { cluster: 0, term: Term::ZERO };
+
+    /// Whether no last node has ended this council. Somebody has removed its founding claim, and a node has inferred the
+    /// end from the claim of another founder. That founder may not have known this council.
+    #[must_use]
+    pub const fn is_inferred(&self) -> bool {
+        self.term.number() == 0
+    }
 
     /// Whether the council with this cluster id and term is this one, or a [predecessor](Relation::Predecessor) or
     /// [rival](Relation::Rival) of it.
@@ -35,7 +43,7 @@ impl EndedCouncil {
     /// earlier term whose founder held the founding claim: the next founder gets the claim only after that council, or
     /// its successor by a forced recovery, has ended.
     pub(crate) fn is_after(&self, cluster: u64, term: Term) -> bool {
-        self.cluster != 0 && cluster & OF_CLAIMANT != 0 && term < self.term
+        !self.is_inferred() && cluster & OF_CLAIMANT != 0 && term < self.term
     }
 
     /// Whether a council that already had this term seems to be founded after this one had ended: a founder begins
@@ -69,13 +77,13 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
 
 impl Council {
     /// The council of this node, if its founder held the founding claim, but was not this `founder`. Then somebody has
-    /// removed the claim, and `founder` has made a new one.
+    /// removed the claim, and `founder` has made a new one, or the store was restored from a backup.
     pub(crate) fn council_of_other_founder(&self, founder: u64) -> Option<EndedCouncil> {
-        let Record { cluster, state, .. } = self.record.get();
+        let Record { cluster, term, state, .. } = self.record.get();
         // In a council of the first release, the bit is random. So a founder that still votes is that of the council.
         let is_other =
             is_of_other_claimant(*cluster, founder) && !state.configuration.contains(founder);
-        is_other.then(|| self.as_ended())
+        is_other.then(|| EndedCouncil { cluster: *cluster, term: term.without_number() })
     }
 
     /// Returns the council of this node if the node can end it: the node leads with a valid lease, is the only voter,
@@ -147,9 +155,14 @@ impl Council {
         // But the store may have been restored from a backup. Terms only suggest that: after a removal of the claim, a
         // later council may have lower ones. So no node leads beside a founder that may be real.
         let seems_old = origin(*cluster) != origin(ended.cluster) && ended.precedes(first_term);
-        let may_lead = self.role == Role::Leader || self.end_check_since().is_some();
-        let is_outdated = seems_old && (founder == NOBODY || !may_lead);
+        let is_outdated = seems_old && (founder == NOBODY || !self.may_lead_by_claim());
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
+    }
+
+    /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked in
+    /// an inquiry.
+    pub(crate) fn may_lead_by_claim(&self) -> bool {
+        self.role == Role::Leader || self.end_check_since().is_some()
     }
 
     /// The ended council that this node knows of. `None` while the node belongs to a council.

@@ -1,6 +1,6 @@
 //! How a council is founded: by one node alone, or by several nodes with the same list of founders.
 
-use super::relation::origin;
+use super::relation::{is_recovered, origin};
 use super::{
     Configuration, Constants, Council, Now, Record, Role, Rule, State, Term, Version, Voters,
 };
@@ -54,9 +54,7 @@ impl Council {
     /// recovery does not count.
     pub(super) fn is_at_first_version(&self) -> bool {
         let Record { cluster, state, .. } = self.record();
-        // The lower half of a cluster id is 0 until a forced recovery.
-        let is_recovered = *cluster as u32 != 0;
-        self.has_council() && !is_recovered && state.id.seq == 1
+        self.has_council() && !is_recovered(*cluster) && state.id.seq == 1
     }
 
     /// Notes that the node `id` belongs to another council. Such a node does not vote in this council.

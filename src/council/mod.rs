@@ -70,7 +70,7 @@ pub use local::PeerStatus;
 pub use message::{Ack, Append, Body, Message};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
 pub use record::Record;
-pub use relation::{LostCouncil, Relation, relation};
+pub use relation::{LostCouncil, Relation, is_recovered, relation};
 pub use replicated::{Constants, PROMISE_MS_MAX, Release, State};
 pub use request::{Answered, ChangeError, Changes, LeaderRequest, Outcome};
 #[cfg(test)]

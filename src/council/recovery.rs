@@ -5,7 +5,7 @@ use super::local::{
     usual_promise,
 };
 use super::promise::NO_TRUE_TIME;
-use super::relation::origin;
+use super::relation::{is_recovered, origin};
 use super::{
     Configuration, Constants, Council, LostCouncil, NOBODY, NoClaim, Now, PROMISE_MS_MAX, Record,
     Role, Rule, Term, Version,
@@ -108,7 +108,7 @@ impl Council {
         // The lower half of the cluster id is 0 until a recovery. `recover` sets `seq` to 0. The first version after
         // the recovery has `seq` 1.
         let has_no_version =
-            *cluster as u32 != 0 && state.id.seq == 0 && voters.eq([self.settings.me.id]);
+            is_recovered(*cluster) && state.id.seq == 0 && voters.eq([self.settings.me.id]);
         self.recovers_from.is_some() || has_no_version
     }
 
@@ -155,7 +155,7 @@ impl Council {
 
     /// Whether a forced recovery has made this council.
     fn is_recovered(&self) -> bool {
-        self.record.cluster as u32 != 0
+        is_recovered(self.record.cluster)
     }
 
     /// A council that has overtaken another one keeps its id, but has raised its longest promise.

@@ -39,6 +39,12 @@ pub(super) const fn origin(cluster: u64) -> u64 {
     cluster >> 32
 }
 
+/// Whether the council with this cluster id comes from a forced recovery. The lower half of the id is 0 until then.
+#[must_use]
+pub const fn is_recovered(cluster: u64) -> bool {
+    cluster as u32 != 0
+}
+
 /// How the council `other` is related to the council `own`. Each argument has the cluster id and the term of a council.
 /// Of the term, only the generation counts.
 #[must_use]

@@ -87,6 +87,16 @@ impl Term {
         Self(u64::from(self.generation()) << NUMBER_BITS | self.number().max(least.number()))
     }
 
+    /// The term before this one in its generation. A term with the number 0 stays as it is.
+    pub(crate) const fn previous(self) -> Self {
+        if self.number() == 0 { self } else { Self(self.0 - 1) }
+    }
+
+    /// The term before all other terms of this generation.
+    pub(super) const fn without_number(self) -> Self {
+        Self(self.0 - self.number())
+    }
+
     /// The greater generation of the two terms, with the greater number of the two.
     pub(super) fn greatest_parts(self, other: Self) -> Self {
         self.max(other).with_number_at_least(self.min(other))

@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Term};
+use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, Term};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -22,8 +22,9 @@ pub(super) struct EndNews {
     until: Instant,
     /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
     last_term: Term,
-    /// The leader of another council, which has to be told of `last_term`; [`Address::NONE`] = none.
-    next_leader: Address,
+    /// The nodes that have to be told of `last_term`: the leader of another council, and the member that has announced
+    /// it. This node may not reach the leader.
+    behind: Vec<Address, 2>,
     /// Until when clients may rely on a leader of an ended council, which need not be that of this node.
     leases_until: Instant,
     /// The nodes that still have to be told.
@@ -35,7 +36,7 @@ impl EndNews {
         ended: EndedCouncil::NONE,
         until: Instant::ZERO,
         last_term: Term::ZERO,
-        next_leader: Address::NONE,
+        behind: Vec::new(),
         leases_until: Instant::ZERO,
         to: Vec::new(),
     };
@@ -45,6 +46,30 @@ impl EndNews {
         let last_term = council.record().term;
         let ended = council.ended().filter(|ended| last_term > ended.term);
         ended.map_or(Self::NONE, |ended| Self { ended, last_term, ..Self::NONE })
+    }
+
+    /// The same for a node that has stored the next council before its restart. Its term may also be that of the leader
+    /// there, so it tells only a leader with a lower one.
+    pub(super) fn restore_predecessor(&mut self, council: &Council, ended: EndedCouncil) {
+        let Record { cluster, term, .. } = *council.record();
+        if self.ended.cluster == 0
+            && ![0, ended.cluster].contains(&cluster)
+            && !council.has_council()
+        {
+            (self.ended, self.last_term) = (ended, term.previous());
+        }
+    }
+
+    /// Another node has told this one of the last term of an `ended` council. This node passes each greater term on to
+    /// its `leader` once.
+    pub(super) fn pass_on(&mut self, ended: EndedCouncil, leader: Address) {
+        if ended.term > self.last_term {
+            self.last_term = ended.term;
+            self.behind = [leader].into_iter().collect();
+            if self.ended.cluster == 0 {
+                self.ended = ended;
+            }
+        }
     }
 
     /// This node forgets its `own` council, and tells these voters at once. `claimed` is the term in the claim.
@@ -75,7 +100,7 @@ impl EndNews {
         }
         let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
         if let Some(leader) = told.leader().filter(|_| is_behind && self.ended.cluster != 0) {
-            self.next_leader = leader;
+            self.behind = [leader].into_iter().chain((from != leader).then_some(from)).collect();
         }
     }
 
@@ -112,13 +137,13 @@ impl EndNews {
             self.leases_until.since(now).as_millis() as u32 + u32::from(self.has_leases(now));
         let own = protocols.own_address();
         self.to.retain(|to| *to != own);
-        let (to, term) = match self.to.pop() {
-            Some(to) => (to, self.ended.term),
-            None => (core::mem::replace(&mut self.next_leader, Address::NONE), self.last_term),
+        self.behind.retain(|to| *to != own);
+        let told = self.to.pop().map(|to| (to, self.ended.term));
+        let Some((to, term)) = told.or_else(|| Some((self.behind.pop()?, self.last_term))) else {
+            return false;
         };
         let ended = EndedCouncil { term, ..self.ended };
-        ![Address::NONE, own].contains(&to)
-            && protocols.swim.start_datagram(&to, out)
+        protocols.swim.start_datagram(&to, out)
             && leader::encode_ended(&ended, leases_ms.min(PROMISE_MS_MAX), &mut out.builder)
     }
 }

@@ -36,23 +36,12 @@ impl Ending {
     ) -> bool {
         match self {
             Self::No => false,
-            Self::IfLast => !knows_council(protocols, announcements) || may_be_last(protocols),
+            Self::IfLast => {
+                !knows_council(protocols, announcements) || protocols.council.is_only_voter()
+            }
             Self::Ended(_) => true,
         }
     }
-}
-
-/// Whether this node leads as the only voter, or will soon do so, and all other members have left or may be about to
-/// leave. The answer is `false` in these cases:
-///
-/// - A member has failed. It may still run where this node cannot reach it.
-/// - This node has seeds, but no other node has answered it since its start. It may be cut off from other members of
-///   its council, unless it has just founded that council.
-fn may_be_last<const N: usize>(protocols: &Protocols<N>) -> bool {
-    let Protocols { council, swim, .. } = protocols;
-    council.is_only_voter()
-        && swim.status().failed == 0
-        && (swim.has_heard_others() || swim.has_joined() || council.has_founded_alone())
 }
 
 impl<const N: usize> Node<N> {
@@ -82,19 +71,31 @@ impl<const N: usize> Node<N> {
     /// Returns the council of this node if the node can end it. There are three conditions:
     ///
     /// - The driver can give the founding claim back: see [`set_ends_council`](Self::set_ends_council).
-    /// - The node is about to leave, and all other members have left. A member that stays would not know of the end, so
-    ///   an operator could recover the ended council there, beside the next one.
+    /// - The node is about to leave, and all other members have left or failed. A member that stays would not know of the
+    ///   end, so an operator could recover the ended council there, beside the next one.
     /// - The node leads as the only voter, and has committed its newest version.
     #[must_use]
     pub fn last_of_council(&self, now: Instant) -> Option<EndedCouncil> {
         let Self { protocols, tasks, .. } = self;
         let is_leaving = matches!(tasks.shutdown, Shutdown::Leaving(_));
-        if !is_leaving || tasks.ending != Ending::IfLast || !may_be_last(protocols) {
+        if !is_leaving || tasks.ending != Ending::IfLast {
             return None;
         }
         let status = protocols.swim.status();
         let is_last = status.alive + status.suspect == 1;
         protocols.council.council_to_end(&protocols.clocks(now)).filter(|_| is_last)
+    }
+
+    /// Whether other members may run where this node cannot reach them: a member has failed, or this node has seeds, and
+    /// no node has answered it since its start. An operator may have recovered the council there by force. Then the
+    /// driver must not [end the council](Self::end_council), unless the founding claim shows that there has been no
+    /// recovery.
+    #[must_use]
+    pub fn may_be_cut_off(&self) -> bool {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let is_in_touch =
+            swim.has_heard_others() || swim.has_joined() || council.has_founded_alone();
+        swim.status().failed != 0 || !is_in_touch
     }
 
     /// Ends the council of the [last node](Self::last_of_council). The node stops leading, and forgets the council for
@@ -161,6 +162,12 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
+    /// greater fencing tokens there than its present council has. Then it tells the leader, which raises them.
+    pub fn restore_predecessor(&mut self, ended: EndedCouncil) {
+        self.end_news.restore_predecessor(&self.protocols.council, ended);
+    }
+
     /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the
     /// next one; 0 = the claim names none. If this node belongs to the ended council, it forgets that council, and can
     /// found the next one. The same holds if the node belongs to another council whose founder held the founding claim:
@@ -187,7 +194,9 @@ impl<const N: usize> Node<N> {
         let first_term = if self.first_term == Term::ZERO { term } else { self.first_term };
         let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
         // Terms rise from one council to the next, so the later end has the higher term.
-        let is_known = council.ended().is_some_and(|known| known.term >= ended.term);
+        let is_known = council.ended().is_some_and(|known| {
+            known == ended || !known.is_inferred() && known.term >= ended.term
+        });
         let lives_on = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor
             && announcements.known_leader(protocols, now).is_some()
             && council.end_check_since().is_none()
@@ -212,6 +221,11 @@ impl<const N: usize> Node<N> {
             // The members of that council join this one, so its fencing tokens have to be greater.
             let (clocks, last) = (self.protocols.clocks(now), Version { term: ended.term, seq: 0 });
             self.protocols.council.start_election_above(&clocks, last);
+            if let Some((leader, term)) = self.announcements.known_leader(&self.protocols, now)
+                && term <= ended.term
+            {
+                self.end_news.pass_on(ended, leader);
+            }
         }
         self.end_news.note_leases(now + Duration::from_millis(leases_ms.into()));
     }
@@ -233,21 +247,31 @@ impl<const N: usize> Node<N> {
         self.protocols.council.assume_longest_promise(&clocks);
     }
 
-    /// Call this when the founding claim names a `founder`, and does not end the council of this node. Returns `false`
-    /// if this council has its founder from another claim, which somebody has removed or overwritten with a backup.
-    /// Then `founder` may have founded another council. If this node has heard of that one, it forgets its own.
+    /// Call this when the founding claim names a `founder`, and does not end the council of this node. `has_named_own` =
+    /// the claim has once named the founder of this council.
+    ///
+    /// Returns `false` if this council has its founder from another claim, which somebody has removed or overwritten with
+    /// a backup. Then `founder` may have founded another council, and this node forgets its own in two cases:
+    ///
+    /// - It has heard of the other council.
+    /// - It is elected or [needs the claim](Self::end_check_since), and `has_named_own` is set. Without that, this may
+    ///   be a council of the first release, whose cluster id says nothing about its founder.
     ///
     /// The claim must not be older than this node's knowledge of its council.
-    pub fn handle_claimed_founder(&mut self, now: Instant, founder: u64) -> bool {
+    pub fn handle_claimed_founder(
+        &mut self,
+        now: Instant,
+        founder: u64,
+        has_named_own: bool,
+    ) -> bool {
         let Some(own) = self.protocols.council.council_of_other_founder(founder) else {
             return true;
         };
         let (cluster, term) = self.announcements.unrelated_term();
-        if self.other_council().is_some() && (EndedCouncil { cluster, term }).is_founded_by(founder)
-        {
-            // After its voters have restarted, this council may have the later term. But the other one has not ended.
-            let ended = EndedCouncil { term: own.term.min(term), ..own };
-            self.note_ended_council(now, ended, founder);
+        let is_heard = self.other_council().is_some()
+            && (EndedCouncil { cluster, term }).is_founded_by(founder);
+        if is_heard || has_named_own && self.protocols.council.may_lead_by_claim() {
+            self.note_ended_council(now, own, founder);
         }
         false
     }

@@ -15,6 +15,7 @@ use crate::wire;
 mod address_families;
 mod broken_links;
 mod distant_voters;
+mod ended_councils;
 mod failed_disks;
 mod founders;
 mod inquiries;

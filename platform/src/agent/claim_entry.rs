@@ -8,17 +8,20 @@
 //!
 //! `CLUSTER` and `TOKEN` describe the [`EndedCouncil`]: its cluster id, and its [`term`](EndedCouncil::term) as a
 //! fencing token. If somebody has removed `FOUNDER`, a later leader writes it again, but knows only the upper half of
-//! the id. The lower half is 0 then.
+//! the id. The lower half is 0 then. A council that comes from a forced recovery sets the lower half to 1.
 
 use core::fmt;
 
-use midge::council::{EndedCouncil, Term};
+use midge::council::{Council, EndedCouncil, Term, is_recovered};
 
 use crate::lines::next_word;
 use crate::text::parse_id;
 
 /// The program of `--bootstrap-cmd` prints this word after the entry if it can replace entries.
 const REPLACES: &str = "replaces";
+
+/// The lower half of `FOUNDER` after a forced recovery.
+const RECOVERED: u32 = 1;
 
 pub(super) const NO_ENTRY: Entry = Entry { founder: 0, ended: None };
 
@@ -28,6 +31,24 @@ pub(super) struct Entry {
     /// 0 = none.
     pub(super) founder: u64,
     pub(super) ended: Option<EndedCouncil>,
+}
+
+impl Entry {
+    /// The value of `founder` that a member of this council writes; `None` if no claim has founded the council.
+    pub(super) fn founder_of(council: &Council) -> Option<u64> {
+        let lower = if is_recovered(council.record().cluster) { RECOVERED } else { 0 };
+        council.claimant().map(|upper| upper | u64::from(lower))
+    }
+
+    /// Whether an operator has recovered the council of this founder by force.
+    pub(super) const fn is_recovered(&self) -> bool {
+        self.founder as u32 == RECOVERED
+    }
+
+    /// The founder without the mark of a recovery.
+    pub(super) const fn founder_id(&self) -> u64 {
+        if self.is_recovered() { self.founder - RECOVERED as u64 } else { self.founder }
+    }
 }
 
 impl fmt::Display for Entry {

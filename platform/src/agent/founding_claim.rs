@@ -1,15 +1,16 @@
 //! The founding claim: an entry in a store that all nodes share. It names the one node that may found the cluster. The
 //! agent reads and writes the entry through the program of `--bootstrap-cmd`. [`claim_entry`](super::claim_entry) has
-//! its format.
+//! its format, and [`known_claim`](super::known_claim) what an entry means for the council of this node.
 //!
 //! The last node of a cluster *gives the claim back*: it replaces its entry by `ended-CLUSTER-TOKEN`, so that other
 //! nodes can found the next cluster. The section "Ending" of `docs/council.md` has the steps.
 
 use log::Level;
-use midge::council::{Constants, EndedCouncil, Role};
+use midge::council::{Constants, Role};
 use midge::{Duration, Instant, Node};
 
 use super::claim_entry::{Answer, Entry, NO_ENTRY};
+use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
 /// A node that has known no leader for this long reads the claim, because its council may have ended.
@@ -94,8 +95,7 @@ enum Step {
 pub(super) struct FoundingClaim {
     /// Whether the agent has the option `--bootstrap-cmd`.
     pub(super) is_used: bool,
-    /// The entry, as far as this node knows.
-    pub(super) entry: Entry,
+    pub(super) known: KnownClaim,
     /// The result of the last run, until [`advance`](Self::advance) handles it.
     result: Option<RunResult>,
     step: Step,
@@ -118,38 +118,11 @@ pub(super) struct FoundingClaim {
     pub(super) joined_at: Instant,
     /// The last value of [`needs_confirmation`](Self::needs_confirmation).
     is_unconfirmed: bool,
-    standing: Standing,
-    /// The last council that this node knows to have ended.
-    pub(super) predecessor: Option<EndedCouncil>,
     /// This node has ended its council, and offers its new id for no claim.
     pub(super) has_ended: bool,
     /// The node had a version of a council when [`advance`](Self::advance) last ran.
     has_council: bool,
     doubts: Doubts,
-}
-
-/// How the entry fits the council of this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
-    /// Nothing shows that the entry is of another council.
-    Fitting,
-    /// The entry is from before this council, and names no founder that may still have a council.
-    Outdated,
-    /// The entry is outdated, and the program has not replaced it. One attempt is enough.
-    Unrepaired,
-    /// The entry names another founder. It may be from a backup, but that founder may also be a real one.
-    Foreign,
-}
-
-/// What a reading of the claim was for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Occasion {
-    /// The council of this node may have ended, or the node has none.
-    Doubt,
-    /// The program had to replace an outdated entry.
-    Repair,
-    /// The node only looks for an entry from a backup. Nothing suggests that its council has ended.
-    Precaution,
 }
 
 /// Why the council of this node may have ended. Then the node reads the claim.
@@ -166,7 +139,7 @@ impl FoundingClaim {
     pub(super) const fn new(is_used: bool) -> Self {
         Self {
             is_used,
-            entry: NO_ENTRY,
+            known: KnownClaim::NONE,
             result: None,
             step: Step::None,
             failures: 0,
@@ -178,8 +151,6 @@ impl FoundingClaim {
             read_at: Instant::ZERO,
             joined_at: Instant::ZERO,
             is_unconfirmed: false,
-            standing: Standing::Fitting,
-            predecessor: None,
             has_ended: false,
             has_council: false,
             doubts: Doubts { lacks_leader: false, hears_other: false },
@@ -197,10 +168,6 @@ impl FoundingClaim {
     /// Whether this node still has to read the claim, although no elected node waits for that.
     pub(super) const fn is_outstanding(&self) -> bool {
         (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
-    }
-
-    const fn is_outdated(&self) -> bool {
-        matches!(self.standing, Standing::Outdated | Standing::Unrepaired)
     }
 
     pub(super) const fn set_result(&mut self, result: RunResult) {
@@ -233,21 +200,16 @@ impl FoundingClaim {
             Step::Replace if !may_give_back(node) => Due::No,
             Step::Replace => {
                 let new_entry = Some(Entry { founder: 0, ended });
-                Due::Now(Run { kind: END, new_entry, replaces: self.entry })
+                Due::Now(Run { kind: END, new_entry, replaces: self.known.entry })
             }
             Step::None
                 if self.is_awaited
                     || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
             {
-                Due::Now(match node.council().claimant() {
-                    // Without a claim, a new node that reaches nobody would found a second cluster.
-                    Some(founder) => {
-                        let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
-                        let known = self.predecessor.filter(|ended| !ended.is_founded_by(founder));
-                        let ended =
-                            known.into_iter().chain(replaces.ended).max_by_key(|it| it.term);
-                        let new_entry = Some(Entry { founder, ended });
-                        Run { kind: RESTORE, new_entry, replaces }
+                // Without a claim, a new node that reaches nobody would found a second cluster.
+                Due::Now(match self.known.restoration(node.council()) {
+                    Some((entry, replaces)) => {
+                        Run { kind: RESTORE, new_entry: Some(entry), replaces }
                     }
                     None => Run::CHECK,
                 })
@@ -257,25 +219,18 @@ impl FoundingClaim {
             Step::None if needs_founder && !is_ready => Due::Soon,
             Step::None if needs_founder && !may_write => Due::Now(Run::CHECK),
             Step::None if needs_founder => {
-                let new_entry = Some(Entry { founder: node.status().own.id, ended });
+                let told = ended.filter(|ended| !ended.is_inferred());
+                let new_entry = Some(Entry { founder: node.status().own.id, ended: told });
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
-                let may_replace = !is_remembered && self.may_be_replaced(ended);
-                let replaces = if may_replace { self.entry } else { NO_ENTRY };
+                let may_replace = !is_remembered && self.known.may_be_replaced(ended);
+                let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
                 Due::Now(Run { kind: FOUND, new_entry, replaces })
             }
             Step::None if self.doubts != Doubts::default() => Due::Now(Run::CHECK),
             Step::None => Due::No,
             Step::End | Step::Done => Due::No,
         }
-    }
-
-    /// Whether a new founder may replace the entry. The entry must name the founder of the `ended` council, or no
-    /// founder.
-    fn may_be_replaced(&self, ended: Option<EndedCouncil>) -> bool {
-        let Entry { founder, .. } = self.entry;
-        ended.is_some_and(|ended| founder == 0 || ended.is_founded_by(founder))
-            && self.entry != NO_ENTRY
     }
 
     /// Handles the result of the last run, and takes the next [`Step`]. Returns whether the program has to run again at
@@ -292,7 +247,8 @@ impl FoundingClaim {
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
-        let (before, was_outdated) = ((self.step, self.entry), self.standing == Standing::Outdated);
+        let (before, was_outdated) =
+            ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
         let result = self.result.take();
         match &result {
             None => {}
@@ -305,7 +261,7 @@ impl FoundingClaim {
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
         self.log_end(node);
-        let begins_repair = self.standing == Standing::Outdated && !was_outdated;
+        let begins_repair = self.known.standing == Standing::Outdated && !was_outdated;
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
@@ -319,7 +275,7 @@ impl FoundingClaim {
             }
             // If the entry names this node, other nodes wait for its council. So this node founds the council first.
             (Step::None, _) if leaves && !self.may_name(node.status().own.id) => {
-                if self.names_founder_of_ended(node) {
+                if self.known.names_founder_of(node.council().ended()) {
                     self.step = Step::End;
                 } else {
                     if self.has_begun {
@@ -354,12 +310,13 @@ impl FoundingClaim {
             (Step::End, _) if node.ended_council(now).is_some() => self.step = Step::Replace,
             _ => {}
         }
-        let may_found = self.step == Step::None && self.may_be_replaced(node.council().ended());
+        let may_found =
+            self.step == Step::None && self.known.may_be_replaced(node.council().ended());
         has_new_doubts
             || begins_repair
             || begins_to_leave
             || before.0 != self.step && matches!(self.step, Step::Read | Step::Replace)
-            || before.1 != self.entry && may_found
+            || before.1 != self.known.entry && may_found
     }
 
     /// Whether this node has left without a successor. Only such a node logs why the claim remains. If another node
@@ -367,20 +324,14 @@ impl FoundingClaim {
     fn is_last_to_leave<const N: usize>(&self, node: &Node<N>) -> bool {
         let council = node.council();
         let has_ended = matches!(self.step, Step::End | Step::Replace);
-        let is_founder =
-            !node.knows_council() && (self.has_begun || self.entry.founder == node.status().own.id);
+        let is_founder = !node.knows_council()
+            && (self.has_begun || self.known.entry.founder == node.status().own.id);
         has_ended || is_founder || council.role() == Role::Leader || council.is_only_voter()
-    }
-
-    /// Whether this node has ended its council, and has restarted before it gave the claim back.
-    fn names_founder_of_ended<const N: usize>(&self, node: &Node<N>) -> bool {
-        let ended = node.council().ended();
-        ended.is_some_and(|ended| ended.is_founded_by(self.entry.founder))
     }
 
     /// Whether the entry names the node with this id, or may do so.
     fn may_name(&self, id: u64) -> bool {
-        self.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
+        self.known.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
     }
 
     /// Why the program has just run with this kind.
@@ -388,7 +339,7 @@ impl FoundingClaim {
         let has_doubts =
             self.read_at < council_since || self.is_unread || self.doubts != Doubts::default();
         match kind {
-            RESTORE if self.standing == Standing::Outdated => Occasion::Repair,
+            RESTORE if self.known.standing == Standing::Outdated => Occasion::Repair,
             RESTORE if !has_doubts => Occasion::Precaution,
             _ => Occasion::Doubt,
         }
@@ -403,26 +354,10 @@ impl FoundingClaim {
         council_since: Instant,
         occasion: Occasion,
     ) {
-        let has_changed = self.entry != entry;
-        self.set_entry(entry);
         // A program that started before this node learned of its council may have read an older claim.
-        let is_new = self.read_at >= council_since;
-        self.standing =
-            if is_new { self.apply_entry(now, node, occasion) } else { Standing::Fitting };
-        if self.is_outdated() && occasion == Occasion::Repair && !has_changed {
-            self.standing = Standing::Unrepaired;
-        }
-        let Entry { founder, ended } = entry;
-        let before_own = ended.filter(|_| node.council().has_claimant(founder));
-        self.predecessor = node.council().ended().or(before_own).or(self.predecessor);
-        if self.standing == Standing::Foreign && has_changed && ended.is_some() {
-            let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
-            say(
-                Level::Warn,
-                format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
-            );
-        }
-        let is_done = match self.standing {
+        let occasion = (self.read_at >= council_since).then_some(occasion);
+        self.known.handle_entry(now, node, entry, occasion);
+        let is_done = match self.known.standing {
             Standing::Fitting | Standing::Unrepaired => true,
             // Any new node could take this claim, so an elected node waits until it has replaced it.
             Standing::Outdated => false,
@@ -433,35 +368,6 @@ impl FoundingClaim {
         if is_done && node.end_check_since().is_some_and(|since| self.read_at >= since) {
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);
-        }
-    }
-
-    /// Tells the node of the entry, unless that is known to be from a backup. The node may forget its council.
-    fn apply_entry<const N: usize>(
-        &self,
-        now: Instant,
-        node: &mut Node<N>,
-        occasion: Occasion,
-    ) -> Standing {
-        let Entry { founder, ended } = self.entry;
-        let is_of_others = |node: &Node<N>, ended: EndedCouncil| {
-            node.council().claimant().is_some_and(|own| !ended.is_founded_by(own))
-        };
-        if self.predecessor.is_some_and(|it| it.is_founded_by(founder) && is_of_others(node, it)) {
-            Standing::Outdated
-        } else if occasion == Occasion::Precaution
-            && founder != 0
-            && !node.council().has_claimant(founder)
-        {
-            Standing::Foreign
-        } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
-            Standing::Fitting
-        } else if founder != 0 && !node.handle_claimed_founder(now, founder) {
-            Standing::Foreign
-        } else if founder == 0 && ended.is_some_and(|ended| is_of_others(node, ended)) {
-            Standing::Outdated
-        } else {
-            Standing::Fitting
         }
     }
 
@@ -513,7 +419,7 @@ impl FoundingClaim {
     ) -> bool {
         // An earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
         let is_unread = self.read_at < council_since;
-        let may_be_from_backup = match self.predecessor {
+        let may_be_from_backup = match self.known.predecessor {
             // A member that has joined after the store was restored does not know the last end. It could take the
             // founder of that council for a new one. So the voters repair the claim, ...
             Some(_) => {
@@ -522,9 +428,9 @@ impl FoundingClaim {
                     && now.since(self.read_at) >= JOIN_PAUSE
             }
             // ... and the member learns the last end from it.
-            None => self.standing == Standing::Foreign && self.entry.ended.is_some(),
+            None => self.known.standing == Standing::Foreign && self.known.entry.ended.is_some(),
         };
-        (is_unread || may_be_from_backup || self.standing == Standing::Outdated)
+        (is_unread || may_be_from_backup || self.known.standing == Standing::Outdated)
             && node.council().claimant().is_some()
             && node.leader(now, None).leader.is_some()
     }
@@ -535,13 +441,6 @@ impl FoundingClaim {
         let longest =
             LEADERLESS + Duration::from_millis(node.status().own.id % LEADERLESS_JITTER_MS);
         self.leaderless_since.is_some_and(|since| now.since(since) >= longest)
-    }
-
-    fn set_entry(&mut self, entry: Entry) {
-        if core::mem::replace(&mut self.entry, entry) != entry && entry != NO_ENTRY {
-            let shown = if entry.founder == 0 { entry } else { Entry { ended: None, ..entry } };
-            say(Level::Info, format_args!("bootstrap_claim={shown}"));
-        }
     }
 
     /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the
@@ -555,12 +454,19 @@ impl FoundingClaim {
         let has_failed = result.is_err();
         let read = result.unwrap_or_default();
         let founder = read.entry.founder;
+        // A recovered council marks the claim before it leads. But a backup may lack the mark.
+        let may_be_recovered = read.entry.is_recovered() || self.known.is_outdated();
         self.step = match node.last_of_council(now) {
             // Another node has joined, and takes over.
             None => Step::None,
             Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
+            Some(_) if may_be_recovered && node.may_be_cut_off() => {
+                log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                return self.finish(node);
+            }
             Some(council)
-                if read.can_replace && (council.is_founded_by(founder) || self.is_outdated()) =>
+                if read.can_replace
+                    && (council.is_founded_by(founder) || self.known.is_outdated()) =>
             {
                 self.has_ended = node.end_council(now);
                 Step::End

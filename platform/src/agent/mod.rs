@@ -34,6 +34,7 @@ mod join_command;
 mod join_file;
 mod joining;
 mod key_functions;
+mod known_claim;
 mod log_lines;
 mod memory;
 mod mini;

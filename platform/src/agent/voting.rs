@@ -95,8 +95,8 @@ impl Voting {
         file.start_helper = start_helper;
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
-        let ClaimNotes { predecessor, has_unused_id, .. } = file.notes();
-        voting.claim.predecessor = predecessor;
+        let ClaimNotes { predecessor, has_unused_id, has_named_own, .. } = file.notes();
+        voting.claim.known.predecessor = predecessor;
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
                         one. If there was no power cut, check the disk";
@@ -110,6 +110,7 @@ impl Voting {
             why = None;
         }
         if let Some(record) = &record {
+            voting.claim.known.named_founder = if has_named_own { record.cluster } else { 0 };
             let others = record.state.configuration.voters().filter(|v| v.id != record.node);
             others.for_each(|voter| add_seed(voter.address));
         }
@@ -315,7 +316,7 @@ impl Voting {
     pub(super) fn status<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> VotingStatus {
         let council_since = self.note_council(now, node);
         let Self { new_id, not_founding, constants, .. } = *self;
-        let founding_claim = self.claim.entry.founder;
+        let founding_claim = self.claim.known.entry.founder_id();
         let founding_awaits = match self.bootstrap {
             Bootstrap::Members if self.founders.is_empty() => {
                 "it is founded when all names in --bootstrap-members resolve; the log says which do not"
@@ -369,6 +370,9 @@ impl Voting {
         };
         // The node may have started, or started again, since the last call.
         node.restore_first_term(file.notes().first_term);
+        if let Some(ended) = file.notes().predecessor {
+            node.restore_predecessor(ended);
+        }
         let is_away = self.is_away;
         if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its
@@ -376,9 +380,13 @@ impl Voting {
             node.handle_persisted(now, 0);
         } else {
             file.set_former(now, former);
-            let FoundingClaim { predecessor, has_ended: has_unused_id, .. } = self.claim;
-            let first_term = node.first_term();
-            file.set_notes(now, ClaimNotes { first_term, predecessor, has_unused_id });
+            let notes = ClaimNotes {
+                first_term: node.first_term(),
+                predecessor: self.claim.known.predecessor,
+                has_unused_id: self.claim.has_ended,
+                has_named_own: self.claim.known.has_named_own(node.council()),
+            };
+            file.set_notes(now, notes);
         }
         let lacked_reserve = file.lacks_reserve;
         while let Some(written) =
@@ -506,7 +514,9 @@ impl Voting {
             Bootstrap::No => return,
             Bootstrap::Alone => node.found(now, constants),
             // Another node founds the council, or the founder is not known yet.
-            Bootstrap::FoundingClaim if self.claim.entry.founder != node.status().own.id => return,
+            Bootstrap::FoundingClaim if self.claim.known.entry.founder != node.status().own.id => {
+                return;
+            }
             Bootstrap::FoundingClaim => node.found_by_claim(now, constants),
             Bootstrap::Members => {
                 let Some(list) = self.find_founders(now, joining, founders, node) else { return };

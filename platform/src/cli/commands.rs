@@ -189,6 +189,11 @@ pub(super) static COMMANDS: [Command; 26] = [
                      only if it leads now; default: wait for ever"
                     ),
                 ),
+                Opt::new(
+                    "quiet",
+                    text!("print nothing if midge gives up because another node leads"),
+                )
+                .letter(b'q'),
                 START_DELAY,
             ]),
             ASK,
@@ -201,7 +206,7 @@ pub(super) static COMMANDS: [Command; 26] = [
              to stay in the foreground.\n\n\
              Exit status: that of CMD; 124: CMD has not run in the time of --wait; 125: midge failed, or ended CMD and \
              did not start it again; 126: CMD cannot be executed; 127: CMD does not exist.\n\n\
-             example: midge lead --wait 0 -- /usr/local/bin/nightly-report"
+             example: midge lead --wait 0 --quiet -- /usr/local/bin/nightly-report"
         ),
         run: lead::lead,
     },

@@ -6,6 +6,7 @@ use super::leased_command::{LeasedCommand, Purpose};
 use super::options::Options;
 
 pub(super) fn lead(options: &Options) -> Result<(), Failure> {
-    let command = LeasedCommand::new(options)?;
+    let mut command = LeasedCommand::new(options)?;
+    command.is_quiet = options.has("quiet");
     command.run(&mut Leadership::new(command.path), Purpose::Lead)
 }

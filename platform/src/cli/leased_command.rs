@@ -71,6 +71,8 @@ pub(super) struct LeasedCommand {
     pub(super) timeout: Option<Duration>,
     /// The value of `--start-delay`.
     delay: Option<Duration>,
+    /// midge prints nothing if it gives up because another node holds the lease.
+    pub(super) is_quiet: bool,
 }
 
 impl LeasedCommand {
@@ -90,7 +92,7 @@ impl LeasedCommand {
         }
         let (_, path) = connection::connect_to_agent(options)?;
         let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
-        Ok(Self { command, wrapper, path, timeout, delay })
+        Ok(Self { command, wrapper, path, timeout, delay, is_quiet: true })
     }
 
     /// Runs the command while this node holds the lease. If the command ends by itself, this process ends with the same
@@ -245,6 +247,9 @@ impl LeasedCommand {
             if answered && !reported && !trouble.is_empty() && is_lasting {
                 complain(format_args!("this node does not {purpose}: {trouble}"));
                 reported = true;
+            }
+            if timed_out && trouble.is_empty() && !has_held && !self.is_quiet {
+                complain(format_args!("this node does not {purpose}: another node does"));
             }
             if timed_out {
                 lease.release();

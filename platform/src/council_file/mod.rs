@@ -185,10 +185,11 @@ impl CouncilFile {
         self.notes
     }
 
-    /// Sets the notes for the next write. Only the predecessor can change without the record, and then gets a write of
-    /// its own. Call this only if the owner has written a record, or has one to write.
+    /// Sets the notes for the next write. Only what the node has read in the claim can change without the record, and
+    /// then gets a write of its own. Call this only if the owner has written a record, or has one to write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
-        if notes.predecessor != self.notes.predecessor {
+        let ClaimNotes { predecessor, has_named_own, .. } = self.notes;
+        if notes.predecessor != predecessor || notes.has_named_own && !has_named_own {
             self.copy_at = now;
         }
         self.notes = notes;

@@ -169,7 +169,12 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
     let mut slot = slot(&OWNER, 1, &largest());
     assert_eq!(ClaimNotes::decode(&slot), ClaimNotes::NONE);
     let predecessor = Some(midge::council::EndedCouncil { cluster: u64::MAX, term: term(7) });
-    let notes = ClaimNotes { first_term: largest().term, predecessor, has_unused_id: true };
+    let notes = ClaimNotes {
+        first_term: largest().term,
+        predecessor,
+        has_unused_id: true,
+        has_named_own: true,
+    };
     notes.encode(&mut slot);
     complete(&mut slot, 1, Some(OWNER.address));
     assert_eq!((ClaimNotes::decode(&slot), load_record(&[slot, slot])), (notes, Ok(largest())));

@@ -200,6 +200,12 @@ impl Council {
         self.restart_at(agents, &hosts);
     }
 
+    /// Like [`restart`](Self::restart) for the first `count` agents, but they get only each other as seeds.
+    pub(crate) fn restart_apart(&mut self, count: usize) {
+        let hosts: Vec<_> = self.agents[..count].iter().map(|it| it.addr().to_string()).collect();
+        self.restart_at(&Vec::from_iter(0..count), &hosts);
+    }
+
     /// Kills all agents, and starts them again at new addresses.
     pub(crate) fn move_all(&mut self) {
         let all: Vec<_> = (0..self.agents.len()).collect();

@@ -311,16 +311,22 @@ fn midge_lead_stops_waiting_after_the_given_time() {
     let council = Council::found(3, LONG_LEASE);
     let (leader, outputs) = eventually("the leader stays the same while the commands run", || {
         let leader = council.leader_after(0);
-        let run = |agent| lead(agent, &["--wait", "0", "--", "echo", "run"]).output().unwrap();
+        let run = |agent| {
+            let arguments = ["--quiet", "--wait", "0", "--", "echo", "run"];
+            [0, 1].map(|first| lead(agent, &arguments[first..]).output().unwrap())
+        };
         let outputs: Vec<_> = council.agents.iter().map(run).collect();
         let last = council.leader_after(0);
         if last.token == leader.token { Ok((leader.agent, outputs)) } else { Err(last.to_string()) }
     });
-    for (number, output) in outputs.iter().enumerate() {
-        let expected = if number == leader { (Some(0), "run\n") } else { (Some(124), "") };
-        assert_eq!((output.status.code(), stdout(output).as_str()), expected);
-        // If another node leads, midge prints nothing, because cron(8) mails all output of a job.
-        assert_eq!(stderr(output), "");
+    for (number, [quiet, plain]) in outputs.iter().enumerate() {
+        let refusal = (Some(124), "", "midge: this node does not lead: another node does\n");
+        let (status, printed, why) =
+            if number == leader { (Some(0), "run\n", "") } else { refusal };
+        for (output, why) in [(quiet, ""), (plain, why)] {
+            assert_eq!((output.status.code(), stdout(output).as_str()), (status, printed));
+            assert_eq!(stderr(output), why);
+        }
     }
 }
 

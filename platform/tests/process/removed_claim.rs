@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::electing::{Council, hosts, now_us};
-use crate::harness::{Agent, Options, eventually};
+use crate::harness::{Agent, Options, eventually, run};
 use crate::scaled_to_zero::{
     KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, wait_for_three_voters,
 };
@@ -34,13 +34,59 @@ fn nodes_that_return_after_their_claim_was_removed_join_the_next_cluster() {
     join_next_cluster(&council, &[0, 1, 2]);
 }
 
+/// As above, but the former voters do not reach the new nodes. Only the claim tells them of the next cluster.
+#[test]
+fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
+    for program in [REPLACING_COMMAND, &only_writing_an_id()] {
+        let store = Store::new(program);
+        let mut council = store.found();
+        let token = council.leader_after(0).token;
+        lose_all(&store, &mut council);
+        council.join(store.options(&hosts(1)));
+        let token = council.leader_after(token).token;
+        council.restart_apart(3);
+        for agent in &council.agents[..3] {
+            agent.wait_for_log(&["former_cluster=ended"]);
+        }
+        // The next cluster is lost, too. A command of the first release would refuse a claim of two words.
+        lose_all(&store, &mut council);
+        council.restart(&[0, 1, 2]);
+        council.leader_after(token);
+        assert_eq!(store.claim().len(), 16, "{}", store.claim());
+        council.check_claims();
+    }
+}
+
+/// A new node has made a claim, but has then heard of the cluster, and has joined it instead of founding one.
+#[test]
+fn node_that_joins_instead_of_founding_replaces_its_claim() {
+    let store =
+        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let mut council = store.found();
+    let own = format!("{}00000000", &store.claim()[..8]);
+    let seed = council.agents[0].addr().to_string();
+    fs::write(store.hanging_marker(), "").unwrap();
+    store.remove_claim();
+    council.join(store.options(&hosts(1)));
+    eventually("the new node has made a claim", || {
+        if store.claim().is_empty() { Err(council.agents[3].log()) } else { Ok(()) }
+    });
+    run(&council.agents[3], &["join", &seed]);
+    council.agents[3].wait_for_log(&["event=leader "]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    store.wait_for_claim(&own);
+}
+
+/// A command that never replaces a claim, and writes nothing without `MIDGE_EVENT_ID`.
+fn only_writing_an_id() -> String {
+    format!("[ -n \"$MIDGE_EVENT_ID\" ] || exec cat \"$0.claim\"\n{KEEPING_COMMAND}")
+}
+
 /// The nodes return before a new node has founded another cluster. So their cluster goes on, and needs a claim again:
 /// without one, a new node that reaches nobody would found a second cluster.
 #[test]
 fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
-    // Without `MIDGE_EVENT_ID`, a command must write nothing.
-    let keeping = format!("[ -n \"$MIDGE_EVENT_ID\" ] || exec cat \"$0.claim\"\n{KEEPING_COMMAND}");
-    for program in [REPLACING_COMMAND, &keeping] {
+    for program in [REPLACING_COMMAND, &only_writing_an_id()] {
         let store = Store::new(program);
         let mut council = store.found();
         let (token, claim) = (council.leader_after(0).token, store.claim());

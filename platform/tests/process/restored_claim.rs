@@ -31,7 +31,7 @@ fn restore_the_store(choose: fn(String, String) -> String) {
     store.put_claim(&backup);
     council.restart(&[0, 1, 2]);
     council.leader_after(token);
-    wait_for_claim(&store, &repaired);
+    store.wait_for_claim(&repaired);
     council.check_claims();
 }
 
@@ -125,7 +125,7 @@ fn node_reads_the_claim_after_its_restart() {
     council.agents[follower].crash();
     store.remove_claim();
     council.restart(&[follower]);
-    wait_for_claim(&store, &format!("{}00000000", &claim[..8]));
+    store.wait_for_claim(&format!("{}00000000", &claim[..8]));
 }
 
 /// The new node cannot tell the founder of the first cluster from that of a later one, so it could end the cluster.
@@ -145,14 +145,14 @@ fn voters_repair_the_claim_when_a_node_joins() {
     store.put_claim(&day);
     council.join(store.options(&hosts(1)));
     run(&council.agents[3], &["join", council.agents[0].addr()]);
-    wait_for_claim(&store, &repaired);
+    store.wait_for_claim(&repaired);
     // The new node has learned the last end, so it recognizes that founder when the others are gone.
     council.agents[3].wait_for_log(&[&format!("bootstrap_claim={}", &repaired[..16])]);
     leave_all(&mut council);
     council.agents[3].crash();
     store.put_claim(&day);
     council.restart(&[3]);
-    wait_for_claim(&store, &repaired);
+    store.wait_for_claim(&repaired);
     council.leader_after(token);
     council.check_claims();
 }
@@ -190,10 +190,4 @@ fn check_fails_on_nodes_that_wait_for_the_founder_of_the_next_cluster() {
         let check = midge(&["status", "--check", "--api", agent.api().to_str().unwrap()]);
         assert_eq!(check.status.code(), Some(3));
     }
-}
-
-fn wait_for_claim(store: &Store, claim: &str) {
-    eventually("the claim names the founder of this cluster again", || {
-        if store.claim() == claim { Ok(()) } else { Err(store.claim()) }
-    });
 }

@@ -52,7 +52,7 @@ fi"#;
     }
 
     /// This file exists when the command has begun to hang.
-    fn hanging_marker(&self) -> PathBuf {
+    pub(crate) fn hanging_marker(&self) -> PathBuf {
         self.directory.path("store.hangs")
     }
 
@@ -64,6 +64,12 @@ fi"#;
     /// and `FOUNDER ended-CLUSTER-TOKEN` when the next cluster has a founder.
     pub(crate) fn claim(&self) -> String {
         fs::read_to_string(self.directory.path("store.claim")).unwrap_or_default().trim().into()
+    }
+
+    pub(crate) fn wait_for_claim(&self, claim: &str) {
+        eventually("the claim names the founder of this cluster again", || {
+            if self.claim() == claim { Ok(()) } else { Err(self.claim()) }
+        });
     }
 
     pub(crate) fn put_claim(&self, claim: &str) {
@@ -352,7 +358,8 @@ fn last_node_killed_while_it_gives_the_claim_back_does_so_when_it_leaves_again()
 fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
     let store = Store::that_hangs_at_the_end();
     let mut council = store.found();
-    let (mut token, claim) = (council.leader_after(0).token, store.claim());
+    let mut token = council.leader_after(0).token;
+    let claim = format!("{}00000001", &store.claim()[..8]);
     // Agent 2 leaves later than agent 1, so it has the newer version of the council's state.
     leave(&mut council, &[1]);
     leave(&mut council, &[2]);
@@ -380,7 +387,6 @@ fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
     fs::remove_file(store.hanging_marker()).unwrap();
     council.restart(&[0]);
     leave(&mut council, &[0]);
-    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
     assert!(!store.hanging_marker().exists());
     council.restart(&[2]);
     council.leader_after(token);
@@ -451,22 +457,64 @@ fn last_node_says_that_it_keeps_the_claim_if_the_command_hangs() {
     assert_eq!(store.claim(), claim);
 }
 
-/// The leaving node cannot reach the other one. That node may still run, so the leaving node does not give the claim
-/// back.
+/// Starts two nodes, of which only the first one votes.
+fn voter_and_member(store: &Store) -> Council {
+    let mut options = store.options(&hosts(2));
+    let member = options.split_off(1);
+    let mut council = Council::start(options);
+    council.leader_after(0);
+    council.join(member);
+    council.agents[0].wait_for_state(council.agents[1].addr(), "alive");
+    council.agents[1].wait_for_log(&["event=leader "]);
+    council
+}
+
+/// The cloud has taken a machine away without a warning, and later the group is scaled to zero.
 #[test]
-fn node_that_may_be_cut_off_keeps_the_claim() {
+fn last_node_gives_the_claim_back_although_a_member_has_failed() {
     let store = Store::new(REPLACING_COMMAND);
-    let mut council = Council::start(store.options(&hosts(2)));
-    let leader = council.leader_after(0).agent;
-    let other = council.agents[1 - leader].addr().to_string();
-    council.agents[leader].wait_for_state(&other, "alive");
-    let claim = store.claim();
-    council.agents[1 - leader].signal(Signal::SIGSTOP);
-    council.agents[leader].wait_for_state(&other, "failed");
-    council.agents[leader].signal(Signal::SIGTERM);
-    assert_eq!(council.agents[leader].wait_for_end().code(), Some(0));
-    council.agents[leader].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
-    assert_eq!(store.claim(), claim);
+    let mut council = voter_and_member(&store);
+    let token = council.leader_after(0).token;
+    council.agents[1].crash();
+    council.agents[0].wait_for_state(council.agents[1].addr(), "failed");
+    leave(&mut council, &[0]);
+    council.join(store.options(&hosts(1)));
+    council.leader_after(token);
+    council.check_claims();
+}
+
+#[test]
+fn last_node_gives_the_claim_back_although_no_seed_has_answered_since_its_restart() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = Council::start(store.options(&hosts(2)).split_off(1));
+    let token = council.leader_after(0).token;
+    council.restart(&[0]);
+    council.leader_after(token);
+    leave(&mut council, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+}
+
+/// The only voter returns while it cannot reach the node on which an operator has recovered the cluster.
+#[test]
+fn node_that_may_be_cut_off_keeps_the_claim_of_a_recovered_cluster() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = voter_and_member(&store);
+    let token = council.leader_after(0).token;
+    let marked = format!("{}00000001", &store.claim()[..8]);
+    council.agents[0].crash();
+    council.wait_for_possible_recovery(1);
+    run(&council.agents[1], &["recover", "--force"]);
+    council.leader_after(token);
+    assert_eq!(store.claim(), marked);
+    council.agents[1].signal(Signal::SIGSTOP);
+    council.restart(&[0]);
+    eventually("the former voter leads", || {
+        let answer = council.agents[0].get("/v1/leader")?;
+        if answer["valid"] == "yes" { Ok(()) } else { Err(answer.to_string()) }
+    });
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
+    assert_eq!(store.claim(), marked);
 }
 
 /// A founder leaves right after its command has written the claim, while the command still runs, or after a restart.

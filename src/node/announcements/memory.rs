@@ -7,7 +7,7 @@ use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
     Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
-    is_of_other_claimant,
+    is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -308,9 +308,7 @@ impl Announcements {
         let Announcement { cluster, id, .. } = *announcement;
         let council = &protocols.council;
         let is_unrelated = council.relation_to(cluster, id.term) == Relation::Unrelated;
-        // The lower half of a cluster id is 0 until a forced recovery.
-        let is_recovered = cluster as u32 != 0;
-        if !is_unrelated || is_recovered || id.seq != 1 || !self.knows_leader(council) {
+        if !is_unrelated || is_recovered(cluster) || id.seq != 1 || !self.knows_leader(council) {
             return;
         }
         let clocks = protocols.clocks(now);

@@ -223,9 +223,10 @@ fn holder_of_a_new_claim_founds_a_council_although_a_voter_remembers_a_lost_one(
 
 /// The node that leaves cannot reach the other member. An operator may have recovered the council on that member.
 #[test]
-fn node_that_may_be_cut_off_ends_no_council() {
+fn last_node_tells_its_driver_that_it_may_be_cut_off() {
     let mut cluster = Cluster::founded(1);
     cluster.run(10_000);
+    assert!(!cluster.hosts[0].node.may_be_cut_off());
     cluster.hosts[1].cut = true;
     cluster.run(20_000);
     assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1].into()));
@@ -244,11 +245,10 @@ fn node_that_may_be_cut_off_ends_no_council() {
         let node = &mut cluster.hosts[0].node;
         node.set_ends_council(true);
         node.leave(now);
-        assert!(!node.end_council(now));
-        let ms = cluster.run_until("it has left", |cluster| {
-            assert_eq!(cluster.hosts[0].node.last_of_council(cluster.now), None);
-            cluster.hosts[0].node.has_left()
-        });
+        assert!(node.last_of_council(now).is_some() && node.may_be_cut_off());
+        // The driver keeps the founding claim.
+        node.set_ends_council(false);
+        let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
         assert!((30_000..31_000).contains(&ms), "it waits for the member to return: {ms} ms");
     }
 }
@@ -572,7 +572,7 @@ fn founder_that_ends_its_council_at_once_does_not_found_it_again() {
     assert!(!cluster.hosts[0].node.council().has_council());
 }
 
-/// The last node ends no council while a member has failed. So a member that leaves must not seem to have failed.
+/// The last node of a recovered council does not end it while a member has failed. So a member that leaves must not seem to have failed.
 #[test]
 fn member_that_is_paused_while_it_leaves_does_not_stay_failed() {
     for (others, pause_after_ms) in [(1, 0), (2, 0), (2, 150), (3, 150)] {

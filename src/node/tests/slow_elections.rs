@@ -269,3 +269,17 @@ fn deaf_candidate_whose_disk_hangs_does_not_keep_the_others_from_leading() {
     cluster.deaf.push(cluster.hosts[at].address.octets()[15]);
     cluster.assert_leader_within(WAITS_MS, |_, _| {});
 }
+
+/// The slow voter is still writing its vote for the leader that fails. Its second write stores the next vote, too.
+#[test]
+fn slow_voter_does_not_finish_its_writes_for_a_leader_that_has_failed() {
+    for write_ms in [7_000, 10_000] {
+        let mut cluster = Cluster::with_unequal_disks(1, 3, 0);
+        cluster.hosts[2].write_time = Duration::from_millis(write_ms);
+        cluster.transfer_to(1);
+        cluster.run_until("the transfer", |it| it.leader() == Some(1));
+        cluster.run(600);
+        cluster.remove(1);
+        cluster.assert_leader_within(3 * write_ms + WAITS_MS, |_, _| {});
+    }
+}

@@ -1,0 +1,162 @@
+//! What a node knows of the founding claim, and what an entry means for its council. The entry may say that the council
+//! has ended, or may be from a backup of the store. The section "Ending" of `docs/council.md` has the rules.
+
+use log::Level;
+use midge::council::{Council, EndedCouncil, is_recovered};
+use midge::{Instant, Node};
+
+use super::claim_entry::{Entry, NO_ENTRY};
+use crate::logger::say;
+
+pub(super) struct KnownClaim {
+    /// The entry that this node has read last.
+    pub(super) entry: Entry,
+    pub(super) standing: Standing,
+    /// The last council that this node knows to have ended.
+    pub(super) predecessor: Option<EndedCouncil>,
+    /// The founder of this node's council, if the claim has once named it. Otherwise, the last one that it has named.
+    pub(super) named_founder: u64,
+}
+
+/// How the entry fits the council of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// Nothing shows that the entry is of another council.
+    Fitting,
+    /// This council has to replace the entry: it names no founder that may have another council, or lacks the mark of
+    /// a forced recovery.
+    Outdated,
+    /// The entry is outdated, and the program has not replaced it. One attempt is enough.
+    Unrepaired,
+    /// The entry names another founder. It may be from a backup, but that founder may also be a real one.
+    Foreign,
+}
+
+/// What a reading of the claim was for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Occasion {
+    /// The council of this node may have ended, or the node has none.
+    Doubt,
+    /// The program had to replace an outdated entry.
+    Repair,
+    /// The node only looks for an entry from a backup. Nothing suggests that its council has ended.
+    Precaution,
+}
+
+impl KnownClaim {
+    pub(super) const NONE: Self =
+        Self { entry: NO_ENTRY, standing: Standing::Fitting, predecessor: None, named_founder: 0 };
+
+    pub(super) const fn is_outdated(&self) -> bool {
+        matches!(self.standing, Standing::Outdated | Standing::Unrepaired)
+    }
+
+    /// Whether the claim has once named the founder of this council.
+    pub(super) fn has_named_own(&self, council: &Council) -> bool {
+        council.has_claimant(self.named_founder)
+    }
+
+    /// Whether the entry is still that of the `ended` council. It is not if an operator has recovered that council by
+    /// force, without this node.
+    pub(super) fn names_founder_of(&self, ended: Option<EndedCouncil>) -> bool {
+        ended.is_some_and(|ended| {
+            ended.is_founded_by(self.entry.founder)
+                && (!self.entry.is_recovered() || is_recovered(ended.cluster))
+        })
+    }
+
+    /// Whether a new founder may replace the entry. The entry must name the founder of the `ended` council, or no
+    /// founder.
+    pub(super) fn may_be_replaced(&self, ended: Option<EndedCouncil>) -> bool {
+        let is_free = ended.is_some() && self.entry.founder == 0 && self.entry != NO_ENTRY;
+        is_free || self.names_founder_of(ended)
+    }
+
+    /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
+    /// replace. `None` if no claim has founded the council.
+    pub(super) fn restoration(&self, council: &Council) -> Option<(Entry, Entry)> {
+        let founder = Entry::founder_of(council)?;
+        let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
+        // Only a command that has ended a council is known to accept an entry of two words.
+        let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
+        let ended = known.into_iter().chain(replaces.ended).max_by_key(|it| it.term);
+        Some((Entry { founder, ended }, replaces))
+    }
+
+    /// Handles the `entry` that the program has read. The node may forget its council. Without an `occasion`, the entry
+    /// may be older than this council, and says nothing about it.
+    pub(super) fn handle_entry<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        entry: Entry,
+        occasion: Option<Occasion>,
+    ) {
+        let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
+        let Entry { founder, ended } = entry;
+        if has_changed && entry != NO_ENTRY {
+            let shown = if founder == 0 { entry } else { Entry { ended: None, ..entry } };
+            say(Level::Info, format_args!("bootstrap_claim={shown}"));
+        }
+        self.standing = occasion.map_or(Standing::Fitting, |it| self.apply_entry(now, node, it));
+        if self.is_outdated() && occasion == Some(Occasion::Repair) && !has_changed {
+            self.standing = Standing::Unrepaired;
+        }
+        let council = node.council();
+        if !self.has_named_own(council) {
+            self.named_founder = founder;
+        }
+        let before_own = ended.filter(|_| council.has_claimant(founder));
+        self.predecessor = council.ended().or(before_own).or(self.predecessor);
+        let may_end = ended.is_some() || self.has_named_own(council);
+        if self.standing == Standing::Foreign && has_changed && may_end {
+            let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
+            say(
+                Level::Warn,
+                format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
+            );
+        }
+    }
+
+    /// Tells the node of the entry, unless that is known to be from a backup.
+    fn apply_entry<const N: usize>(
+        &self,
+        now: Instant,
+        node: &mut Node<N>,
+        occasion: Occasion,
+    ) -> Standing {
+        let Entry { founder, ended } = self.entry;
+        let council = node.council();
+        let is_of_others = council.claimant().is_some() && !council.has_claimant(founder);
+        // A node that has made a claim may join another council instead of founding one.
+        let has_no_council = founder == council.me().id
+            || self.predecessor.is_some_and(|it| it.is_founded_by(founder));
+        let has_named_own = self.has_named_own(council);
+        if is_of_others && has_no_council {
+            Standing::Outdated
+        } else if occasion == Occasion::Precaution && founder != 0 && is_of_others {
+            Standing::Foreign
+        } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
+            Standing::Fitting
+        } else if founder != 0 && !node.handle_claimed_founder(now, founder, has_named_own) {
+            if node.council().ended().is_some() { Standing::Fitting } else { Standing::Foreign }
+        } else if self.is_before(node.council()) {
+            Standing::Outdated
+        } else {
+            Standing::Fitting
+        }
+    }
+
+    /// Whether the entry is from before the founding of this council, or from before its forced recovery.
+    fn is_before(&self, council: &Council) -> bool {
+        let Some(own) = council.claimant() else { return false };
+        match self.entry {
+            Entry { founder: 0, ended } => ended.is_some_and(|ended| !ended.is_founded_by(own)),
+            Entry { founder, .. } => {
+                council.has_claimant(founder)
+                    && is_recovered(council.record().cluster)
+                    && !self.entry.is_recovered()
+            }
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Voters read in the founding claim that their council has ended, and join the next one.
+
+use super::*;
+use crate::council::EndedCouncil;
+
+impl Cluster {
+    /// Three voters with this lease, whose founder has held the founding claim.
+    fn founded_with_the_claim(lease_ms: u32) -> Self {
+        let mut cluster =
+            Self { id: Some(crate::node_id(0x1234_5678_9abc_def0, false)), ..Self::new() };
+        cluster.start(1, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
+        cluster.id = None;
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(60_000);
+        assert!(cluster.hosts[0].node.council().claimant().is_some());
+        cluster
+    }
+
+    /// The driver of this host reads a claim that names this ended council and this founder, without being asked to.
+    fn read_end_of(&mut self, at: usize, cluster: u64, founder: u64) -> bool {
+        let node = &mut self.hosts[at].node;
+        let term = node.council().record().term;
+        node.note_ended_council(self.now, EndedCouncil { cluster, term }, founder)
+    }
+
+    /// Hosts 1 to 3 read that their council has ended. Host 9, behind walls, leads the next one. Also returns the last
+    /// token of the ended council.
+    fn ended_beside_a_council_of_lower_tokens() -> (Self, u64) {
+        let mut cluster = Self::founded_with_the_claim(1_000);
+        for to in [1, 2, 1, 2] {
+            cluster.transfer_to(to);
+            cluster.run(3_000);
+        }
+        let token = cluster.token(cluster.leader().unwrap());
+        cluster.walls = (1..=3).map(|host| [host, 9]).collect();
+        let next = cluster.start(9, None);
+        cluster.found_at_once(next);
+        cluster.run(10_000);
+        assert!(cluster.token(next) < token);
+        let ended = EndedCouncil { cluster: cluster.cluster_id(), term: Term::ZERO };
+        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 7));
+        (cluster, token)
+    }
+
+    fn join(&mut self, host: u8, seed: u8) {
+        let at = self.position(host);
+        self.hosts[at].node.join(self.now, address(seed)).unwrap();
+    }
+
+    fn cluster_id(&self) -> u64 {
+        self.hosts[0].node.council().record().cluster
+    }
+}
+
+/// The leader may have begun without the claim. All nodes that knew this may have restarted since then.
+#[test]
+fn claim_that_names_the_council_ends_it_although_it_has_a_leader() {
+    for reader in 0..3 {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        assert!(cluster.read_end_of(reader, cluster.cluster_id(), 0));
+        cluster.run(100);
+        assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+    }
+}
+
+/// The end in the claim is just below the first term of the council, so the claim may be from a backup.
+#[test]
+fn claim_that_seems_old_ends_a_council_only_if_a_node_could_lead_beside_its_founder() {
+    for (has_founder, is_leader, has_inquiry, ends) in [
+        (false, true, false, false),
+        (false, false, true, false),
+        (true, false, false, false),
+        (true, true, false, true),
+        (true, false, true, true),
+    ] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
+        let term = Term::from_token(cluster.hosts[0].node.first_term().token() - 1).unwrap();
+        let mut at = usize::from(!is_leader);
+        if has_inquiry {
+            (1..=3).for_each(|host| cluster.restart_host(host));
+            cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+            cluster.run(30_000);
+            at = (cluster.leader().unwrap() + 1) % 3;
+        }
+        let (ended, founder) =
+            (EndedCouncil { cluster: other, term }, founder * u64::from(has_founder));
+        assert_eq!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, founder), ends);
+        cluster.run(1_000);
+        assert_eq!(cluster.leader().is_none(), ends, "{has_founder} {is_leader} {has_inquiry}");
+    }
+}
+
+/// The voters have returned after two councils, and have elected a leader in a later term than the last of these.
+#[test]
+fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
+    let ended =
+        EndedCouncil { cluster: other, term: cluster.hosts[0].node.council().record().term.next() };
+    for _ in 0..2 {
+        let leader = cluster.leader().unwrap();
+        cluster.hosts[leader].cut = true;
+        cluster.run(4_000);
+        cluster.hosts[leader].cut = false;
+        cluster.run(4_000);
+    }
+    assert!(cluster.hosts[0].node.council().record().state.id.term > ended.term);
+    assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, founder));
+    cluster.run(100);
+    assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
+}
+
+/// The voters of the ended council have returned, and have had a greater token than the next council.
+#[test]
+fn next_council_rises_above_the_tokens_of_one_that_joins_it() {
+    for (apart_ms, restarts) in [(0, false), (70_000, false), (1_000, true)] {
+        let (mut cluster, token) = Cluster::ended_beside_a_council_of_lower_tokens();
+        cluster.run(apart_ms);
+        if restarts {
+            (1..=3).for_each(|host| cluster.restart_host(host));
+        }
+        cluster.walls.clear();
+        cluster.join(9, 1);
+        cluster.run(30_000);
+        assert!(cluster.token(cluster.leader().unwrap()) > token, "{apart_ms} ms apart");
+    }
+}
+
+impl Cluster {
+    /// Hosts 1 to 3 join the next council through a follower, and never reach its leader. With three voters, the leader
+    /// asks no other node to vote, and so does not learn their term by itself.
+    fn prepare_to_join_a_follower() -> (Self, u64) {
+        let (mut cluster, token) = Self::ended_beside_a_council_of_lower_tokens();
+        for voter in [7, 8] {
+            cluster.start(voter, None);
+            cluster.walls.extend((1..=3).map(|host| [host, voter]));
+            cluster.join(voter, 9);
+        }
+        cluster.run(15_000);
+        cluster.walls.retain(|wall| wall[1] == 9);
+        (cluster, token)
+    }
+}
+
+#[test]
+fn follower_tells_its_leader_of_the_greater_tokens() {
+    let (mut cluster, token) = Cluster::prepare_to_join_a_follower();
+    (1..=3).for_each(|host| cluster.join(host, 8));
+    cluster.run(5_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > token);
+}
+
+/// The nodes store the next council at once. Otherwise they could found a second one after a restart.
+#[test]
+fn nodes_tell_of_their_greater_tokens_after_they_have_stored_the_next_council() {
+    let (mut cluster, token) = Cluster::prepare_to_join_a_follower();
+    let ended = cluster.hosts[0].node.council().ended().unwrap();
+    let leader = cluster.position(9);
+    let next = cluster.hosts[leader].node.council().record().cluster;
+    // Only one follower hears the news, and restarts before it reaches the leader.
+    cluster.walls.extend([[8, 9], [1, 7], [2, 7], [3, 7], [7, 8]]);
+    (1..=3).for_each(|host| cluster.join(host, 8));
+    cluster.run(400);
+    for host in 1..=3 {
+        assert_eq!(cluster.hosts[cluster.position(host)].disk.as_ref().unwrap().cluster, next);
+    }
+    [1, 2, 3, 8].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.walls.retain(|wall| wall[0] <= 3);
+    for host in 1..=3 {
+        let at = cluster.position(host);
+        cluster.hosts[at].node.restore_predecessor(ended);
+        cluster.join(host, 8);
+    }
+    cluster.join(8, 9);
+    cluster.run(30_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > token);
+}
+
+/// An ordinary member of the next council has the term of its leader.
+#[test]
+fn member_that_knows_a_predecessor_causes_no_election() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(4, None);
+    cluster.run(10_000);
+    let token = cluster.token(cluster.leader().unwrap());
+    cluster.restart_host(4);
+    let at = cluster.position(4);
+    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::ZERO.next() };
+    cluster.hosts[at].node.restore_predecessor(ended);
+    cluster.join(4, 1);
+    cluster.run(30_000);
+    assert_eq!(cluster.token(cluster.leader().unwrap()), token);
+}
+
+/// Somebody has removed the claim, and the next founder knows nothing of this council.
+#[test]
+fn claim_of_another_founder_ends_a_council_whose_founder_it_has_once_named() {
+    const FOUNDER: u64 = 1 << 63 | 7 << 32 | 9;
+    for has_named_own in [false, true] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let (leader, now) = (cluster.leader().unwrap(), cluster.now);
+        let follower = &mut cluster.hosts[(leader + 1) % 3].node;
+        assert!(!follower.handle_claimed_founder(now, FOUNDER, has_named_own));
+        assert!(follower.council().has_council());
+        assert!(!cluster.hosts[leader].node.handle_claimed_founder(now, FOUNDER, has_named_own));
+        cluster.run(100);
+        for host in &cluster.hosts {
+            let is_inferred = host.node.council().ended().map(|ended| ended.is_inferred());
+            assert_eq!(is_inferred, has_named_own.then_some(true));
+        }
+    }
+}
+
+/// The state directory is from a snapshot that was made before the node founded a council.
+#[test]
+fn node_takes_a_new_id_before_it_founds_after_an_end() {
+    let id = crate::node_id(0x1234_5678_9abc_def0, false);
+    for (founder, keeps_id) in [(0, false), (id, true)] {
+        let mut cluster = Cluster { id: Some(id), ..Cluster::new() };
+        let at = cluster.start(1, None);
+        let node = &mut cluster.hosts[at].node;
+        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::ZERO.next() };
+        assert!(node.note_ended_council(cluster.now, ended, founder));
+        assert_eq!(node.status().own.id == id, keeps_id);
+    }
+}
+
+#[test]
+fn no_member_founds_the_next_council_while_a_client_may_rely_on_the_last_leader() {
+    let mut cluster = Cluster::founded_with_the_claim(10_000);
+    let id = cluster.cluster_id();
+    assert!(cluster.read_end_of(1, id, 0));
+    cluster.run(1_000);
+    let newcomer = cluster.start(4, None);
+    cluster.hosts[newcomer].node.join(cluster.now, address(2)).unwrap();
+    cluster.run(1_000);
+    let ended = cluster.hosts[1].node.council().ended().unwrap();
+    assert!(cluster.hosts[newcomer].node.note_ended_council(cluster.now, ended, 0));
+    let may_found =
+        |it: &Cluster| it.hosts.iter().any(|host| host.node.ended_council(it.now).is_some());
+    let ms = cluster.run_until("a node may found the next council", may_found);
+    // The longest promise is 15 s.
+    assert!((12_900..14_000).contains(&ms), "{ms} ms");
+}
