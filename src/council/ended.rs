@@ -77,12 +77,18 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
 
 impl Council {
     /// The council of this node, if its founder held the founding claim, but was not this `founder`. Then somebody has
-    /// removed the claim, and `founder` has made a new one, or the store was restored from a backup.
-    pub(crate) fn council_of_other_founder(&self, founder: u64) -> Option<EndedCouncil> {
+    /// removed the claim, and `founder` has made a new one, or the store was restored from a backup. `has_changed` = the
+    /// claim has named another founder while this node knew its council.
+    pub(crate) fn council_of_other_founder(
+        &self,
+        founder: u64,
+        has_changed: bool,
+    ) -> Option<EndedCouncil> {
         let Record { cluster, term, state, .. } = self.record.get();
         // In a council of the first release, the bit is random. So a founder that still votes is that of the council.
-        let is_other =
-            is_of_other_claimant(*cluster, founder) && !state.configuration.contains(founder);
+        let is_other = (is_of_other_claimant(*cluster, founder)
+            || has_changed && *cluster != 0 && !self.has_claimant(founder))
+            && !state.configuration.contains(founder);
         is_other.then(|| EndedCouncil { cluster: *cluster, term: term.without_number() })
     }
 
@@ -106,15 +112,15 @@ impl Council {
         voters.eq([self.settings.me.id])
     }
 
-    /// The founder's id, as an elected node writes it when the founding claim is missing: the upper half, and zeros.
-    /// `None` if the founder did not hold the claim.
+    /// The founder's id, as an elected node writes it when the founding claim is missing: the upper half of the cluster
+    /// id, and zeros. `None` if this node knows no council.
     #[must_use]
     pub fn claimant(&self) -> Option<u64> {
         let Record { cluster, .. } = *self.record.get();
-        (cluster & OF_CLAIMANT != 0).then(|| cluster_of_claimant(cluster))
+        (cluster != 0).then(|| cluster_of_claimant(cluster))
     }
 
-    /// Whether the node with this id founded the council of this node, or its predecessor, and held the founding claim.
+    /// Whether a founding claim with this id is that of this node's council, or of its predecessor.
     #[must_use]
     pub fn has_claimant(&self, claimant: u64) -> bool {
         self.claimant() == Some(cluster_of_claimant(claimant))

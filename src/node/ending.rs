@@ -247,14 +247,14 @@ impl<const N: usize> Node<N> {
         self.protocols.council.assume_longest_promise(&clocks);
     }
 
-    /// Call this when the founding claim names a `founder`, and does not end the council of this node. `has_named_own` =
-    /// the claim has once named the founder of this council.
+    /// Call this when the founding claim names a `founder`, and does not end the council of this node. `has_changed` =
+    /// the first claim that this node has read for its council named another founder.
     ///
     /// Returns `false` if this council has its founder from another claim, which somebody has removed or overwritten with
     /// a backup. Then `founder` may have founded another council, and this node forgets its own in two cases:
     ///
     /// - It has heard of the other council.
-    /// - It is elected or [needs the claim](Self::end_check_since), and `has_named_own` is set. Without that, this may
+    /// - It is elected or [needs the claim](Self::end_check_since), and `has_changed` is set. Without that, this may
     ///   be a council of the first release, whose cluster id says nothing about its founder.
     ///
     /// The claim must not be older than this node's knowledge of its council.
@@ -262,15 +262,16 @@ impl<const N: usize> Node<N> {
         &mut self,
         now: Instant,
         founder: u64,
-        has_named_own: bool,
+        has_changed: bool,
     ) -> bool {
-        let Some(own) = self.protocols.council.council_of_other_founder(founder) else {
+        let Some(own) = self.protocols.council.council_of_other_founder(founder, has_changed)
+        else {
             return true;
         };
         let (cluster, term) = self.announcements.unrelated_term();
         let is_heard = self.other_council().is_some()
             && (EndedCouncil { cluster, term }).is_founded_by(founder);
-        if is_heard || has_named_own && self.protocols.council.may_lead_by_claim() {
+        if is_heard || has_changed && self.protocols.council.may_lead_by_claim() {
             self.note_ended_council(now, own, founder);
         }
         false

@@ -34,7 +34,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// The value of `founder` that a member of this council writes; `None` if no claim has founded the council.
+    /// The value of `founder` that a member of this council writes; `None` if the node knows no council.
     pub(super) fn founder_of(council: &Council) -> Option<u64> {
         let lower = if is_recovered(council.record().cluster) { RECOVERED } else { 0 };
         council.claimant().map(|upper| upper | u64::from(lower))

@@ -14,8 +14,10 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
-    /// The founder of this node's council, if the claim has once named it. Otherwise, the last one that it has named.
-    pub(super) named_founder: u64,
+    /// The founder in the first claim that this node has read for a council.
+    first_founder: u64,
+    /// The cluster id of that council, or the id of its founder.
+    first_read_for: u64,
 }
 
 /// How the entry fits the council of this node.
@@ -44,16 +46,31 @@ pub(super) enum Occasion {
 }
 
 impl KnownClaim {
-    pub(super) const NONE: Self =
-        Self { entry: NO_ENTRY, standing: Standing::Fitting, predecessor: None, named_founder: 0 };
+    pub(super) const NONE: Self = Self {
+        entry: NO_ENTRY,
+        standing: Standing::Fitting,
+        predecessor: None,
+        first_founder: 0,
+        first_read_for: 0,
+    };
 
     pub(super) const fn is_outdated(&self) -> bool {
         matches!(self.standing, Standing::Outdated | Standing::Unrepaired)
     }
 
-    /// Whether the claim has once named the founder of this council.
-    pub(super) fn has_named_own(&self, council: &Council) -> bool {
-        council.has_claimant(self.named_founder)
+    /// The founder in the first claim that this node has read for this council; 0 = none. If the first release has
+    /// founded the council, nothing else tells which claim belongs to it.
+    pub(super) fn first_founder(&self, council: &Council) -> u64 {
+        if council.has_claimant(self.first_read_for) { self.first_founder } else { 0 }
+    }
+
+    pub(super) const fn restore_first_founder(&mut self, cluster: u64, founder: u64) {
+        (self.first_read_for, self.first_founder) = (cluster, founder);
+    }
+
+    /// Whether the entry names another founder than the first one that this node has read for this council.
+    fn has_other_founder(&self, council: &Council) -> bool {
+        ![0, self.entry.founder].contains(&self.first_founder(council))
     }
 
     /// Whether the entry is still that of the `ended` council. It is not if an operator has recovered that council by
@@ -73,7 +90,7 @@ impl KnownClaim {
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
-    /// replace. `None` if no claim has founded the council.
+    /// replace. `None` if the node knows no council.
     pub(super) fn restoration(&self, council: &Council) -> Option<(Entry, Entry)> {
         let founder = Entry::founder_of(council)?;
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
@@ -103,12 +120,13 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
-        if !self.has_named_own(council) {
-            self.named_founder = founder;
+        if self.first_founder(council) == 0 {
+            let own = council.claimant().filter(|_| occasion.is_some());
+            self.restore_first_founder(own.unwrap_or(founder), founder);
         }
         let before_own = ended.filter(|_| council.has_claimant(founder));
         self.predecessor = council.ended().or(before_own).or(self.predecessor);
-        let may_end = ended.is_some() || self.has_named_own(council);
+        let may_end = ended.is_some() || self.has_other_founder(council);
         if self.standing == Standing::Foreign && has_changed && may_end {
             let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
             say(
@@ -131,14 +149,14 @@ impl KnownClaim {
         // A node that has made a claim may join another council instead of founding one.
         let has_no_council = founder == council.me().id
             || self.predecessor.is_some_and(|it| it.is_founded_by(founder));
-        let has_named_own = self.has_named_own(council);
+        let has_changed = self.has_other_founder(council);
         if is_of_others && has_no_council {
             Standing::Outdated
         } else if occasion == Occasion::Precaution && founder != 0 && is_of_others {
             Standing::Foreign
         } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
             Standing::Fitting
-        } else if founder != 0 && !node.handle_claimed_founder(now, founder, has_named_own) {
+        } else if founder != 0 && !node.handle_claimed_founder(now, founder, has_changed) {
             if node.council().ended().is_some() { Standing::Fitting } else { Standing::Foreign }
         } else if self.is_before(node.council()) {
             Standing::Outdated

@@ -95,7 +95,7 @@ impl Voting {
         file.start_helper = start_helper;
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
-        let ClaimNotes { predecessor, has_unused_id, has_named_own, .. } = file.notes();
+        let ClaimNotes { predecessor, has_unused_id, first_founder, .. } = file.notes();
         voting.claim.known.predecessor = predecessor;
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
@@ -110,7 +110,7 @@ impl Voting {
             why = None;
         }
         if let Some(record) = &record {
-            voting.claim.known.named_founder = if has_named_own { record.cluster } else { 0 };
+            voting.claim.known.restore_first_founder(record.cluster, first_founder);
             let others = record.state.configuration.voters().filter(|v| v.id != record.node);
             others.for_each(|voter| add_seed(voter.address));
         }
@@ -384,7 +384,7 @@ impl Voting {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
                 has_unused_id: self.claim.has_ended,
-                has_named_own: self.claim.known.has_named_own(node.council()),
+                first_founder: self.claim.known.first_founder(node.council()),
             };
             file.set_notes(now, notes);
         }

@@ -173,7 +173,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         first_term: largest().term,
         predecessor,
         has_unused_id: true,
-        has_named_own: true,
+        first_founder: u64::MAX,
     };
     notes.encode(&mut slot);
     complete(&mut slot, 1, Some(OWNER.address));

@@ -200,6 +200,14 @@ impl Council {
         self.restart_at(agents, &hosts);
     }
 
+    /// Restarts all agents with the program of this build.
+    pub(crate) fn upgrade(&mut self) {
+        self.options.iter_mut().for_each(|options| options.program = crate::harness::binary());
+        self.restart_apart(self.agents.len());
+        // The last release logs its claims with another clock.
+        self.before.iter_mut().for_each(String::clear);
+    }
+
     /// Like [`restart`](Self::restart) for the first `count` agents, but they get only each other as seeds.
     pub(crate) fn restart_apart(&mut self, count: usize) {
         let hosts: Vec<_> = self.agents[..count].iter().map(|it| it.addr().to_string()).collect();

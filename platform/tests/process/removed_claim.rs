@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::electing::{Council, hosts, now_us};
-use crate::harness::{Agent, Options, eventually, run};
+use crate::harness::{Agent, Options, eventually, released, run};
 use crate::scaled_to_zero::{
     KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, wait_for_three_voters,
 };
@@ -55,6 +55,25 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
         assert_eq!(store.claim().len(), 16, "{}", store.claim());
         council.check_claims();
     }
+}
+
+/// The cluster id says nothing about the founder here, so the nodes have to remember the claim.
+#[test]
+fn upgraded_nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
+    let store = Store::new(&only_writing_an_id());
+    let mut options = store.options(&hosts(3));
+    options.iter_mut().for_each(|options| options.program = released().into());
+    let mut council = Council::start(options);
+    council.wait_for_voters(3);
+    council.upgrade();
+    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
+    let token = council.leader_after(0).token;
+    lose_all(&store, &mut council);
+    council.join(store.options(&hosts(1)));
+    council.leader_after(token);
+    council.restart_apart(3);
+    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    join_next_cluster(&council, &[0, 1, 2]);
 }
 
 /// A new node has made a claim, but has then heard of the cluster, and has joined it instead of founding one.

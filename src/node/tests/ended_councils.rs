@@ -13,7 +13,7 @@ impl Cluster {
         cluster.id = None;
         (2..=3).for_each(|host| _ = cluster.start(host, None));
         cluster.run(60_000);
-        assert!(cluster.hosts[0].node.council().claimant().is_some());
+        assert_ne!(cluster.cluster_id() & crate::council::OF_CLAIMANT, 0);
         cluster
     }
 
@@ -196,19 +196,19 @@ fn member_that_knows_a_predecessor_causes_no_election() {
 
 /// Somebody has removed the claim, and the next founder knows nothing of this council.
 #[test]
-fn claim_of_another_founder_ends_a_council_whose_founder_it_has_once_named() {
+fn claim_of_another_founder_ends_a_council_if_it_has_changed() {
     const FOUNDER: u64 = 1 << 63 | 7 << 32 | 9;
-    for has_named_own in [false, true] {
+    for has_changed in [false, true] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
         let (leader, now) = (cluster.leader().unwrap(), cluster.now);
         let follower = &mut cluster.hosts[(leader + 1) % 3].node;
-        assert!(!follower.handle_claimed_founder(now, FOUNDER, has_named_own));
+        assert!(!follower.handle_claimed_founder(now, FOUNDER, has_changed));
         assert!(follower.council().has_council());
-        assert!(!cluster.hosts[leader].node.handle_claimed_founder(now, FOUNDER, has_named_own));
+        assert!(!cluster.hosts[leader].node.handle_claimed_founder(now, FOUNDER, has_changed));
         cluster.run(100);
         for host in &cluster.hosts {
             let is_inferred = host.node.council().ended().map(|ended| ended.is_inferred());
-            assert_eq!(is_inferred, has_named_own.then_some(true));
+            assert_eq!(is_inferred, has_changed.then_some(true));
         }
     }
 }

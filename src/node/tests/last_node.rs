@@ -154,13 +154,11 @@ fn last_node_leaves_within_30_s_if_its_driver_does_not_end_the_council() {
 
 #[test]
 fn member_knows_the_first_half_of_the_id_that_the_founding_claim_named() {
-    for (mut cluster, claimant) in
-        [(Cluster::founded_by_claimant(), Some(0x9234_5678_0000_0000)), (Cluster::founded(0), None)]
-    {
-        let member = cluster.start(2, None);
-        cluster.run(10_000);
-        assert_eq!(cluster.hosts[member].node.council().claimant(), claimant);
-    }
+    let mut cluster = Cluster::founded_by_claimant();
+    let member = cluster.start(2, None);
+    assert_eq!(cluster.hosts[member].node.council().claimant(), None);
+    cluster.run(10_000);
+    assert_eq!(cluster.hosts[member].node.council().claimant(), Some(0x9234_5678_0000_0000));
 }
 
 /// The founding claim may name a node that is about to leave. Then the node founds the council first, because other
