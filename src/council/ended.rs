@@ -5,7 +5,7 @@
 //!
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
-use super::relation::origin;
+use super::relation::{is_recovered, origin};
 use super::{
     Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term, relation,
 };
@@ -62,6 +62,10 @@ impl EndedCouncil {
 /// This bit is set in the cluster id of a council if its founder held the founding claim. It comes from the node id of
 /// the founder: all nodes that may hold the claim have this bit in their ids.
 pub(crate) const OF_CLAIMANT: u64 = 1 << 63;
+
+/// After a forced recovery, these bits are set in the founder's id in the founding claim. The 16 bits below them are the
+/// generation of the recovered council.
+pub const RECOVERY_MARK: u64 = 0xffff_0000;
 
 /// Whether the council with this cluster id was founded with the founding claim, but not by the node `claimant`. If
 /// `claimant` holds the claim now, that council has ended, or somebody has removed its claim.
@@ -157,12 +161,61 @@ impl Council {
             && origin(*cluster) == origin(ended.cluster)
             && state.id.term.generation() <= ended.term.generation();
         // There is one claim at a time, and it names the founder of the present council.
-        let is_former = is_of_other_claimant(*cluster, founder);
+        let is_former = origin(*cluster) != origin(founder);
         // But the store may have been restored from a backup. Terms only suggest that: after a removal of the claim, a
         // later council may have lower ones. So no node leads beside a founder that may be real.
         let seems_old = origin(*cluster) != origin(ended.cluster) && ended.precedes(first_term);
         let is_outdated = seems_old && (founder == NOBODY || !self.may_lead_by_claim());
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
+    }
+
+    /// The council of this node, if the node is elected after an absence, and a forced recovery has made a successor in
+    /// this `generation`. A node that is not elected may only have missed the newest version.
+    pub(crate) fn council_recovered_in(&self, generation: u16) -> Option<EndedCouncil> {
+        let Record { cluster, term, .. } = *self.record.get();
+        (self.is_elected_and_needs_claim() && term.generation() < generation)
+            .then(|| EndedCouncil { cluster, term: term.without_number() })
+    }
+
+    /// If this node has just recovered its council, a mark with this `generation` is that of an earlier recovery. The
+    /// node then takes a later generation, so that the claim tells which council is the successor.
+    pub(crate) fn overtake_mark(&mut self, now: &Now, generation: u16) {
+        let is_new = core::mem::take(&mut self.participation.has_new_recovery);
+        if is_new && is_recovered(self.record.cluster) && self.is_only_voter() {
+            self.start_election_in(now, generation.saturating_add(1));
+        }
+    }
+
+    /// If this node is elected after an absence, it takes at least the generation of the present time.
+    pub(crate) fn take_present_generation(&mut self, now: &Now) {
+        if self.is_elected_and_needs_claim() {
+            self.start_election_in(now, self.least_term.generation());
+        }
+    }
+
+    /// Starts an election in this generation, if that is a later one.
+    fn start_election_in(&mut self, now: &Now, generation: u16) {
+        let term = self.record.term;
+        if let Some(first) = Term::of_generation(generation).filter(|first| *first > term) {
+            self.enter_term(
+                now,
+                first.with_number_at_least(term).with_number_at_least(self.least_term),
+            );
+            self.start_election(now);
+        }
+    }
+
+    /// The generation that a member writes into the [mark](RECOVERY_MARK). `None` while this node has no version of its
+    /// generation, or can give its recovery up.
+    #[must_use]
+    pub fn settled_generation(&self) -> Option<u16> {
+        let Record { term, state, .. } = self.record.get();
+        let has_version = self.has_council() && state.id.term.generation() == term.generation();
+        (has_version && !self.can_give_up_recovery()).then(|| term.generation())
+    }
+
+    fn is_elected_and_needs_claim(&self) -> bool {
+        self.role == Role::Leader && self.end_check_since().is_some()
     }
 
     /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked in

@@ -69,7 +69,12 @@ impl Term {
 
     /// The term before all terms of the next generation; `None` after the last generation.
     pub const fn next_generation(self) -> Option<Self> {
-        Self::from_token((self.generation() as u64 + 1) << NUMBER_BITS)
+        Self::of_generation(self.generation() + 1)
+    }
+
+    /// The term before all terms of this generation; `None` after the last generation.
+    pub(super) const fn of_generation(generation: u16) -> Option<Self> {
+        Self::from_token((generation as u64) << NUMBER_BITS)
     }
 
     /// The term that a council enters at a forced recovery; `None` after the last generation. `self` is the last known

@@ -89,7 +89,7 @@ impl<const N: usize> Node<N> {
     /// Whether other members may run where this node cannot reach them: a member has failed, or this node has seeds, and
     /// no node has answered it since its start. An operator may have recovered the council there by force. Then the
     /// driver must not [end the council](Self::end_council), unless the founding claim shows that there has been no
-    /// recovery.
+    /// such recovery.
     #[must_use]
     pub fn may_be_cut_off(&self) -> bool {
         let Protocols { council, swim, .. } = &self.protocols;
@@ -275,6 +275,27 @@ impl<const N: usize> Node<N> {
             self.note_ended_council(now, own, founder);
         }
         false
+    }
+
+    /// Call this when the founding claim is that of this node's council. `mark` is `None` if the founder has written the
+    /// claim. If a member has, it is the generation in the [mark of a forced recovery](crate::council::RECOVERY_MARK),
+    /// or 0.
+    ///
+    /// A node that has just recovered the council takes a later generation than the mark. If a member has written the
+    /// claim, and this node is elected and [needs the claim](Self::end_check_since), one of two things happens:
+    ///
+    /// - If its council has an earlier generation, it forgets the council, because a recovered one has replaced it.
+    /// - Otherwise it takes the generation of the present time. While the claim was missing, another council may have
+    ///   begun, and may have had such fencing tokens.
+    pub fn handle_own_claim(&mut self, now: Instant, mark: Option<u16>) {
+        self.protocols.update_least_term(now);
+        let clocks = self.protocols.clocks(now);
+        self.protocols.council.overtake_mark(&clocks, mark.unwrap_or(0));
+        let Some(generation) = mark else { return };
+        match self.protocols.council.council_recovered_in(generation) {
+            Some(own) => _ = self.note_ended_council(now, own, own.cluster),
+            None => self.protocols.council.take_present_generation(&clocks),
+        }
     }
 
     /// `founder` is the node that the claim names as the founder of the next council.

@@ -247,7 +247,8 @@ impl Cluster {
         loop {
             self.deliver_datagrams();
             let due = self.hosts.iter().filter_map(|host| host.node.poll_timeout());
-            let writes = self.hosts.iter().filter_map(|host| Some(host.write.as_ref()?.0));
+            let working = self.hosts.iter().filter(|host| !host.disk_hangs);
+            let writes = working.filter_map(|host| Some(host.write.as_ref()?.0));
             let next = due.chain(writes).chain(self.travelling.iter().map(|(at, ..)| *at)).min();
             let next = next.map_or(end, |at| at.max(self.now + Duration::from_micros(1)));
             if next >= end {

@@ -8,20 +8,17 @@
 //!
 //! `CLUSTER` and `TOKEN` describe the [`EndedCouncil`]: its cluster id, and its [`term`](EndedCouncil::term) as a
 //! fencing token. If somebody has removed `FOUNDER`, a later leader writes it again, but knows only the upper half of
-//! the id. The lower half is 0 then. A council that comes from a forced recovery sets the lower half to 1.
+//! the id. The lower half is 0 then. A council that comes from a forced recovery sets it to `ffff` and its generation.
 
 use core::fmt;
 
-use midge::council::{Council, EndedCouncil, Term, is_recovered};
+use midge::council::{EndedCouncil, RECOVERY_MARK, Term};
 
 use crate::lines::next_word;
 use crate::text::parse_id;
 
 /// The program of `--bootstrap-cmd` prints this word after the entry if it can replace entries.
 const REPLACES: &str = "replaces";
-
-/// The lower half of `FOUNDER` after a forced recovery.
-const RECOVERED: u32 = 1;
 
 pub(super) const NO_ENTRY: Entry = Entry { founder: 0, ended: None };
 
@@ -34,20 +31,19 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// The value of `founder` that a member of this council writes; `None` if the node knows no council.
-    pub(super) fn founder_of(council: &Council) -> Option<u64> {
-        let lower = if is_recovered(council.record().cluster) { RECOVERED } else { 0 };
-        council.claimant().map(|upper| upper | u64::from(lower))
+    /// The generation in which an operator has recovered the council of this founder by force; 0 = there is no mark.
+    pub(super) const fn recovered_in(&self) -> u16 {
+        if self.founder & RECOVERY_MARK == RECOVERY_MARK { self.founder as u16 } else { 0 }
     }
 
-    /// Whether an operator has recovered the council of this founder by force.
-    pub(super) const fn is_recovered(&self) -> bool {
-        self.founder as u32 == RECOVERED
+    /// The same, but `None` if the founder has written the entry, and not a member of its council.
+    pub(super) fn mark(&self) -> Option<u16> {
+        (self.founder_id() as u32 == 0).then(|| self.recovered_in())
     }
 
     /// The founder without the mark of a recovery.
     pub(super) const fn founder_id(&self) -> u64 {
-        if self.is_recovered() { self.founder - RECOVERED as u64 } else { self.founder }
+        if self.recovered_in() == 0 { self.founder } else { self.founder >> 32 << 32 }
     }
 }
 

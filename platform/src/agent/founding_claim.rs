@@ -6,7 +6,7 @@
 //! nodes can found the next cluster. The section "Ending" of `docs/council.md` has the steps.
 
 use log::Level;
-use midge::council::{Constants, Role};
+use midge::council::{Constants, EndedCouncil, Role};
 use midge::{Duration, Instant, Node};
 
 use super::claim_entry::{Answer, Entry, NO_ENTRY};
@@ -202,6 +202,8 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: 0, ended });
                 Due::Now(Run { kind: END, new_entry, replaces: self.known.entry })
             }
+            // The mark of a recovery has to wait for the first commit.
+            Step::None if self.is_awaited && self.known.awaits_commit(node.council()) => Due::Soon,
             Step::None
                 if self.is_awaited
                     || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
@@ -455,12 +457,15 @@ impl FoundingClaim {
         let read = result.unwrap_or_default();
         let founder = read.entry.founder;
         // A recovered council marks the claim before it leads. But a backup may lack the mark.
-        let may_be_recovered = read.entry.is_recovered() || self.known.is_outdated();
+        let may_have_successor = |council: EndedCouncil| {
+            read.entry.recovered_in() > council.term.generation()
+                || self.known.is_outdated() && node.may_be_cut_off()
+        };
         self.step = match node.last_of_council(now) {
             // Another node has joined, and takes over.
             None => Step::None,
             Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
-            Some(_) if may_be_recovered && node.may_be_cut_off() => {
+            Some(council) if may_have_successor(council) => {
                 log_kept("other nodes may still run", WHEN_TO_REMOVE);
                 return self.finish(node);
             }

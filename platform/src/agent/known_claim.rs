@@ -2,7 +2,7 @@
 //! has ended, or may be from a backup of the store. The section "Ending" of `docs/council.md` has the rules.
 
 use log::Level;
-use midge::council::{Council, EndedCouncil, is_recovered};
+use midge::council::{Council, EndedCouncil, RECOVERY_MARK, is_recovered};
 use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
@@ -14,6 +14,8 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
+    /// The program has begun to write the id of this node since the agent's start.
+    pub(super) has_offered_id: bool,
     /// The founder in the first claim that this node has read for a council.
     first_founder: u64,
     /// The cluster id of that council, or the id of its founder.
@@ -50,6 +52,7 @@ impl KnownClaim {
         entry: NO_ENTRY,
         standing: Standing::Fitting,
         predecessor: None,
+        has_offered_id: false,
         first_founder: 0,
         first_read_for: 0,
     };
@@ -78,7 +81,7 @@ impl KnownClaim {
     pub(super) fn names_founder_of(&self, ended: Option<EndedCouncil>) -> bool {
         ended.is_some_and(|ended| {
             ended.is_founded_by(self.entry.founder)
-                && (!self.entry.is_recovered() || is_recovered(ended.cluster))
+                && self.entry.recovered_in() <= ended.term.generation()
         })
     }
 
@@ -89,10 +92,26 @@ impl KnownClaim {
         is_free || self.names_founder_of(ended)
     }
 
+    /// Whether this council comes from a forced recovery, or may have overtaken one that does.
+    fn needs_mark(&self, council: &Council) -> bool {
+        is_recovered(council.record().cluster)
+            || council.has_claimant(self.entry.founder) && self.entry.recovered_in() != 0
+    }
+
+    /// Whether the entry lacks the mark of this council, and the council cannot write that yet.
+    pub(super) fn awaits_commit(&self, council: &Council) -> bool {
+        self.standing == Standing::Outdated
+            && self.needs_mark(council)
+            && council.has_council()
+            && council.settled_generation().is_none()
+    }
+
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
     /// replace. `None` if the node knows no council.
     pub(super) fn restoration(&self, council: &Council) -> Option<(Entry, Entry)> {
-        let founder = Entry::founder_of(council)?;
+        let generation = council.settled_generation().filter(|_| self.needs_mark(council));
+        let founder =
+            council.claimant()? | generation.map_or(0, |it| RECOVERY_MARK | u64::from(it));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
@@ -147,7 +166,7 @@ impl KnownClaim {
         let council = node.council();
         let is_of_others = council.claimant().is_some() && !council.has_claimant(founder);
         // A node that has made a claim may join another council instead of founding one.
-        let has_no_council = founder == council.me().id
+        let has_no_council = self.has_offered_id && founder == council.me().id
             || self.predecessor.is_some_and(|it| it.is_founded_by(founder));
         let has_changed = self.has_other_founder(council);
         if is_of_others && has_no_council {
@@ -158,10 +177,11 @@ impl KnownClaim {
             Standing::Fitting
         } else if founder != 0 && !node.handle_claimed_founder(now, founder, has_changed) {
             if node.council().ended().is_some() { Standing::Fitting } else { Standing::Foreign }
-        } else if self.is_before(node.council()) {
-            Standing::Outdated
         } else {
-            Standing::Fitting
+            if node.council().has_claimant(founder) {
+                node.handle_own_claim(now, self.entry.mark());
+            }
+            if self.is_before(node.council()) { Standing::Outdated } else { Standing::Fitting }
         }
     }
 
@@ -172,8 +192,9 @@ impl KnownClaim {
             Entry { founder: 0, ended } => ended.is_some_and(|ended| !ended.is_founded_by(own)),
             Entry { founder, .. } => {
                 council.has_claimant(founder)
-                    && is_recovered(council.record().cluster)
-                    && !self.entry.is_recovered()
+                    && self.needs_mark(council)
+                    && self.entry.recovered_in() < council.record().term.generation()
+                    && council.has_vote()
             }
         }
     }

@@ -470,6 +470,7 @@ impl Voting {
     pub(super) const fn note_claim_begun(&mut self) {
         self.provisional_id = 0;
         self.claim.has_begun = true;
+        self.claim.known.has_offered_id = true;
     }
 
     pub(super) fn awaits_founders(&self) -> bool {

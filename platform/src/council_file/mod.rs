@@ -117,6 +117,8 @@ pub struct CouncilFile {
     former: Option<Address>,
     /// The notes that were read, or that the next write stores.
     notes: ClaimNotes,
+    /// `former` or the notes have changed since the last write began.
+    has_changed: bool,
     next_write: NextWrite,
     helper: Option<Helper>,
     /// The number of the change that the helper writes.
@@ -149,6 +151,7 @@ impl CouncilFile {
             start_helper: helper::fork,
             former: None,
             notes: ClaimNotes::NONE,
+            has_changed: false,
             next_write: NextWrite::after(0),
             helper: None,
             change: 0,
@@ -177,7 +180,7 @@ impl CouncilFile {
     /// this address. Call this only if the owner has written a record, or has one to write.
     pub(crate) fn set_former(&mut self, now: Instant, former: Option<Address>) {
         if former != self.former {
-            (self.former, self.copy_at) = (former, now);
+            (self.former, self.copy_at, self.has_changed) = (former, now, true);
         }
     }
 
@@ -190,7 +193,7 @@ impl CouncilFile {
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, .. } = self.notes;
         if notes.predecessor != predecessor || ![0, first_founder].contains(&notes.first_founder) {
-            self.copy_at = now;
+            (self.copy_at, self.has_changed) = (now, true);
         }
         self.notes = notes;
     }
@@ -260,6 +263,7 @@ impl CouncilFile {
                 return None;
             }
         }
+        self.has_changed = false;
         self.notes.encode(&mut self.last);
         slot::complete(&mut self.last, sequence, self.former);
         self.begin(now, poll, token, directory, place);
@@ -367,8 +371,8 @@ impl CouncilFile {
                         self.next_write.finish(true);
                         if self.copy_at != Instant::FAR_FUTURE {
                             let write_time = now.since(self.started_at);
-                            self.copy_at =
-                                now + COPY_AFTER + write_time.times(WRITES_OF_AN_ELECTION);
+                            let pause = if self.has_changed { Duration::ZERO } else { COPY_AFTER };
+                            self.copy_at = now + pause + write_time.times(WRITES_OF_AN_ELECTION);
                         }
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);

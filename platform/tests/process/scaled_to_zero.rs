@@ -358,8 +358,7 @@ fn last_node_killed_while_it_gives_the_claim_back_does_so_when_it_leaves_again()
 fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
     let store = Store::that_hangs_at_the_end();
     let mut council = store.found();
-    let mut token = council.leader_after(0).token;
-    let claim = format!("{}00000001", &store.claim()[..8]);
+    let (mut token, claim) = (council.leader_after(0).token, store.claim());
     // Agent 2 leaves later than agent 1, so it has the newer version of the council's state.
     leave(&mut council, &[1]);
     leave(&mut council, &[2]);
@@ -382,7 +381,7 @@ fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
         let is_late = status["uptime_ms"].as_u64() > Some(8_000) && status["joined"] == true;
         if is_late { Ok(()) } else { Err(status.to_string()) }
     });
-    assert_eq!(store.claim(), claim);
+    assert_eq!(store.claim(), marked_claim(&claim, token));
     // It does not begin to give the claim back either.
     fs::remove_file(store.hanging_marker()).unwrap();
     council.restart(&[0]);
@@ -494,26 +493,72 @@ fn last_node_gives_the_claim_back_although_no_seed_has_answered_since_its_restar
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
 }
 
-/// The only voter returns while it cannot reach the node on which an operator has recovered the cluster.
-#[test]
-fn node_that_may_be_cut_off_keeps_the_claim_of_a_recovered_cluster() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = voter_and_member(&store);
-    let token = council.leader_after(0).token;
-    let marked = format!("{}00000001", &store.claim()[..8]);
+/// The only voter fails, and an operator recovers the cluster on the other node. Also returns the marked claim.
+fn recover_on_the_member(store: &Store) -> (Council, String) {
+    let mut council = voter_and_member(store);
+    let (token, claim) = (council.leader_after(0).token, store.claim());
     council.agents[0].crash();
     council.wait_for_possible_recovery(1);
     run(&council.agents[1], &["recover", "--force"]);
-    council.leader_after(token);
+    let marked = marked_claim(&claim, council.leader_after(token).token);
     assert_eq!(store.claim(), marked);
+    (council, marked)
+}
+
+/// The `claim` with the mark of the recovered cluster that has this fencing token.
+fn marked_claim(claim: &str, token: u64) -> String {
+    format!("{}ffff{:04x}", &claim[..8], token >> 40)
+}
+
+/// The lost voter does not reach the recovered cluster at first.
+#[test]
+fn lost_voter_neither_leads_nor_takes_the_claim_of_a_recovered_cluster() {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, marked) = recover_on_the_member(&store);
     council.agents[1].signal(Signal::SIGSTOP);
     council.restart(&[0]);
-    eventually("the former voter leads", || {
-        let answer = council.agents[0].get("/v1/leader")?;
-        if answer["valid"] == "yes" { Ok(()) } else { Err(answer.to_string()) }
-    });
-    council.agents[0].signal(Signal::SIGTERM);
-    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    leave(&mut council, &[0]);
+    assert_eq!(store.claim(), marked);
+    council.agents[1].signal(Signal::SIGCONT);
+    council.restart(&[0]);
+    join_next_cluster(&council, &[0]);
+}
+
+/// The lost voter still counts as failed.
+#[test]
+fn last_node_of_a_recovered_cluster_gives_the_claim_back() {
+    let store = Store::new(REPLACING_COMMAND);
+    let (mut council, _) = recover_on_the_member(&store);
+    leave(&mut council, &[1]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[1].log());
+}
+
+/// The operator recovers the cluster on a node that has missed an earlier recovery, which is lost, too.
+#[test]
+fn second_recovery_rises_above_the_mark_of_the_first_one() {
+    for later in [1, 2] {
+        let store = Store::new(REPLACING_COMMAND);
+        let mut council = voter_and_member(&store);
+        let (token, claim) = (council.leader_after(0).token + (later << 40), store.claim());
+        council.agents[0].crash();
+        council.wait_for_possible_recovery(1);
+        store.put_claim(&marked_claim(&claim, token));
+        run(&council.agents[1], &["recover", "--force"]);
+        let next = council.leader_after(token).token;
+        assert_eq!((next >> 40, store.claim()), ((token >> 40) + 1, marked_claim(&claim, next)));
+    }
+}
+
+/// An operator has recovered the cluster where the last node does not reach it.
+#[test]
+fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = Council::start(store.options(&hosts(1)));
+    let token = council.leader_after(0).token;
+    let marked = marked_claim(&store.claim(), token + (1 << 40));
+    store.put_claim(&marked);
+    leave(&mut council, &[0]);
     assert_eq!(store.claim(), marked);
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct Participation {
     pub(crate) has_removed_itself: bool,
     /// The node has given way to another leader, and has not been elected since.
     pub(crate) has_given_way: bool,
+    /// The node has recovered its council by force, and has not read the founding claim since.
+    pub(crate) has_new_recovery: bool,
 }
 
 impl Participation {
@@ -36,5 +38,6 @@ impl Participation {
         checks_end: false,
         has_removed_itself: false,
         has_given_way: false,
+        has_new_recovery: false,
     };
 }

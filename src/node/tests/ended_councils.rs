@@ -213,6 +213,60 @@ fn claim_of_another_founder_ends_a_council_if_it_has_changed() {
     }
 }
 
+impl Cluster {
+    /// All voters restart `days` later, and need the claim. Returns the elected one.
+    fn elect_after(&mut self, days: u64) -> usize {
+        let old: List<_> = (0..3).map(|_| self.remove(0)).collect();
+        self.now += Duration::from_secs(days * 86_400);
+        for (host, old) in (1..).zip(old) {
+            let at = self.start(host, old.disk.as_ref());
+            self.hosts[at].node.set_checks_end(true);
+        }
+        let elected = |cluster: &Self| {
+            cluster.hosts.iter().position(|host| host.node.council().role() == Role::Leader)
+        };
+        self.run_until("an election", |cluster| elected(cluster).is_some());
+        elected(self).unwrap()
+    }
+}
+
+/// While the claim was missing, another council may have had the tokens of the present time.
+#[test]
+fn council_takes_the_present_generation_if_a_member_has_written_the_claim() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let elected = cluster.elect_after(21_000);
+    let least = Term::at_unix_secs(cluster.now.as_micros() / 1_000_000).token();
+    cluster.hosts[elected].node.handle_own_claim(cluster.now, Some(0));
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    let token = cluster.token(cluster.leader().unwrap());
+    assert!(token > least, "{token} after {least}");
+}
+
+#[test]
+fn mark_of_a_later_generation_ends_the_council_of_an_elected_node() {
+    for later in [0, 1] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let elected = cluster.elect_after(0);
+        let generation = cluster.hosts[elected].node.council().record().term.generation() + later;
+        let follower = &mut cluster.hosts[(elected + 1) % 3].node;
+        follower.handle_own_claim(cluster.now, Some(generation));
+        assert!(follower.council().has_council(), "it may only have missed a version");
+        cluster.hosts[elected].node.handle_own_claim(cluster.now, Some(generation));
+        cluster.run(1_000);
+        assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() == (later == 0)));
+    }
+}
+
+/// The cluster id of a council of the first release may lack the bit of a claimant.
+#[test]
+fn later_end_in_the_claim_ends_a_council_with_any_cluster_id() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    let term = Term::from_token(cluster.token(0) + 1_000).unwrap();
+    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+    assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, 0));
+}
+
 /// The state directory is from a snapshot that was made before the node founded a council.
 #[test]
 fn node_takes_a_new_id_before_it_founds_after_an_end() {

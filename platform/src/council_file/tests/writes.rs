@@ -65,6 +65,18 @@ fn former_address_is_stored_and_removed_without_a_new_record() {
 }
 
 #[test]
+fn notes_that_change_during_a_write_are_stored_right_after_it() {
+    let folder = Folder::new();
+    let mut agent = Loop::new(&folder);
+    assert_eq!(agent.run(Some((1, &record(1)))), None);
+    let notes = ClaimNotes { first_founder: 7, ..ClaimNotes::NONE };
+    agent.file.set_notes(agent.now, notes);
+    assert_eq!(agent.write((1, &record(1))), Some(1));
+    agent.copy();
+    assert_eq!(Loop::new(&folder).file.notes(), notes);
+}
+
+#[test]
 fn stored_record_is_read_at_the_next_start() {
     let folder = Folder::new();
     let mut agent = Loop::new(&folder);
