@@ -39,6 +39,10 @@ impl<'a> Loop<'a> {
     fn copy(&mut self) {
         assert_eq!(self.run(None), None);
         assert!(self.file.helper.is_some(), "the copy is not due");
+        self.finish_copy();
+    }
+
+    fn finish_copy(&mut self) {
         while self.file.helper.is_some() {
             self.poll.wait(&mut self.events, Some(Duration::from_secs(60))).unwrap();
             assert_eq!(self.run(None), None, "a copy is not reported");
@@ -72,7 +76,9 @@ fn notes_that_change_during_a_write_are_stored_right_after_it() {
     let notes = ClaimNotes { first_founder: 7, ..ClaimNotes::NONE };
     agent.file.set_notes(agent.now, notes);
     assert_eq!(agent.write((1, &record(1))), Some(1));
-    agent.copy();
+    // The copy may have begun in the last call, or may even be complete.
+    agent.run(None);
+    agent.finish_copy();
     assert_eq!(Loop::new(&folder).file.notes(), notes);
 }
 
