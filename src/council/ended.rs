@@ -63,8 +63,8 @@ impl EndedCouncil {
 /// the founder: all nodes that may hold the claim have this bit in their ids.
 pub(crate) const OF_CLAIMANT: u64 = 1 << 63;
 
-/// After a forced recovery, these bits are set in the founder's id in the founding claim. The 16 bits below them are the
-/// generation of the recovered council.
+/// A voter that writes the founding claim sets these bits in the founder's id. The 16 bits below them are the generation
+/// of its council, which tells a recovered council from the one that it replaces.
 pub const RECOVERY_MARK: u64 = 0xffff_0000;
 
 /// Whether the council with this cluster id was founded with the founding claim, but not by the node `claimant`. If
@@ -109,6 +109,12 @@ impl Council {
         EndedCouncil { cluster: *cluster, term: term.raised_by(state.id.seq) }
     }
 
+    /// The same, with tokens that are no lower than those of an `earlier` council.
+    pub(crate) fn as_ended_after(&self, earlier: &EndedCouncil) -> EndedCouncil {
+        let own = self.as_ended();
+        EndedCouncil { term: own.term.greatest_parts(earlier.term), ..own }
+    }
+
     /// Whether this node is the only voter.
     #[must_use]
     pub fn is_only_voter(&self) -> bool {
@@ -134,7 +140,7 @@ impl Council {
     /// `new_id`: it forgets its votes there, so with the old id it could vote twice. The node keeps its term, because
     /// lost voters that have returned may have had greater fencing tokens than the claim says.
     pub(crate) fn note_end(&mut self, now: &Now, ended: &EndedCouncil, new_id: Option<u64>) {
-        let last_term = self.as_ended().term.greatest_parts(ended.term);
+        let last_term = self.as_ended_after(ended).term;
         match new_id {
             Some(id) => self.replace_id(now, id),
             None => self.leave_council(now),
@@ -169,11 +175,15 @@ impl Council {
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
     }
 
-    /// The council of this node, if the node is elected after an absence, and a forced recovery has made a successor in
-    /// this `generation`. A node that is not elected may only have missed the newest version.
+    /// The council of this node, if the node needs the founding claim, and a successor has this `generation`. The node
+    /// has to be elected, or to have heard the elected one. Otherwise it may only have missed the newest version.
     pub(crate) fn council_recovered_in(&self, generation: u16) -> Option<EndedCouncil> {
         let Record { cluster, term, .. } = *self.record.get();
-        (self.is_elected_and_needs_claim() && term.generation() < generation)
+        let since = self.end_check_since()?;
+        let follows =
+            self.last_leader().is_some_and(|(_, of, heard_at)| of == term && heard_at >= since);
+        let is_current = self.role == Role::Leader || self.has_vote() && follows;
+        (is_current && term.generation() < generation)
             .then(|| EndedCouncil { cluster, term: term.without_number() })
     }
 
@@ -181,14 +191,14 @@ impl Council {
     /// node then takes a later generation, so that the claim tells which council is the successor.
     pub(crate) fn overtake_mark(&mut self, now: &Now, generation: u16) {
         let is_new = core::mem::take(&mut self.participation.has_new_recovery);
-        if is_new && is_recovered(self.record.cluster) && self.is_only_voter() {
+        if is_new && is_recovered(self.record.cluster) && self.has_vote() {
             self.start_election_in(now, generation.saturating_add(1));
         }
     }
 
     /// If this node is elected after an absence, it takes at least the generation of the present time.
     pub(crate) fn take_present_generation(&mut self, now: &Now) {
-        if self.is_elected_and_needs_claim() {
+        if self.role == Role::Leader && self.end_check_since().is_some() {
             self.start_election_in(now, self.least_term.generation());
         }
     }
@@ -214,8 +224,15 @@ impl Council {
         (has_version && !self.can_give_up_recovery()).then(|| term.generation())
     }
 
-    fn is_elected_and_needs_claim(&self) -> bool {
-        self.role == Role::Leader && self.end_check_since().is_some()
+    /// Whether this node has recovered its council by force, and has not read the founding claim since. Store this with
+    /// each record, and call [`Node::restore_new_recovery`](crate::Node::restore_new_recovery) after a restart.
+    #[must_use]
+    pub const fn has_new_recovery(&self) -> bool {
+        self.participation.has_new_recovery
+    }
+
+    pub(crate) const fn restore_new_recovery(&mut self) {
+        self.participation.has_new_recovery = true;
     }
 
     /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked in

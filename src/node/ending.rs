@@ -162,6 +162,11 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Call this once after a restart, if the stored record was that of a [new recovery](crate::council::Council::has_new_recovery).
+    pub const fn restore_new_recovery(&mut self) {
+        self.protocols.council.restore_new_recovery();
+    }
+
     /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
     /// greater fencing tokens there than its present council has. Then it tells the leader, which raises them.
     pub fn restore_predecessor(&mut self, ended: EndedCouncil) {
@@ -197,10 +202,17 @@ impl<const N: usize> Node<N> {
         let is_known = council.ended().is_some_and(|known| {
             known == ended || !known.is_inferred() && known.term >= ended.term
         });
-        let lives_on = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor
+        let has_overtaken = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor;
+        let lives_on = has_overtaken
             && announcements.known_leader(protocols, now).is_some()
             && council.end_check_since().is_none()
             && announcements.unrelated_council(protocols, now).is_none();
+        // If this council has overtaken the ended one, the node has to ignore what members remember of both.
+        let ended = if has_overtaken && !is_other && !lives_on {
+            council.as_ended_after(&ended)
+        } else {
+            ended
+        };
         let forgets = !is_other && !is_known && !lives_on;
         if forgets {
             self.learn_of_end(now, ended, founder);
@@ -278,14 +290,14 @@ impl<const N: usize> Node<N> {
     }
 
     /// Call this when the founding claim is that of this node's council. `mark` is `None` if the founder has written the
-    /// claim. If a member has, it is the generation in the [mark of a forced recovery](crate::council::RECOVERY_MARK),
+    /// claim. If a member has, it is the generation in the [mark](crate::council::RECOVERY_MARK),
     /// or 0.
     ///
     /// A node that has just recovered the council takes a later generation than the mark. If a member has written the
-    /// claim, and this node is elected and [needs the claim](Self::end_check_since), one of two things happens:
+    /// claim, and this node [needs it](Self::end_check_since), one of two things may happen:
     ///
-    /// - If its council has an earlier generation, it forgets the council, because a recovered one has replaced it.
-    /// - Otherwise it takes the generation of the present time. While the claim was missing, another council may have
+    /// - If the elected node has an earlier generation, each voter forgets the council: a recovered one has replaced it.
+    /// - Otherwise the elected node takes the generation of the present time. While the claim was missing, another council may have
     ///   begun, and may have had such fencing tokens.
     pub fn handle_own_claim(&mut self, now: Instant, mark: Option<u16>) {
         self.protocols.update_least_term(now);

@@ -7,8 +7,9 @@
 //! | `FOUNDER ended-CLUSTER-TOKEN` | the cluster `CLUSTER` has ended, and `FOUNDER` is the founder of the next one |
 //!
 //! `CLUSTER` and `TOKEN` describe the [`EndedCouncil`]: its cluster id, and its [`term`](EndedCouncil::term) as a
-//! fencing token. If somebody has removed `FOUNDER`, a later leader writes it again, but knows only the upper half of
-//! the id. The lower half is 0 then. A council that comes from a forced recovery sets it to `ffff` and its generation.
+//! fencing token. If somebody has removed `FOUNDER`, a member writes it again, but knows only the upper half of
+//! the id. The lower half is then its *mark*: `ffff` and the generation of the council. A member without a vote writes
+//! zeros instead. A forced recovery sets a mark, too.
 
 use core::fmt;
 
@@ -31,19 +32,21 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// The generation in which an operator has recovered the council of this founder by force; 0 = there is no mark.
-    pub(super) const fn recovered_in(&self) -> u16 {
-        if self.founder & RECOVERY_MARK == RECOVERY_MARK { self.founder as u16 } else { 0 }
+    /// The generation in the mark; 0 if a member has written the entry without one. `None` if the founder has written
+    /// the entry itself.
+    pub(super) const fn mark(&self) -> Option<u16> {
+        let is_marked = self.founder & RECOVERY_MARK == RECOVERY_MARK;
+        if is_marked || self.founder as u32 == 0 { Some(self.founder as u16) } else { None }
     }
 
-    /// The same, but `None` if the founder has written the entry, and not a member of its council.
-    pub(super) fn mark(&self) -> Option<u16> {
-        (self.founder_id() as u32 == 0).then(|| self.recovered_in())
+    /// Whether the mark has a later generation than this term.
+    pub(super) fn is_marked_after(&self, term: Term) -> bool {
+        self.mark() > Some(term.generation())
     }
 
-    /// The founder without the mark of a recovery.
+    /// The founder without the mark.
     pub(super) const fn founder_id(&self) -> u64 {
-        if self.recovered_in() == 0 { self.founder } else { self.founder >> 32 << 32 }
+        if self.mark().is_some() { self.founder >> 32 << 32 } else { self.founder }
     }
 }
 

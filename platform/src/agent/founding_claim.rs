@@ -364,7 +364,7 @@ impl FoundingClaim {
             // Any new node could take this claim, so an elected node waits until it has replaced it.
             Standing::Outdated => false,
             // An elected node waits for as long as it can, because it may soon hear of the other council.
-            Standing::Foreign => !self.is_awaited,
+            Standing::Foreign | Standing::Replaced => !self.is_awaited,
         };
         // Only a program that started during the inquiry knows whether the council had ended by then.
         if is_done && node.end_check_since().is_some_and(|since| self.read_at >= since) {
@@ -378,7 +378,7 @@ impl FoundingClaim {
     fn log_end<const N: usize>(&mut self, node: &Node<N>) {
         let had_council = core::mem::replace(&mut self.has_council, node.council().has_council());
         if had_council && node.council().ended().is_some() && self.step == Step::None {
-            let note = "the founding claim says that the cluster of this node has ended, so the node forgets it";
+            let note = "the founding claim says that the cluster of this node has ended or was replaced, so the node forgets it";
             say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
         }
     }
@@ -420,7 +420,7 @@ impl FoundingClaim {
         council_since: Instant,
     ) -> bool {
         // An earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
-        let is_unread = self.read_at < council_since;
+        let is_unread = self.read_at < council_since || self.known.has_risen(node.council());
         let may_be_from_backup = match self.known.predecessor {
             // A member that has joined after the store was restored does not know the last end. It could take the
             // founder of that council for a new one. So the voters repair the claim, ...
@@ -458,8 +458,10 @@ impl FoundingClaim {
         let founder = read.entry.founder;
         // A recovered council marks the claim before it leads. But a backup may lack the mark.
         let may_have_successor = |council: EndedCouncil| {
-            read.entry.recovered_in() > council.term.generation()
-                || self.known.is_outdated() && node.may_be_cut_off()
+            read.entry.is_marked_after(council.term)
+                || self.known.is_outdated()
+                    && !council.is_founded_by(founder)
+                    && node.may_be_cut_off()
         };
         self.step = match node.last_of_council(now) {
             // Another node has joined, and takes over.

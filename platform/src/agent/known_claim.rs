@@ -2,7 +2,7 @@
 //! has ended, or may be from a backup of the store. The section "Ending" of `docs/council.md` has the rules.
 
 use log::Level;
-use midge::council::{Council, EndedCouncil, RECOVERY_MARK, is_recovered};
+use midge::council::{Council, EndedCouncil, RECOVERY_MARK, Record, is_recovered};
 use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
@@ -14,6 +14,8 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
+    /// The generation of this node at its last reading.
+    generation: u16,
     /// The program has begun to write the id of this node since the agent's start.
     pub(super) has_offered_id: bool,
     /// The founder in the first claim that this node has read for a council.
@@ -34,6 +36,9 @@ pub(super) enum Standing {
     Unrepaired,
     /// The entry names another founder. It may be from a backup, but that founder may also be a real one.
     Foreign,
+    /// The entry has the mark of a later generation. Either this node has missed a version, or a forced recovery has
+    /// replaced its council.
+    Replaced,
 }
 
 /// What a reading of the claim was for.
@@ -52,6 +57,7 @@ impl KnownClaim {
         entry: NO_ENTRY,
         standing: Standing::Fitting,
         predecessor: None,
+        generation: 0,
         has_offered_id: false,
         first_founder: 0,
         first_read_for: 0,
@@ -80,8 +86,7 @@ impl KnownClaim {
     /// force, without this node.
     pub(super) fn names_founder_of(&self, ended: Option<EndedCouncil>) -> bool {
         ended.is_some_and(|ended| {
-            ended.is_founded_by(self.entry.founder)
-                && self.entry.recovered_in() <= ended.term.generation()
+            ended.is_founded_by(self.entry.founder) && !self.entry.is_marked_after(ended.term)
         })
     }
 
@@ -92,24 +97,23 @@ impl KnownClaim {
         is_free || self.names_founder_of(ended)
     }
 
-    /// Whether this council comes from a forced recovery, or may have overtaken one that does.
-    fn needs_mark(&self, council: &Council) -> bool {
-        is_recovered(council.record().cluster)
-            || council.has_claimant(self.entry.founder) && self.entry.recovered_in() != 0
-    }
-
     /// Whether the entry lacks the mark of this council, and the council cannot write that yet.
     pub(super) fn awaits_commit(&self, council: &Council) -> bool {
         self.standing == Standing::Outdated
-            && self.needs_mark(council)
+            && council.has_claimant(self.entry.founder)
             && council.has_council()
             && council.settled_generation().is_none()
+    }
+
+    /// Whether the generation of this voter has risen since its last reading.
+    pub(super) fn has_risen(&self, council: &Council) -> bool {
+        council.has_vote() && council.settled_generation() > Some(self.generation)
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
     /// replace. `None` if the node knows no council.
     pub(super) fn restoration(&self, council: &Council) -> Option<(Entry, Entry)> {
-        let generation = council.settled_generation().filter(|_| self.needs_mark(council));
+        let generation = council.settled_generation();
         let founder =
             council.claimant()? | generation.map_or(0, |it| RECOVERY_MARK | u64::from(it));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
@@ -139,6 +143,14 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
+        self.generation = council.record().term.generation();
+        if self.standing == Standing::Replaced
+            && has_changed
+            && node.leader(now, None).leader.is_some()
+        {
+            let note = "the founding claim says that this cluster was recovered by force, so it ends at its next outage. If the recovered cluster runs, join it: midge join HOST. If that is gone for good, remove the claim, and restart one node";
+            say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{note}\""));
+        }
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -181,21 +193,30 @@ impl KnownClaim {
             if node.council().has_claimant(founder) {
                 node.handle_own_claim(now, self.entry.mark());
             }
-            if self.is_before(node.council()) { Standing::Outdated } else { Standing::Fitting }
+            let council = node.council();
+            if council.has_claimant(founder) && self.entry.is_marked_after(council.record().term) {
+                Standing::Replaced
+            } else if self.is_before(node) {
+                Standing::Outdated
+            } else {
+                Standing::Fitting
+            }
         }
     }
 
-    /// Whether the entry is from before the founding of this council, or from before its forced recovery.
-    fn is_before(&self, council: &Council) -> bool {
+    /// Whether the entry is from before the founding of this node's council, or this voter has to renew its mark.
+    fn is_before<const N: usize>(&self, node: &Node<N>) -> bool {
+        let (council, Entry { founder, ended }) = (node.council(), self.entry);
         let Some(own) = council.claimant() else { return false };
-        match self.entry {
-            Entry { founder: 0, ended } => ended.is_some_and(|ended| !ended.is_founded_by(own)),
-            Entry { founder, .. } => {
-                council.has_claimant(founder)
-                    && self.needs_mark(council)
-                    && self.entry.recovered_in() < council.record().term.generation()
-                    && council.has_vote()
-            }
+        if founder == 0 {
+            return ended.is_some_and(|ended| !ended.is_founded_by(own));
         }
+        let Record { cluster, term, .. } = *council.record();
+        // The entry of the founder itself stands for the first generation of its council.
+        let unmarked = if is_recovered(cluster) { 0 } else { node.first_term().generation() };
+        council.has_claimant(founder)
+            && council.has_vote()
+            && council.has_council()
+            && self.entry.mark().unwrap_or(unmarked) < term.generation()
     }
 }

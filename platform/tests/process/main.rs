@@ -38,6 +38,7 @@ mod lock;
 mod locks;
 mod long_lists;
 mod long_names;
+mod marked_claim;
 mod messages;
 mod mini;
 mod mixed_cluster;

@@ -5,7 +5,8 @@ use std::fs;
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, run};
 use crate::scaled_to_zero::{
-    KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, wait_for_three_voters,
+    KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, marked_claim,
+    wait_for_three_voters,
 };
 
 /// All nodes fail. The operator waits until the last lease has ended, and removes the claim.
@@ -82,6 +83,7 @@ fn node_that_joins_instead_of_founding_replaces_its_claim() {
     let store =
         Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
     let mut council = store.found();
+    // The new node has no vote, so it writes no mark.
     let own = format!("{}00000000", &store.claim()[..8]);
     let seed = council.agents[0].addr().to_string();
     fs::write(store.hanging_marker(), "").unwrap();
@@ -111,8 +113,8 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
         let (token, claim) = (council.leader_after(0).token, store.claim());
         lose_all(&store, &mut council);
         council.restart(&[0, 1, 2]);
-        council.leader_after(token);
-        assert_eq!(store.claim(), format!("{}00000000", &claim[..8]));
+        let token = council.leader_after(token).token;
+        assert_eq!(store.claim(), marked_claim(&claim, token));
         council.wait_for_three_live_voters();
         leave_all(&mut council);
         // Only a command that can replace the claim lets the last node give it back.

@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::electing::{Council, hosts, wait_for_probes};
 use crate::harness::{Agent, eventually, midge, run};
-use crate::scaled_to_zero::{REPLACING_COMMAND, Store, leave, leave_all};
+use crate::scaled_to_zero::{REPLACING_COMMAND, Store, leave, leave_all, marked_claim};
 
 /// A claim from long ago, whose founder no node knows.
 const UNKNOWN_FOUNDER: &str = "8000000200000007 ended-8000000100000000-0000010000000001";
@@ -25,7 +25,7 @@ fn restore_the_store(choose: fn(String, String) -> String) {
     let store = Store::new(REPLACING_COMMAND);
     let (mut council, day, night) = second_cluster(&store);
     let token = council.leader_after(0).token;
-    let repaired = format!("{}00000000 {night}", &store.claim()[..8]);
+    let repaired = format!("{} {night}", marked_claim(&store.claim(), token));
     let backup = choose(day, night);
     council.agents.iter_mut().for_each(Agent::crash);
     store.put_claim(&backup);
@@ -125,7 +125,7 @@ fn node_reads_the_claim_after_its_restart() {
     council.agents[follower].crash();
     store.remove_claim();
     council.restart(&[follower]);
-    store.wait_for_claim(&format!("{}00000000", &claim[..8]));
+    store.wait_for_claim(&marked_claim(&claim, leader.token));
 }
 
 /// The new node cannot tell the founder of the first cluster from that of a later one, so it could end the cluster.
@@ -140,7 +140,7 @@ fn voters_repair_the_claim_when_a_node_joins() {
     let token = council.leader_after(token).token;
     council.wait_for_voters(3);
     council.wait_for_three_live_voters();
-    let repaired = format!("{}00000000 {night}", &store.claim()[..8]);
+    let repaired = format!("{} {night}", marked_claim(&store.claim(), token));
     council.agents.iter().for_each(|agent| wait_for_probes(agent, 5));
     store.put_claim(&day);
     council.join(store.options(&hosts(1)));

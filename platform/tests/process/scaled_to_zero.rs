@@ -96,6 +96,11 @@ fi"#;
     }
 }
 
+/// The `claim` with the mark of the cluster that has this fencing token.
+pub(crate) fn marked_claim(claim: &str, token: u64) -> String {
+    format!("{}ffff{:04x}", &claim[..8], token >> 40)
+}
+
 pub(crate) fn leave_all(council: &mut Council) {
     leave(council, &[0, 1, 2]);
 }
@@ -457,7 +462,7 @@ fn last_node_says_that_it_keeps_the_claim_if_the_command_hangs() {
 }
 
 /// Starts two nodes, of which only the first one votes.
-fn voter_and_member(store: &Store) -> Council {
+pub(crate) fn voter_and_member(store: &Store) -> Council {
     let mut options = store.options(&hosts(2));
     let member = options.split_off(1);
     let mut council = Council::start(options);
@@ -491,75 +496,6 @@ fn last_node_gives_the_claim_back_although_no_seed_has_answered_since_its_restar
     council.leader_after(token);
     leave(&mut council, &[0]);
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-}
-
-/// The only voter fails, and an operator recovers the cluster on the other node. Also returns the marked claim.
-fn recover_on_the_member(store: &Store) -> (Council, String) {
-    let mut council = voter_and_member(store);
-    let (token, claim) = (council.leader_after(0).token, store.claim());
-    council.agents[0].crash();
-    council.wait_for_possible_recovery(1);
-    run(&council.agents[1], &["recover", "--force"]);
-    let marked = marked_claim(&claim, council.leader_after(token).token);
-    assert_eq!(store.claim(), marked);
-    (council, marked)
-}
-
-/// The `claim` with the mark of the recovered cluster that has this fencing token.
-fn marked_claim(claim: &str, token: u64) -> String {
-    format!("{}ffff{:04x}", &claim[..8], token >> 40)
-}
-
-/// The lost voter does not reach the recovered cluster at first.
-#[test]
-fn lost_voter_neither_leads_nor_takes_the_claim_of_a_recovered_cluster() {
-    let store = Store::new(REPLACING_COMMAND);
-    let (mut council, marked) = recover_on_the_member(&store);
-    council.agents[1].signal(Signal::SIGSTOP);
-    council.restart(&[0]);
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
-    leave(&mut council, &[0]);
-    assert_eq!(store.claim(), marked);
-    council.agents[1].signal(Signal::SIGCONT);
-    council.restart(&[0]);
-    join_next_cluster(&council, &[0]);
-}
-
-/// The lost voter still counts as failed.
-#[test]
-fn last_node_of_a_recovered_cluster_gives_the_claim_back() {
-    let store = Store::new(REPLACING_COMMAND);
-    let (mut council, _) = recover_on_the_member(&store);
-    leave(&mut council, &[1]);
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[1].log());
-}
-
-/// The operator recovers the cluster on a node that has missed an earlier recovery, which is lost, too.
-#[test]
-fn second_recovery_rises_above_the_mark_of_the_first_one() {
-    for later in [1, 2] {
-        let store = Store::new(REPLACING_COMMAND);
-        let mut council = voter_and_member(&store);
-        let (token, claim) = (council.leader_after(0).token + (later << 40), store.claim());
-        council.agents[0].crash();
-        council.wait_for_possible_recovery(1);
-        store.put_claim(&marked_claim(&claim, token));
-        run(&council.agents[1], &["recover", "--force"]);
-        let next = council.leader_after(token).token;
-        assert_eq!((next >> 40, store.claim()), ((token >> 40) + 1, marked_claim(&claim, next)));
-    }
-}
-
-/// An operator has recovered the cluster where the last node does not reach it.
-#[test]
-fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = Council::start(store.options(&hosts(1)));
-    let token = council.leader_after(0).token;
-    let marked = marked_claim(&store.claim(), token + (1 << 40));
-    store.put_claim(&marked);
-    leave(&mut council, &[0]);
-    assert_eq!(store.claim(), marked);
 }
 
 /// A founder leaves right after its command has written the claim, while the command still runs, or after a restart.

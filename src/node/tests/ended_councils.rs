@@ -242,18 +242,34 @@ fn council_takes_the_present_generation_if_a_member_has_written_the_claim() {
     assert!(token > least, "{token} after {least}");
 }
 
+/// The elected node may be unable to read the claim, so a follower acts on it, too.
 #[test]
-fn mark_of_a_later_generation_ends_the_council_of_an_elected_node() {
-    for later in [0, 1] {
+fn mark_of_a_later_generation_ends_the_council_in_an_inquiry() {
+    for (later, reader) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let generation = cluster.hosts[0].node.council().record().term.generation() + later;
+        cluster.hosts[reader].node.handle_own_claim(cluster.now, Some(generation));
         let elected = cluster.elect_after(0);
-        let generation = cluster.hosts[elected].node.council().record().term.generation() + later;
-        let follower = &mut cluster.hosts[(elected + 1) % 3].node;
-        follower.handle_own_claim(cluster.now, Some(generation));
-        assert!(follower.council().has_council(), "it may only have missed a version");
-        cluster.hosts[elected].node.handle_own_claim(cluster.now, Some(generation));
+        cluster.run(500);
+        cluster.hosts[(elected + reader) % 3].node.handle_own_claim(cluster.now, Some(generation));
         cluster.run(1_000);
         assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() == (later == 0)));
+    }
+}
+
+/// Otherwise the nodes would wait for a member that remembers their own council, and found no other one.
+#[test]
+fn council_that_has_overtaken_the_ended_one_counts_as_ended_itself() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let recovered = EndedCouncil { cluster: cluster.cluster_id() | 5, term: Term::ZERO.next() };
+    let elected = cluster.elect_after(21_000);
+    cluster.hosts[elected].node.handle_own_claim(cluster.now, Some(0));
+    cluster.run(1_000);
+    let (own, node) = (cluster.cluster_id(), &mut cluster.hosts[elected].node);
+    assert!(node.note_ended_council(cluster.now, recovered, 0));
+    cluster.run(1_000);
+    for host in &cluster.hosts {
+        assert_eq!(host.node.council().ended().map(|ended| ended.cluster), Some(own));
     }
 }
 
