@@ -65,7 +65,7 @@ pub(crate) const OF_CLAIMANT: u64 = 1 << 63;
 
 /// A voter that writes the founding claim sets these bits in the founder's id. The 16 bits below them are the generation
 /// of its council, which tells a recovered council from the one that it replaces.
-pub const RECOVERY_MARK: u64 = 0xffff_0000;
+pub const GENERATION_MARK: u64 = 0xffff_0000;
 
 /// Whether the council with this cluster id was founded with the founding claim, but not by the node `claimant`. If
 /// `claimant` holds the claim now, that council has ended, or somebody has removed its claim.
@@ -175,47 +175,49 @@ impl Council {
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
     }
 
-    /// The council of this node, if the node needs the founding claim, and a successor has this `generation`. The node
-    /// has to be elected, or to have heard the elected one. Otherwise it may only have missed the newest version.
-    pub(crate) fn council_recovered_in(&self, generation: u16) -> Option<EndedCouncil> {
+    /// Handles the generation in the [mark](GENERATION_MARK) of the founding claim. Returns the council of this node if
+    /// another one has replaced it.
+    ///
+    /// In the first reading after a forced recovery, the mark is that of another recovery. If this node has not led or
+    /// restarted yet, its own recovery is the later one, and takes a later generation. Otherwise it may be the earlier one.
+    pub(crate) fn handle_mark(&mut self, now: &Now, mark: u16) -> Option<EndedCouncil> {
         let Record { cluster, term, .. } = *self.record.get();
-        let since = self.end_check_since()?;
-        let follows =
-            self.last_leader().is_some_and(|(_, of, heard_at)| of == term && heard_at >= since);
-        let is_current = self.role == Role::Leader || self.has_vote() && follows;
-        (is_current && term.generation() < generation)
-            .then(|| EndedCouncil { cluster, term: term.without_number() })
+        let is_first = core::mem::take(&mut self.participation.has_new_recovery);
+        // Another voter may have written the mark for this council.
+        let is_other = is_first && is_recovered(cluster) && self.is_only_voter();
+        let may_have_led = self.role == Role::Leader && !self.is_checking_end();
+        let is_replaced = if mark < term.generation() {
+            false
+        } else if !is_other {
+            mark > term.generation() && self.knows_newest_generation(now)
+        } else if may_have_led || self.participation.has_restored_recovery {
+            true
+        } else {
+            self.overtake_mark(now, mark);
+            false
+        };
+        is_replaced.then(|| EndedCouncil { cluster, term: term.without_number() })
     }
 
-    /// If this node has just recovered its council, a mark with this `generation` is that of an earlier recovery. The
-    /// node then takes a later generation, so that the claim tells which council is the successor.
-    pub(crate) fn overtake_mark(&mut self, now: &Now, generation: u16) {
-        let is_new = core::mem::take(&mut self.participation.has_new_recovery);
-        if is_new && is_recovered(self.record.cluster) && self.has_vote() {
-            self.start_election_in(now, generation.saturating_add(1));
-        }
+    /// Whether this voter needs the founding claim, and is in touch with the elected node. Otherwise its own council may
+    /// have reached a later generation without it.
+    fn knows_newest_generation(&self, now: &Now) -> bool {
+        let Record { term, ref state, .. } = *self.record.get();
+        let follows = self.last_leader().is_some_and(|(_, of, heard_at)| {
+            of == term && now.mono.since(heard_at) < state.constants.election_timeout()
+        });
+        let is_elected = self.role == Role::Leader && self.is_acknowledged_in_time(now);
+        self.end_check_since().is_some() && (is_elected || self.has_vote() && follows)
     }
 
-    /// If this node is elected after an absence, it takes at least the generation of the present time.
-    pub(crate) fn take_present_generation(&mut self, now: &Now) {
-        if self.role == Role::Leader && self.end_check_since().is_some() {
-            self.start_election_in(now, self.least_term.generation());
-        }
-    }
-
-    /// Starts an election in this generation, if that is a later one.
-    fn start_election_in(&mut self, now: &Now, generation: u16) {
-        let term = self.record.term;
-        if let Some(first) = Term::of_generation(generation).filter(|first| *first > term) {
-            self.enter_term(
-                now,
-                first.with_number_at_least(term).with_number_at_least(self.least_term),
-            );
+    fn overtake_mark(&mut self, now: &Now, mark: u16) {
+        if let Some(first) = Term::of_generation(mark.saturating_add(1)) {
+            self.enter_term(now, first.with_number_at_least(self.record.term));
             self.start_election(now);
         }
     }
 
-    /// The generation that a member writes into the [mark](RECOVERY_MARK). `None` while this node has no version of its
+    /// The generation that a member writes into the [mark](GENERATION_MARK). `None` while this node has no version of its
     /// generation, or can give its recovery up.
     #[must_use]
     pub fn settled_generation(&self) -> Option<u16> {
@@ -233,6 +235,7 @@ impl Council {
 
     pub(crate) const fn restore_new_recovery(&mut self) {
         self.participation.has_new_recovery = true;
+        self.participation.has_restored_recovery = true;
     }
 
     /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked in

@@ -60,7 +60,7 @@ pub use announcement::Announcement;
 pub(crate) use answers::{Answers, SentRequest, Work};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
-pub use ended::{EndedCouncil, RECOVERY_MARK};
+pub use ended::{EndedCouncil, GENERATION_MARK};
 pub(crate) use ended::{OF_CLAIMANT, cluster_of_claimant, is_of_other_claimant};
 pub use inquiry::Inquiry;
 pub(crate) use leader::LONGEST_WRITE;

@@ -289,24 +289,15 @@ impl<const N: usize> Node<N> {
         false
     }
 
-    /// Call this when the founding claim is that of this node's council. `mark` is `None` if the founder has written the
-    /// claim. If a member has, it is the generation in the [mark](crate::council::RECOVERY_MARK),
-    /// or 0.
+    /// Call this when the founding claim is that of this node's council. `mark` is the generation in its
+    /// [mark](crate::council::GENERATION_MARK); 0 = it has none.
     ///
-    /// A node that has just recovered the council takes a later generation than the mark. If a member has written the
-    /// claim, and this node [needs it](Self::end_check_since), one of two things may happen:
-    ///
-    /// - If the elected node has an earlier generation, each voter forgets the council: a recovered one has replaced it.
-    /// - Otherwise the elected node takes the generation of the present time. While the claim was missing, another council may have
-    ///   begun, and may have had such fencing tokens.
-    pub fn handle_own_claim(&mut self, now: Instant, mark: Option<u16>) {
-        self.protocols.update_least_term(now);
+    /// If a forced recovery has replaced the council, the node may forget it. If this node has just recovered the
+    /// council itself, it takes a later generation than the mark.
+    pub fn handle_own_claim(&mut self, now: Instant, mark: u16) {
         let clocks = self.protocols.clocks(now);
-        self.protocols.council.overtake_mark(&clocks, mark.unwrap_or(0));
-        let Some(generation) = mark else { return };
-        match self.protocols.council.council_recovered_in(generation) {
-            Some(own) => _ = self.note_ended_council(now, own, own.cluster),
-            None => self.protocols.council.take_present_generation(&clocks),
+        if let Some(own) = self.protocols.council.handle_mark(&clocks, mark) {
+            self.note_ended_council(now, own, own.cluster);
         }
     }
 

@@ -13,7 +13,7 @@
 
 use core::fmt;
 
-use midge::council::{EndedCouncil, RECOVERY_MARK, Term};
+use midge::council::{EndedCouncil, GENERATION_MARK, Term};
 
 use crate::lines::next_word;
 use crate::text::parse_id;
@@ -35,7 +35,7 @@ impl Entry {
     /// The generation in the mark; 0 if a member has written the entry without one. `None` if the founder has written
     /// the entry itself.
     pub(super) const fn mark(&self) -> Option<u16> {
-        let is_marked = self.founder & RECOVERY_MARK == RECOVERY_MARK;
+        let is_marked = self.founder & GENERATION_MARK == GENERATION_MARK;
         if is_marked || self.founder as u32 == 0 { Some(self.founder as u16) } else { None }
     }
 

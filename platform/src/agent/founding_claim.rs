@@ -202,7 +202,7 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: 0, ended });
                 Due::Now(Run { kind: END, new_entry, replaces: self.known.entry })
             }
-            // The mark of a recovery has to wait for the first commit.
+            // The mark of a generation has to wait for the first commit there.
             Step::None if self.is_awaited && self.known.awaits_commit(node.council()) => Due::Soon,
             Step::None
                 if self.is_awaited

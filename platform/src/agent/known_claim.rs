@@ -2,7 +2,7 @@
 //! has ended, or may be from a backup of the store. The section "Ending" of `docs/council.md` has the rules.
 
 use log::Level;
-use midge::council::{Council, EndedCouncil, RECOVERY_MARK, Record, is_recovered};
+use midge::council::{Council, EndedCouncil, GENERATION_MARK, Record, is_recovered};
 use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
@@ -30,7 +30,7 @@ pub(super) enum Standing {
     /// Nothing shows that the entry is of another council.
     Fitting,
     /// This council has to replace the entry: it names no founder that may have another council, or lacks the mark of
-    /// a forced recovery.
+    /// the present generation.
     Outdated,
     /// The entry is outdated, and the program has not replaced it. One attempt is enough.
     Unrepaired,
@@ -83,10 +83,12 @@ impl KnownClaim {
     }
 
     /// Whether the entry is still that of the `ended` council. It is not if an operator has recovered that council by
-    /// force, without this node.
+    /// force, without this node. If the end is only inferred, such a council may have the same generation.
     pub(super) fn names_founder_of(&self, ended: Option<EndedCouncil>) -> bool {
         ended.is_some_and(|ended| {
-            ended.is_founded_by(self.entry.founder) && !self.entry.is_marked_after(ended.term)
+            !ended.is_inferred()
+                && ended.is_founded_by(self.entry.founder)
+                && !self.entry.is_marked_after(ended.term)
         })
     }
 
@@ -115,7 +117,7 @@ impl KnownClaim {
     pub(super) fn restoration(&self, council: &Council) -> Option<(Entry, Entry)> {
         let generation = council.settled_generation();
         let founder =
-            council.claimant()? | generation.map_or(0, |it| RECOVERY_MARK | u64::from(it));
+            council.claimant()? | generation.map_or(0, |it| GENERATION_MARK | u64::from(it));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
@@ -144,26 +146,33 @@ impl KnownClaim {
         }
         let council = node.council();
         self.generation = council.record().term.generation();
-        if self.standing == Standing::Replaced
-            && has_changed
-            && node.leader(now, None).leader.is_some()
-        {
-            let note = "the founding claim says that this cluster was recovered by force, so it ends at its next outage. If the recovered cluster runs, join it: midge join HOST. If that is gone for good, remove the claim, and restart one node";
-            say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{note}\""));
-        }
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
         }
         let before_own = ended.filter(|_| council.has_claimant(founder));
         self.predecessor = council.ended().or(before_own).or(self.predecessor);
-        let may_end = ended.is_some() || self.has_other_founder(council);
-        if self.standing == Standing::Foreign && has_changed && may_end {
-            let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
-            say(
-                Level::Warn,
-                format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
-            );
+        if has_changed {
+            self.warn_of_end(now, node);
+        }
+    }
+
+    /// Warns if the entry will end the council of this node when the voters next need the claim.
+    fn warn_of_end<const N: usize>(&self, now: Instant, node: &Node<N>) {
+        let Entry { founder, ended } = self.entry;
+        match self.standing {
+            Standing::Foreign if ended.is_some() || self.has_other_founder(node.council()) => {
+                let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
+                say(
+                    Level::Warn,
+                    format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
+                );
+            }
+            Standing::Replaced if node.leader(now, None).leader.is_some() => {
+                let note = "the founding claim says that this cluster was recovered by force, so it ends at its next outage. If the recovered cluster runs, join it: midge join HOST. If that is gone for good, remove the claim, and restart one node";
+                say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{note}\""));
+            }
+            _ => {}
         }
     }
 
@@ -189,34 +198,36 @@ impl KnownClaim {
             Standing::Fitting
         } else if founder != 0 && !node.handle_claimed_founder(now, founder, has_changed) {
             if node.council().ended().is_some() { Standing::Fitting } else { Standing::Foreign }
+        } else if node.council().has_claimant(founder) {
+            node.handle_own_claim(now, self.entry.mark().unwrap_or(0));
+            self.standing_of_own(node)
+        } else if founder == 0
+            && ended.is_some_and(|ended| is_of_other_origin(node.council(), ended))
+        {
+            Standing::Outdated
         } else {
-            if node.council().has_claimant(founder) {
-                node.handle_own_claim(now, self.entry.mark());
-            }
-            let council = node.council();
-            if council.has_claimant(founder) && self.entry.is_marked_after(council.record().term) {
-                Standing::Replaced
-            } else if self.is_before(node) {
-                Standing::Outdated
-            } else {
-                Standing::Fitting
-            }
+            Standing::Fitting
         }
     }
 
-    /// Whether the entry is from before the founding of this node's council, or this voter has to renew its mark.
-    fn is_before<const N: usize>(&self, node: &Node<N>) -> bool {
-        let (council, Entry { founder, ended }) = (node.council(), self.entry);
-        let Some(own) = council.claimant() else { return false };
-        if founder == 0 {
-            return ended.is_some_and(|ended| !ended.is_founded_by(own));
-        }
+    /// Compares the mark with the generation of this node. The entry names the founder of its council, unless the node
+    /// has just forgotten that.
+    fn standing_of_own<const N: usize>(&self, node: &Node<N>) -> Standing {
+        let council = node.council();
         let Record { cluster, term, .. } = *council.record();
         // The entry of the founder itself stands for the first generation of its council.
         let unmarked = if is_recovered(cluster) { 0 } else { node.first_term().generation() };
-        council.has_claimant(founder)
-            && council.has_vote()
-            && council.has_council()
-            && self.entry.mark().unwrap_or(unmarked) < term.generation()
+        let may_mark = council.has_vote() && council.has_council();
+        if cluster != 0 && self.entry.is_marked_after(term) {
+            Standing::Replaced
+        } else if may_mark && self.entry.mark().unwrap_or(unmarked) < term.generation() {
+            Standing::Outdated
+        } else {
+            Standing::Fitting
+        }
     }
+}
+
+fn is_of_other_origin(council: &Council, ended: EndedCouncil) -> bool {
+    council.claimant().is_some_and(|own| !ended.is_founded_by(own))
 }

@@ -75,22 +75,25 @@ fn second_recovery_rises_above_the_mark_of_the_first_one() {
     }
 }
 
-/// The store answers only after a restart of the node that the operator has recovered.
+/// The recovered node fails before it has read the claim, and the operator recovers the cluster on another one.
 #[test]
-fn second_recovery_rises_above_the_mark_after_a_restart() {
+fn recovery_without_a_mark_gives_way_to_the_marked_one_after_a_restart() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = voter_and_member(&store);
     let (token, claim) = (council.leader_after(0).token, store.claim());
     council.agents[0].crash();
     council.wait_for_possible_recovery(1);
-    store.put_claim(&marked_claim(&claim, token + (1 << 40)));
     fs::write(store.program(), "exit 1").unwrap();
     run(&council.agents[1], &["recover", "--force"]);
-    council.leader_after(token);
+    let marked = marked_claim(&claim, council.leader_after(token).token);
     council.agents[1].crash();
+    store.put_claim(&marked);
     fs::write(store.program(), REPLACING_COMMAND).unwrap();
     council.restart(&[1]);
-    store.wait_for_claim(&marked_claim(&claim, token + (2 << 40)));
+    council.agents[1].wait_for_log(&["former_cluster=ended"]);
+    // A node that leaves gives back a claim that it takes for its own.
+    leave(&mut council, &[1]);
+    assert_eq!(store.claim(), marked);
 }
 
 /// An operator has recovered the cluster where the last node does not reach it.

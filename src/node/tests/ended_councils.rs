@@ -214,10 +214,9 @@ fn claim_of_another_founder_ends_a_council_if_it_has_changed() {
 }
 
 impl Cluster {
-    /// All voters restart `days` later, and need the claim. Returns the elected one.
-    fn elect_after(&mut self, days: u64) -> usize {
+    /// All voters restart, and need the claim. Returns the elected one.
+    fn elect_after_a_restart(&mut self) -> usize {
         let old: List<_> = (0..3).map(|_| self.remove(0)).collect();
-        self.now += Duration::from_secs(days * 86_400);
         for (host, old) in (1..).zip(old) {
             let at = self.start(host, old.disk.as_ref());
             self.hosts[at].node.set_checks_end(true);
@@ -230,30 +229,34 @@ impl Cluster {
     }
 }
 
-/// While the claim was missing, another council may have had the tokens of the present time.
-#[test]
-fn council_takes_the_present_generation_if_a_member_has_written_the_claim() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let elected = cluster.elect_after(21_000);
-    let least = Term::at_unix_secs(cluster.now.as_micros() / 1_000_000).token();
-    cluster.hosts[elected].node.handle_own_claim(cluster.now, Some(0));
-    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
-    let token = cluster.token(cluster.leader().unwrap());
-    assert!(token > least, "{token} after {least}");
-}
-
 /// The elected node may be unable to read the claim, so a follower acts on it, too.
 #[test]
 fn mark_of_a_later_generation_ends_the_council_in_an_inquiry() {
     for (later, reader) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
         let generation = cluster.hosts[0].node.council().record().term.generation() + later;
-        cluster.hosts[reader].node.handle_own_claim(cluster.now, Some(generation));
-        let elected = cluster.elect_after(0);
+        cluster.hosts[reader].node.handle_own_claim(cluster.now, generation);
+        let elected = cluster.elect_after_a_restart();
         cluster.run(500);
-        cluster.hosts[(elected + reader) % 3].node.handle_own_claim(cluster.now, Some(generation));
+        cluster.hosts[(elected + reader) % 3].node.handle_own_claim(cluster.now, generation);
         cluster.run(1_000);
         assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() == (later == 0)));
+    }
+}
+
+/// The council may have overtaken another one without this node, and may have written the mark itself.
+#[test]
+fn voter_that_is_cut_off_keeps_its_vote_although_the_mark_is_later() {
+    for reader in [0, 1] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let at = (cluster.elect_after_a_restart() + reader) % 3;
+        cluster.run(500);
+        cluster.hosts[at].cut = true;
+        cluster.run(1_500);
+        let node = &mut cluster.hosts[at].node;
+        assert!(node.end_check_since().is_some());
+        node.handle_own_claim(cluster.now, node.council().record().term.generation() + 1);
+        assert!(node.council().has_vote());
     }
 }
 
@@ -262,11 +265,13 @@ fn mark_of_a_later_generation_ends_the_council_in_an_inquiry() {
 fn council_that_has_overtaken_the_ended_one_counts_as_ended_itself() {
     let mut cluster = Cluster::founded_with_the_claim(1_000);
     let recovered = EndedCouncil { cluster: cluster.cluster_id() | 5, term: Term::ZERO.next() };
-    let elected = cluster.elect_after(21_000);
-    cluster.hosts[elected].node.handle_own_claim(cluster.now, Some(0));
-    cluster.run(1_000);
-    let (own, node) = (cluster.cluster_id(), &mut cluster.hosts[elected].node);
-    assert!(node.note_ended_council(cluster.now, recovered, 0));
+    let (leader, own) = (cluster.leader().unwrap(), cluster.cluster_id());
+    let protocols = &mut cluster.hosts[leader].node.protocols;
+    let clocks = protocols.clocks(cluster.now);
+    protocols.council.overtake(&clocks, recovered.term);
+    cluster.run(10_000);
+    let elected = cluster.elect_after_a_restart();
+    assert!(cluster.hosts[elected].node.note_ended_council(cluster.now, recovered, 0));
     cluster.run(1_000);
     for host in &cluster.hosts {
         assert_eq!(host.node.council().ended().map(|ended| ended.cluster), Some(own));
