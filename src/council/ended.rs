@@ -178,24 +178,18 @@ impl Council {
     /// Handles the generation in the [mark](GENERATION_MARK) of the founding claim. Returns the council of this node if
     /// another one has replaced it.
     ///
-    /// In the first reading after a forced recovery, the mark is that of another recovery. If this node has not led or
-    /// restarted yet, its own recovery is the later one, and takes a later generation. Otherwise it may be the earlier one.
+    /// If this node has just recovered its council, and has not led yet, the mark may be that of an earlier recovery. Then
+    /// the node takes a later generation.
     pub(crate) fn handle_mark(&mut self, now: &Now, mark: u16) -> Option<EndedCouncil> {
         let Record { cluster, term, .. } = *self.record.get();
         let is_first = core::mem::take(&mut self.participation.has_new_recovery);
-        // Another voter may have written the mark for this council.
-        let is_other = is_first && is_recovered(cluster) && self.is_only_voter();
         let may_have_led = self.role == Role::Leader && !self.is_checking_end();
-        let is_replaced = if mark < term.generation() {
-            false
-        } else if !is_other {
-            mark > term.generation() && self.knows_newest_generation(now)
-        } else if may_have_led || self.participation.has_restored_recovery {
-            true
-        } else {
+        let is_new = is_first && is_recovered(cluster) && self.is_only_voter() && !may_have_led;
+        if is_new && mark >= term.generation() {
             self.overtake_mark(now, mark);
-            false
-        };
+            return None;
+        }
+        let is_replaced = mark > term.generation() && self.knows_newest_generation(now);
         is_replaced.then(|| EndedCouncil { cluster, term: term.without_number() })
     }
 
@@ -224,18 +218,6 @@ impl Council {
         let Record { term, state, .. } = self.record.get();
         let has_version = self.has_council() && state.id.term.generation() == term.generation();
         (has_version && !self.can_give_up_recovery()).then(|| term.generation())
-    }
-
-    /// Whether this node has recovered its council by force, and has not read the founding claim since. Store this with
-    /// each record, and call [`Node::restore_new_recovery`](crate::Node::restore_new_recovery) after a restart.
-    #[must_use]
-    pub const fn has_new_recovery(&self) -> bool {
-        self.participation.has_new_recovery
-    }
-
-    pub(crate) const fn restore_new_recovery(&mut self) {
-        self.participation.has_new_recovery = true;
-        self.participation.has_restored_recovery = true;
     }
 
     /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked in

@@ -93,7 +93,6 @@ impl Council {
         self.recovers_from = Some(last.term);
         self.participation.is_replaced = false;
         self.participation.has_new_recovery = true;
-        self.participation.has_restored_recovery = false;
         self.election.set_earliest(Instant::ZERO);
         self.step_down(now);
         self.assume_longest_promise(now);

@@ -162,11 +162,6 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Call this once after a restart, if the stored record was that of a [new recovery](crate::council::Council::has_new_recovery).
-    pub const fn restore_new_recovery(&mut self) {
-        self.protocols.council.restore_new_recovery();
-    }
-
     /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
     /// greater fencing tokens there than its present council has. Then it tells the leader, which raises them.
     pub fn restore_predecessor(&mut self, ended: EndedCouncil) {

@@ -420,7 +420,8 @@ impl FoundingClaim {
         council_since: Instant,
     ) -> bool {
         // An earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
-        let is_unread = self.read_at < council_since || self.known.has_risen(node.council());
+        let is_unread =
+            self.read_at < council_since || self.known.may_have_new_mark(node.council());
         let may_be_from_backup = match self.known.predecessor {
             // A member that has joined after the store was restored does not know the last end. It could take the
             // founder of that council for a new one. So the voters repair the claim, ...

@@ -14,8 +14,8 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
-    /// The generation of this node at its last reading.
-    generation: u16,
+    /// The generation of this node at its last reading; `None` if it could not have written a mark then.
+    generation: Option<u16>,
     /// The program has begun to write the id of this node since the agent's start.
     pub(super) has_offered_id: bool,
     /// The founder in the first claim that this node has read for a council.
@@ -57,7 +57,7 @@ impl KnownClaim {
         entry: NO_ENTRY,
         standing: Standing::Fitting,
         predecessor: None,
-        generation: 0,
+        generation: None,
         has_offered_id: false,
         first_founder: 0,
         first_read_for: 0,
@@ -83,7 +83,7 @@ impl KnownClaim {
     }
 
     /// Whether the entry is still that of the `ended` council. It is not if an operator has recovered that council by
-    /// force, without this node. If the end is only inferred, such a council may have the same generation.
+    /// force, without this node. An end that is only inferred shows nothing of that.
     pub(super) fn names_founder_of(&self, ended: Option<EndedCouncil>) -> bool {
         ended.is_some_and(|ended| {
             !ended.is_inferred()
@@ -107,9 +107,9 @@ impl KnownClaim {
             && council.settled_generation().is_none()
     }
 
-    /// Whether the generation of this voter has risen since its last reading.
-    pub(super) fn has_risen(&self, council: &Council) -> bool {
-        council.has_vote() && council.settled_generation() > Some(self.generation)
+    /// Whether this node has become a voter since its last reading, or its generation has risen.
+    pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
+        council.has_vote() && council.settled_generation() > self.generation
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
@@ -145,7 +145,7 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
-        self.generation = council.record().term.generation();
+        self.generation = council.settled_generation().filter(|_| council.has_vote());
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -162,14 +162,14 @@ impl KnownClaim {
         let Entry { founder, ended } = self.entry;
         match self.standing {
             Standing::Foreign if ended.is_some() || self.has_other_founder(node.council()) => {
-                let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart one node. If it still runs, both would keep a leader";
+                let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart a voter. If it still runs, both would keep a leader";
                 say(
                     Level::Warn,
                     format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
                 );
             }
             Standing::Replaced if node.leader(now, None).leader.is_some() => {
-                let note = "the founding claim says that this cluster was recovered by force, so it ends at its next outage. If the recovered cluster runs, join it: midge join HOST. If that is gone for good, remove the claim, and restart one node";
+                let note = "the founding claim says that this cluster was recovered by force, so it ends at its next outage. If the recovered cluster runs, join it: midge join HOST. If that is gone for good, remove the claim, and restart a voter";
                 say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{note}\""));
             }
             _ => {}

@@ -51,8 +51,6 @@ pub(super) struct Voting {
     next_check: Instant,
     constants: Constants,
     pub(super) claim: FoundingClaim,
-    /// The file has a [new recovery](midge::council::Council::has_new_recovery), and the node does not know this yet.
-    restores_recovery: bool,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
     /// The cluster id of this node's council, and when this node learned it.
@@ -79,7 +77,6 @@ impl Voting {
             new_id: None,
             provisional_id: 0,
             is_away: false,
-            restores_recovery: false,
             unstored_voter: None,
             keeps_vote: settings.council.keeps_vote,
             bootstrap: settings.council.bootstrap,
@@ -98,10 +95,8 @@ impl Voting {
         file.start_helper = start_helper;
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
-        let ClaimNotes { predecessor, has_unused_id, first_founder, has_new_recovery, .. } =
-            file.notes();
+        let ClaimNotes { predecessor, has_unused_id, first_founder, .. } = file.notes();
         voting.claim.known.predecessor = predecessor;
-        voting.restores_recovery = has_new_recovery;
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
                         one. If there was no power cut, check the disk";
@@ -378,9 +373,7 @@ impl Voting {
         if let Some(ended) = file.notes().predecessor {
             node.restore_predecessor(ended);
         }
-        if core::mem::take(&mut self.restores_recovery) {
-            node.restore_new_recovery();
-        }
+
         let is_away = self.is_away;
         if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its
@@ -392,7 +385,6 @@ impl Voting {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
                 has_unused_id: self.claim.has_ended,
-                has_new_recovery: node.council().has_new_recovery(),
                 first_founder: self.claim.known.first_founder(node.council()),
             };
             file.set_notes(now, notes);

@@ -11,7 +11,6 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 968 | 1 | 1 if the node has recovered its council by force, and has not read the founding claim since; else 0 |
 //! | 969 | 8 | the founder in the first claim that the node has read for the council in the record; 0 if there is none |
 //! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
 //! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
@@ -51,7 +50,6 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
-const NEW_RECOVERY_AT: usize = FIRST_FOUNDER_AT - 1;
 const FIRST_FOUNDER_AT: usize = PREDECESSOR_AT - 8;
 const PREDECESSOR_AT: usize = UNUSED_ID_AT - 16;
 const UNUSED_ID_AT: usize = FIRST_TERM_AT - 1;
@@ -134,7 +132,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..NEW_RECOVERY_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..FIRST_FOUNDER_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -155,22 +153,14 @@ pub(crate) struct ClaimNotes {
     pub(crate) has_unused_id: bool,
     /// The founder in the first claim that the node has read for the council in the record; 0 = none.
     pub(crate) first_founder: u64,
-    /// See [`midge::council::Council::has_new_recovery`].
-    pub(crate) has_new_recovery: bool,
 }
 
 impl ClaimNotes {
-    pub(super) const NONE: Self = Self {
-        first_term: Term::ZERO,
-        predecessor: None,
-        has_unused_id: false,
-        first_founder: 0,
-        has_new_recovery: false,
-    };
+    pub(super) const NONE: Self =
+        Self { first_term: Term::ZERO, predecessor: None, has_unused_id: false, first_founder: 0 };
 
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
-        slot[NEW_RECOVERY_AT] = self.has_new_recovery.into();
         let mut put =
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
         put(PREDECESSOR_AT, self.predecessor.map_or(0, |ended| ended.cluster));
@@ -187,7 +177,6 @@ impl ClaimNotes {
             first_term: term(FIRST_TERM_AT),
             predecessor: (cluster != 0).then_some(predecessor),
             has_unused_id: slot[UNUSED_ID_AT] == 1,
-            has_new_recovery: slot[NEW_RECOVERY_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),
         }
     }

@@ -174,7 +174,6 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         predecessor,
         has_unused_id: true,
         first_founder: u64::MAX,
-        has_new_recovery: true,
     };
     notes.encode(&mut slot);
     complete(&mut slot, 1, Some(OWNER.address));

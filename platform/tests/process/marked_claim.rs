@@ -75,25 +75,25 @@ fn second_recovery_rises_above_the_mark_of_the_first_one() {
     }
 }
 
-/// The recovered node fails before it has read the claim, and the operator recovers the cluster on another one.
+/// The recovered node cannot reach the store, and another one takes over from it.
 #[test]
-fn recovery_without_a_mark_gives_way_to_the_marked_one_after_a_restart() {
-    let store = Store::new(REPLACING_COMMAND);
+fn new_voter_writes_the_mark_that_is_missing() {
+    let fails = r#"[ "$MIDGE_EVENT_ADDR" != "$(cat "$0.fails" 2>/dev/null)" ] || exit 1"#;
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
     let mut council = voter_and_member(&store);
     let (token, claim) = (council.leader_after(0).token, store.claim());
+    let recovered = council.agents[1].addr().to_string();
     council.agents[0].crash();
     council.wait_for_possible_recovery(1);
-    fs::write(store.program(), "exit 1").unwrap();
+    fs::write(store.program().with_extension("fails"), &recovered).unwrap();
     run(&council.agents[1], &["recover", "--force"]);
-    let marked = marked_claim(&claim, council.leader_after(token).token);
-    council.agents[1].crash();
-    store.put_claim(&marked);
-    fs::write(store.program(), REPLACING_COMMAND).unwrap();
-    council.restart(&[1]);
-    council.agents[1].wait_for_log(&["former_cluster=ended"]);
-    // A node that leaves gives back a claim that it takes for its own.
+    let token = council.leader_after(token).token;
+    let mut options = store.options(&[hosts(1), vec![recovered]].concat());
+    options.truncate(1);
+    council.join(options);
+    council.agents[2].wait_for_log(&["bootstrap_claim="]);
     leave(&mut council, &[1]);
-    assert_eq!(store.claim(), marked);
+    store.wait_for_claim(&marked_claim(&claim, token));
 }
 
 /// An operator has recovered the cluster where the last node does not reach it.

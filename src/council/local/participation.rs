@@ -25,8 +25,6 @@ pub(crate) struct Participation {
     pub(crate) has_given_way: bool,
     /// The node has recovered its council by force, and has not read the founding claim since.
     pub(crate) has_new_recovery: bool,
-    /// The node has restarted since that recovery.
-    pub(crate) has_restored_recovery: bool,
 }
 
 impl Participation {
@@ -41,6 +39,5 @@ impl Participation {
         has_removed_itself: false,
         has_given_way: false,
         has_new_recovery: false,
-        has_restored_recovery: false,
     };
 }
