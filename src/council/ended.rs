@@ -24,8 +24,8 @@ pub struct EndedCouncil {
 impl EndedCouncil {
     pub(crate) const NONE: Self = Self { cluster: 0, term: Term::ZERO };
 
-    /// Whether no last node has ended this council. Somebody has removed its founding claim, and a node has inferred the
-    /// end from the claim of another founder. That founder may not have known this council.
+    /// Whether no last node has ended this council. A node has inferred the end from the claim of another founder, who
+    /// may not have known this council, or from a later [mark](GENERATION_MARK).
     #[must_use]
     pub const fn is_inferred(&self) -> bool {
         self.term.number() == 0
@@ -63,8 +63,8 @@ impl EndedCouncil {
 /// the founder: all nodes that may hold the claim have this bit in their ids.
 pub(crate) const OF_CLAIMANT: u64 = 1 << 63;
 
-/// A voter that writes the founding claim sets these bits in the founder's id. The 16 bits below them are the generation
-/// of its council, which tells a recovered council from the one that it replaces.
+/// A voter that writes the founding claim sets these bits in the founder's id. The 16 bits below them are the
+/// generation of its council, which tells a recovered council from the one that it replaces.
 pub const GENERATION_MARK: u64 = 0xffff_0000;
 
 /// Whether the council with this cluster id was founded with the founding claim, but not by the node `claimant`. If
@@ -81,8 +81,8 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
 
 impl Council {
     /// The council of this node, if its founder held the founding claim, but was not this `founder`. Then somebody has
-    /// removed the claim, and `founder` has made a new one, or the store was restored from a backup. `has_changed` = the
-    /// claim has named another founder while this node knew its council.
+    /// removed the claim, and `founder` has made a new one, or the store was restored from a backup. `has_changed` =
+    /// the claim has named another founder while this node knew its council.
     pub(crate) fn council_of_other_founder(
         &self,
         founder: u64,
@@ -178,8 +178,8 @@ impl Council {
     /// Handles the generation in the [mark](GENERATION_MARK) of the founding claim. Returns the council of this node if
     /// another one has replaced it.
     ///
-    /// If this node has just recovered its council, and has not led yet, the mark may be that of an earlier recovery. Then
-    /// the node takes a later generation.
+    /// If this node has just recovered its council, and has not led yet, the mark may be that of an earlier recovery.
+    /// Then the node takes a later generation.
     pub(crate) fn handle_mark(&mut self, now: &Now, mark: u16) -> Option<EndedCouncil> {
         let Record { cluster, term, .. } = *self.record.get();
         let is_first = core::mem::take(&mut self.participation.has_new_recovery);
@@ -193,8 +193,8 @@ impl Council {
         is_replaced.then(|| EndedCouncil { cluster, term: term.without_number() })
     }
 
-    /// Whether this voter needs the founding claim, and is in touch with the elected node. Otherwise its own council may
-    /// have reached a later generation without it.
+    /// Whether this voter needs the founding claim, and is in touch with the elected node. Otherwise its own council
+    /// may have reached a later generation without it.
     fn knows_newest_generation(&self, now: &Now) -> bool {
         let Record { term, ref state, .. } = *self.record.get();
         let follows = self.last_leader().is_some_and(|(_, of, heard_at)| {
@@ -211,8 +211,8 @@ impl Council {
         }
     }
 
-    /// The generation that a member writes into the [mark](GENERATION_MARK). `None` while this node has no version of its
-    /// generation, or can give its recovery up.
+    /// The generation that a member writes into the [mark](GENERATION_MARK). `None` while this node has no version of
+    /// its generation, or can give its recovery up.
     #[must_use]
     pub fn settled_generation(&self) -> Option<u16> {
         let Record { term, state, .. } = self.record.get();
@@ -220,8 +220,8 @@ impl Council {
         (has_version && !self.can_give_up_recovery()).then(|| term.generation())
     }
 
-    /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked in
-    /// an inquiry.
+    /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked
+    /// in an inquiry.
     pub(crate) fn may_lead_by_claim(&self) -> bool {
         self.role == Role::Leader || self.end_check_since().is_some()
     }

@@ -71,8 +71,8 @@ impl<const N: usize> Node<N> {
     /// Returns the council of this node if the node can end it. There are three conditions:
     ///
     /// - The driver can give the founding claim back: see [`set_ends_council`](Self::set_ends_council).
-    /// - The node is about to leave, and all other members have left or failed. A member that stays would not know of the
-    ///   end, so an operator could recover the ended council there, beside the next one.
+    /// - The node is about to leave, and all other members have left or failed. A member that stays would not know of
+    ///   the end, so an operator could recover the ended council there, beside the next one.
     /// - The node leads as the only voter, and has committed its newest version.
     #[must_use]
     pub fn last_of_council(&self, now: Instant) -> Option<EndedCouncil> {
@@ -86,8 +86,8 @@ impl<const N: usize> Node<N> {
         protocols.council.council_to_end(&protocols.clocks(now)).filter(|_| is_last)
     }
 
-    /// Whether other members may run where this node cannot reach them: a member has failed, or this node has seeds, and
-    /// no node has answered it since its start. An operator may have recovered the council there by force. Then the
+    /// Whether other members may run where this node cannot reach them: a member has failed, or this node has seeds,
+    /// and no node has answered it since its start. An operator may have recovered the council there by force. Then the
     /// driver must not [end the council](Self::end_council), unless the founding claim shows that there has been no
     /// such recovery.
     #[must_use]
@@ -170,14 +170,14 @@ impl<const N: usize> Node<N> {
 
     /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the
     /// next one; 0 = the claim names none. If this node belongs to the ended council, it forgets that council, and can
-    /// found the next one. The same holds if the node belongs to another council whose founder held the founding claim:
-    /// the next founder got the claim only after that council had ended.
+    /// found the next one. The same holds if the node belongs to another council, whose founder the claim does not
+    /// name: the next founder got the claim only after that council had ended.
     ///
     /// The claim must not be older than this node's knowledge of its council.
     ///
     /// Returns `false`, and changes nothing, in these cases:
     ///
-    /// - This node belongs to any other council.
+    /// - This node belongs to the council of `founder`.
     /// - Its [`first_term`](Self::first_term) is above this end, so the store may have been restored from a backup. But
     ///   if this node is elected or [needs the claim](Self::end_check_since), it gives way to a `founder` all the same.
     /// - It already knows of this end or a later one.
@@ -257,8 +257,8 @@ impl<const N: usize> Node<N> {
     /// Call this when the founding claim names a `founder`, and does not end the council of this node. `has_changed` =
     /// the first claim that this node has read for its council named another founder.
     ///
-    /// Returns `false` if this council has its founder from another claim, which somebody has removed or overwritten with
-    /// a backup. Then `founder` may have founded another council, and this node forgets its own in two cases:
+    /// Returns `false` if this council has its founder from another claim, which somebody has removed or overwritten
+    /// with a backup. Then `founder` may have founded another council, and this node forgets its own in two cases:
     ///
     /// - It has heard of the other council.
     /// - It is elected or [needs the claim](Self::end_check_since), and `has_changed` is set. Without that, this may

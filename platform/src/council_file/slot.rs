@@ -11,7 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 969 | 8 | the founder in the first claim that the node has read for the council in the record; 0 if there is none |
+//! | 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none |
 //! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
 //! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
 //! | 994 | 8 | the [first term](midge::Node::first_term) of the council; 0 if it is not known |

@@ -570,7 +570,8 @@ fn founder_that_ends_its_council_at_once_does_not_found_it_again() {
     assert!(!cluster.hosts[0].node.council().has_council());
 }
 
-/// The last node may keep the founding claim while a member has failed. So a member that leaves must not seem to have failed.
+/// The last node may keep the founding claim while a member has failed. So a member that leaves must not seem to have
+/// failed.
 #[test]
 fn member_that_is_paused_while_it_leaves_does_not_stay_failed() {
     for (others, pause_after_ms) in [(1, 0), (2, 0), (2, 150), (3, 150)] {
