@@ -88,12 +88,12 @@ impl Council {
         founder: u64,
         has_changed: bool,
     ) -> Option<EndedCouncil> {
-        let Record { cluster, term, state, .. } = self.record.get();
+        let Record { cluster, state, .. } = self.record.get();
         // In a council of the first release, the bit is random. So a founder that still votes is that of the council.
         let is_other = (is_of_other_claimant(*cluster, founder)
             || has_changed && *cluster != 0 && !self.has_claimant(founder))
             && !state.configuration.contains(founder);
-        is_other.then(|| EndedCouncil { cluster: *cluster, term: term.without_number() })
+        is_other.then(|| self.as_inferred_end())
     }
 
     /// Returns the council of this node if the node can end it: the node leads with a valid lease, is the only voter,
@@ -113,6 +113,11 @@ impl Council {
     pub(crate) fn as_ended_after(&self, earlier: &EndedCouncil) -> EndedCouncil {
         let own = self.as_ended();
         EndedCouncil { term: own.term.greatest_parts(earlier.term), ..own }
+    }
+
+    /// How this node's council is described if its end [is inferred](EndedCouncil::is_inferred).
+    fn as_inferred_end(&self) -> EndedCouncil {
+        EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
     }
 
     /// Whether this node is the only voter.
@@ -190,7 +195,7 @@ impl Council {
             return None;
         }
         let is_replaced = mark > term.generation() && self.knows_newest_generation(now);
-        is_replaced.then(|| EndedCouncil { cluster, term: term.without_number() })
+        is_replaced.then(|| self.as_inferred_end())
     }
 
     /// Whether this voter needs the founding claim, and is in touch with the elected node. Otherwise its own council

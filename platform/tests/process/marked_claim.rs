@@ -6,6 +6,7 @@ use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts};
 use crate::harness::run;
+use crate::removed_claim::new_node;
 use crate::scaled_to_zero::{
     REPLACING_COMMAND, Store, join_next_cluster, leave, marked_claim, voter_and_member,
 };
@@ -88,9 +89,7 @@ fn new_voter_writes_the_mark_that_is_missing() {
     fs::write(store.program().with_extension("fails"), &recovered).unwrap();
     run(&council.agents[1], &["recover", "--force"]);
     let token = council.leader_after(token).token;
-    let mut options = store.options(&[hosts(1), vec![recovered]].concat());
-    options.truncate(1);
-    council.join(options);
+    council.join(new_node(&store, &recovered));
     council.agents[2].wait_for_log(&["bootstrap_claim="]);
     leave(&mut council, &[1]);
     store.wait_for_claim(&marked_claim(&claim, token));
@@ -105,5 +104,6 @@ fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
     let marked = marked_claim(&store.claim(), token + (1 << 40));
     store.put_claim(&marked);
     leave(&mut council, &[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
     assert_eq!(store.claim(), marked);
 }

@@ -157,7 +157,7 @@ fn second_lost_cluster_is_replaced_although_one_of_its_voters_returns() {
 }
 
 /// The options of a new node that joins through `seed`.
-fn new_node(store: &Store, seed: &str) -> Vec<Options> {
+pub(crate) fn new_node(store: &Store, seed: &str) -> Vec<Options> {
     let mut options = store.options(&[hosts(1), vec![seed.into()]].concat());
     options.truncate(1);
     options

@@ -99,13 +99,7 @@ fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
     let [other, founder] = [1, 2].map(|other| cluster.cluster_id() ^ other << 32);
     let ended =
         EndedCouncil { cluster: other, term: cluster.hosts[0].node.council().record().term.next() };
-    for _ in 0..2 {
-        let leader = cluster.leader().unwrap();
-        cluster.hosts[leader].cut = true;
-        cluster.run(4_000);
-        cluster.hosts[leader].cut = false;
-        cluster.run(4_000);
-    }
+    (0..2).for_each(|_| cluster.cut_leader_for(4_000));
     assert!(cluster.hosts[0].node.council().record().state.id.term > ended.term);
     assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, founder));
     cluster.run(100);

@@ -3,6 +3,15 @@
 use super::*;
 
 impl Cluster {
+    /// Cuts the leader off for `ms`, and then runs for as long again.
+    pub(super) fn cut_leader_for(&mut self, ms: u64) {
+        let leader = self.leader().unwrap();
+        for is_cut in [true, false] {
+            self.hosts[leader].cut = is_cut;
+            self.run(ms);
+        }
+    }
+
     /// Three voters, the first of which leads. The clock shows a real date, because founders and restarted voters take
     /// their terms from the clock.
     pub(super) fn with_voters_in_2027() -> Self {
@@ -46,13 +55,7 @@ impl Cluster {
 fn tokens_rise_if_all_disks_are_restored_from_a_backup() {
     let mut cluster = Cluster::with_voters_in_2027();
     let backup: List<_> = cluster.hosts.iter().map(|host| host.disk.clone()).collect();
-    for _ in 0..3 {
-        let leader = cluster.leader().unwrap();
-        cluster.hosts[leader].cut = true;
-        cluster.run(10_000);
-        cluster.hosts[leader].cut = false;
-        cluster.run(10_000);
-    }
+    (0..3).for_each(|_| cluster.cut_leader_for(10_000));
     let last = cluster.token(cluster.leader().unwrap());
     let mut restored = Cluster { now: cluster.now, ..Cluster::new() };
     for (host, record) in (1..).zip(&backup) {
