@@ -3,7 +3,7 @@
 use core::fmt;
 use core::num::NonZeroU64;
 
-use crate::council::GENERATION_MARK;
+use crate::council::unmarked;
 use crate::siphash::{last_word, siphash_1_3};
 
 /// The id of a node. It is random, and never 0, because 0 means no id.
@@ -26,18 +26,12 @@ impl NodeId {
     /// Makes a new id from 64 random bits. `founds` = the program will call [`Node::found`](crate::Node::found).
     ///
     /// A founder gives each live member with a lesser id some time to found a council first. Founders get lesser ids
-    /// than all other nodes, so that they wait only for each other. The ids of the other nodes never contain
-    /// [`GENERATION_MARK`], because they may stand in a founding claim.
+    /// than all other nodes, so that they wait only for each other. The ids of the other nodes never look like a
+    /// [`ClaimMark`](crate::council::ClaimMark), because they may stand in a founding claim.
     #[must_use]
     pub const fn from_random(random: u64, founds: bool) -> Self {
         const NOT_A_FOUNDER: u64 = 1 << 63;
-        let id = if founds {
-            random & !NOT_A_FOUNDER
-        } else if random & GENERATION_MARK == GENERATION_MARK {
-            random & !GENERATION_MARK | NOT_A_FOUNDER
-        } else {
-            random | NOT_A_FOUNDER
-        };
+        let id = if founds { random & !NOT_A_FOUNDER } else { unmarked(random) | NOT_A_FOUNDER };
         match NonZeroU64::new(id) {
             Some(id) => Self(id),
             None => Self(NonZeroU64::MIN),

@@ -5,9 +5,10 @@
 //!
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
-use super::relation::{is_recovered, origin};
+use super::relation::origin;
 use super::{
-    Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term, relation,
+    ClaimMark, Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term,
+    relation,
 };
 
 /// A council that has ended. Another one may be founded in its place.
@@ -25,18 +26,30 @@ impl EndedCouncil {
     pub(crate) const NONE: Self = Self { cluster: 0, term: Term::ZERO };
 
     /// Whether no last node has ended this council. A node has inferred the end from the claim of another founder, who
-    /// may not have known this council, or from a later [mark](GENERATION_MARK).
+    /// may not have known this council, or from the [`ClaimMark`] of another council.
     #[must_use]
     pub const fn is_inferred(&self) -> bool {
         self.term.number() == 0
     }
 
     /// Whether the council with this cluster id and term is this one, or a [predecessor](Relation::Predecessor) or
-    /// [rival](Relation::Rival) of it.
+    /// [rival](Relation::Rival) of it. An [inferred](Self::is_inferred) end includes no rival and no later generation,
+    /// because one of those may hold the claim.
     #[must_use]
     pub fn includes(&self, cluster: u64, term: Term) -> bool {
-        let relation = relation((self.cluster, self.term), (cluster, term));
-        self.cluster != 0 && !matches!(relation, Relation::Successor | Relation::Unrelated)
+        match relation((self.cluster, self.term), (cluster, term)) {
+            _ if self.cluster == 0 => false,
+            Relation::Same => !self.is_inferred() || term.generation() <= self.term.generation(),
+            Relation::Rival => !self.is_inferred(),
+            Relation::Predecessor => true,
+            Relation::Successor | Relation::Unrelated => false,
+        }
+    }
+
+    /// The mark of this council.
+    #[must_use]
+    pub const fn mark(&self) -> ClaimMark {
+        ClaimMark::of(self.cluster, self.term)
     }
 
     /// Whether the council with this cluster id and term has ended before this one. This is so for a council in an
@@ -62,10 +75,6 @@ impl EndedCouncil {
 /// This bit is set in the cluster id of a council if its founder held the founding claim. It comes from the node id of
 /// the founder: all nodes that may hold the claim have this bit in their ids.
 pub(crate) const OF_CLAIMANT: u64 = 1 << 63;
-
-/// A voter that writes the founding claim sets these bits in the founder's id. The 16 bits below them are the
-/// generation of its council, which tells a recovered council from the one that it replaces.
-pub const GENERATION_MARK: u64 = 0xffff_0000;
 
 /// Whether the council with this cluster id was founded with the founding claim, but not by the node `claimant`. If
 /// `claimant` holds the claim now, that council has ended, or somebody has removed its claim.
@@ -116,7 +125,7 @@ impl Council {
     }
 
     /// How this node's council is described if its end [is inferred](EndedCouncil::is_inferred).
-    fn as_inferred_end(&self) -> EndedCouncil {
+    pub(super) fn as_inferred_end(&self) -> EndedCouncil {
         EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
     }
 
@@ -180,51 +189,6 @@ impl Council {
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
     }
 
-    /// Handles the generation in the [mark](GENERATION_MARK) of the founding claim. Returns the council of this node if
-    /// another one has replaced it.
-    ///
-    /// If this node has just recovered its council, and has not led yet, the mark may be that of an earlier recovery.
-    /// Then the node takes a later generation.
-    pub(crate) fn handle_mark(&mut self, now: &Now, mark: u16) -> Option<EndedCouncil> {
-        let Record { cluster, term, .. } = *self.record.get();
-        let is_first = core::mem::take(&mut self.participation.has_new_recovery);
-        let may_have_led = self.role == Role::Leader && !self.is_checking_end();
-        let is_new = is_first && is_recovered(cluster) && self.is_only_voter() && !may_have_led;
-        if is_new && mark >= term.generation() {
-            self.overtake_mark(now, mark);
-            return None;
-        }
-        let is_replaced = mark > term.generation() && self.knows_newest_generation(now);
-        is_replaced.then(|| self.as_inferred_end())
-    }
-
-    /// Whether this voter needs the founding claim, and is in touch with the elected node. Otherwise its own council
-    /// may have reached a later generation without it.
-    fn knows_newest_generation(&self, now: &Now) -> bool {
-        let Record { term, ref state, .. } = *self.record.get();
-        let follows = self.last_leader().is_some_and(|(_, of, heard_at)| {
-            of == term && now.mono.since(heard_at) < state.constants.election_timeout()
-        });
-        let is_elected = self.role == Role::Leader && self.is_acknowledged_in_time(now);
-        self.end_check_since().is_some() && (is_elected || self.has_vote() && follows)
-    }
-
-    fn overtake_mark(&mut self, now: &Now, mark: u16) {
-        if let Some(first) = Term::of_generation(mark.saturating_add(1)) {
-            self.enter_term(now, first.with_number_at_least(self.record.term));
-            self.start_election(now);
-        }
-    }
-
-    /// The generation that a member writes into the [mark](GENERATION_MARK). `None` while this node has no version of
-    /// its generation, or can give its recovery up.
-    #[must_use]
-    pub fn settled_generation(&self) -> Option<u16> {
-        let Record { term, state, .. } = self.record.get();
-        let has_version = self.has_council() && state.id.term.generation() == term.generation();
-        (has_version && !self.can_give_up_recovery()).then(|| term.generation())
-    }
-
     /// Whether a leadership may depend on what this node reads in the founding claim: it is elected, or has been asked
     /// in an inquiry.
     pub(crate) fn may_lead_by_claim(&self) -> bool {
@@ -259,6 +223,28 @@ mod tests {
     use super::*;
     use crate::council::{Configuration, Settings, Version, Voter};
     use crate::time::Instant;
+
+    #[test]
+    fn inferred_end_includes_no_council_that_may_hold_the_claim() {
+        let term = |generation: u64, number| Term::from_token(generation << 40 | number).unwrap();
+        for (recovery, generation, if_told, if_inferred) in [
+            (5, 3, true, true),
+            (0, 2, true, true),
+            (5, 4, true, false),
+            (6, 3, true, false),
+            (6, 4, false, false),
+        ] {
+            let includes = |number| {
+                let ended = EndedCouncil { cluster: 1 << 32 | 5, term: term(3, number) };
+                ended.includes(1 << 32 | recovery, term(generation, 9))
+            };
+            assert_eq!(
+                [includes(7), includes(0)],
+                [if_told, if_inferred],
+                "{recovery} {generation}"
+            );
+        }
+    }
 
     /// The claim names an ended council with the origin 1, and a founder whose council has the origin 2. `recovered` =
     /// the node's council is a successor of the one that it was founded as.

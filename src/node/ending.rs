@@ -8,7 +8,7 @@ use super::announcements::Announcements;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{EndedCouncil, NOBODY, Record, Relation, Term, Version};
+use crate::council::{ClaimMark, EndedCouncil, NOBODY, Record, Relation, Term, Version};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -284,16 +284,34 @@ impl<const N: usize> Node<N> {
         false
     }
 
-    /// Call this when the founding claim is that of this node's council. `mark` is the generation in its
-    /// [mark](crate::council::GENERATION_MARK); 0 = it has none.
+    /// Call this when the founding claim is that of this node's council. `mark` comes from
+    /// [`ClaimMark::in_claim`].
     ///
     /// If a forced recovery has replaced the council, the node may forget it. If this node has just recovered the
     /// council itself, it takes a later generation than the mark.
-    pub fn handle_own_claim(&mut self, now: Instant, mark: u16) {
+    pub fn handle_own_claim(&mut self, now: Instant, mark: Option<ClaimMark>) {
         let clocks = self.protocols.clocks(now);
         if let Some(own) = self.protocols.council.handle_mark(&clocks, mark) {
             self.note_ended_council(now, own, own.cluster);
         }
+    }
+
+    /// Call this for each mark in the founding claim, of any council. If this node has no replicated state, and later
+    /// founds or recovers a council, that one does not begin in an earlier generation.
+    pub fn note_mark(&mut self, mark: ClaimMark) {
+        self.protocols.council.note_mark(mark);
+    }
+
+    /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes
+    /// it from the announcement of its council.
+    #[must_use]
+    pub fn mark_to_write(&self) -> Option<ClaimMark> {
+        let (council, told) = (&self.protocols.council, self.announcement());
+        if council.has_vote() {
+            return council.settled_mark();
+        }
+        let is_own = told.leader().is_some() && told.cluster == council.record().cluster;
+        is_own.then(|| ClaimMark::of(told.cluster, told.id.term))
     }
 
     /// `founder` is the node that the claim names as the founder of the next council.

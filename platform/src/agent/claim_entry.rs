@@ -8,12 +8,12 @@
 //!
 //! `CLUSTER` and `TOKEN` describe the [`EndedCouncil`]: its cluster id, and its [`term`](EndedCouncil::term) as a
 //! fencing token. If somebody has removed `FOUNDER`, a member writes it again, but knows only the upper half of
-//! the id. The lower half is then its *mark*: `ffff` and the generation of the council. A member without a vote writes
-//! zeros instead. A forced recovery sets a mark, too.
+//! the id. The lower half is then the [`ClaimMark`] of its council, or zeros if the member does not know that. A forced
+//! recovery sets a mark, too.
 
 use core::fmt;
 
-use midge::council::{EndedCouncil, GENERATION_MARK, Term};
+use midge::council::{ClaimMark, EndedCouncil, Term};
 
 use crate::lines::next_word;
 use crate::text::parse_id;
@@ -32,16 +32,14 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// The generation in the mark; 0 if a member has written the entry without one. `None` if the founder has written
-    /// the entry itself.
-    pub(super) const fn mark(&self) -> Option<u16> {
-        let is_marked = self.founder & GENERATION_MARK == GENERATION_MARK;
-        if is_marked || self.founder as u32 == 0 { Some(self.founder as u16) } else { None }
+    /// `None` if the founder has written the entry itself.
+    pub(super) const fn mark(&self) -> Option<ClaimMark> {
+        ClaimMark::in_claim(self.founder)
     }
 
-    /// Whether the mark has a later generation than this term.
-    pub(super) fn is_marked_after(&self, term: Term) -> bool {
-        self.mark() > Some(term.generation())
+    /// Whether the entry has a mark that replaces the council with the mark `own`.
+    pub(super) fn replaces(&self, own: ClaimMark) -> bool {
+        self.mark().is_some_and(|mark| mark.replaces(own))
     }
 
     /// The founder without the mark.

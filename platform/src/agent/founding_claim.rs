@@ -13,11 +13,11 @@ use super::claim_entry::{Answer, Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
-/// A node that has known no leader for this long reads the claim, because its council may have ended.
-const LEADERLESS: Duration = Duration::from_secs(10);
+/// The shortest [`patience`] of a node.
+const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A node adds up to this many milliseconds to [`LEADERLESS`], depending on its id.
-const LEADERLESS_JITTER_MS: u64 = 5_000;
+/// A node adds up to this many milliseconds to [`PATIENCE`], depending on its id.
+const PATIENCE_JITTER_MS: u64 = 5_000;
 
 /// While members join, a voter reads the claim at most this often. Hooks cannot run beside the program.
 const JOIN_PAUSE: Duration = Duration::from_secs(5);
@@ -209,7 +209,7 @@ impl FoundingClaim {
                     || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
             {
                 // Without a claim, a new node that reaches nobody would found a second cluster.
-                Due::Now(match self.known.restoration(node.council()) {
+                Due::Now(match self.known.restoration(node) {
                     Some((entry, replaces)) => {
                         Run { kind: RESTORE, new_entry: Some(entry), replaces }
                     }
@@ -282,6 +282,8 @@ impl FoundingClaim {
                 } else {
                     if self.has_begun {
                         log_kept("--bootstrap-cmd has failed", AWAITED);
+                    } else if self.known.names_successor_of(node.council().ended()) {
+                        log_kept("other nodes may still run", WHEN_TO_REMOVE);
                     }
                     self.finish(node);
                 }
@@ -433,17 +435,18 @@ impl FoundingClaim {
             // ... and the member learns the last end from it.
             None => self.known.standing == Standing::Foreign && self.known.entry.ended.is_some(),
         };
-        (is_unread || may_be_from_backup || self.known.standing == Standing::Outdated)
+        // An operator may have removed a claim that another council had. And this node may lead by now.
+        let may_have_changed =
+            self.known.loss(node).is_some() && now.since(self.read_at) >= patience(node);
+        let is_outdated = self.known.standing == Standing::Outdated;
+        (is_unread || may_be_from_backup || may_have_changed || is_outdated)
             && node.council().claimant().is_some()
             && node.leader(now, None).leader.is_some()
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.
     fn lacks_leader<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        // In a large cluster, not all nodes read the claim at once.
-        let longest =
-            LEADERLESS + Duration::from_millis(node.status().own.id % LEADERLESS_JITTER_MS);
-        self.leaderless_since.is_some_and(|since| now.since(since) >= longest)
+        self.leaderless_since.is_some_and(|since| now.since(since) >= patience(node))
     }
 
     /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the
@@ -459,7 +462,7 @@ impl FoundingClaim {
         let founder = read.entry.founder;
         // A recovered council marks the claim before it leads. But a backup may lack the mark.
         let may_have_successor = |council: EndedCouncil| {
-            read.entry.is_marked_after(council.term)
+            read.entry.replaces(council.mark())
                 || self.known.is_outdated()
                     && !council.is_founded_by(founder)
                     && node.may_be_cut_off()
@@ -500,6 +503,12 @@ impl FoundingClaim {
         self.step = Step::Done;
         node.set_ends_council(false);
     }
+}
+
+/// After this time, a node reads the claim if it knows no leader, or if another council had the claim. The time differs
+/// between nodes, so that they do not all read it at once.
+fn patience<const N: usize>(node: &Node<N>) -> Duration {
+    PATIENCE + Duration::from_millis(node.status().own.id % PATIENCE_JITTER_MS)
 }
 
 /// Whether no other node needs the claim, as far as this node knows. Its council has ended.

@@ -2,10 +2,11 @@
 //! has ended, or may be from a backup of the store. The section "Ending" of `docs/council.md` has the rules.
 
 use log::Level;
-use midge::council::{Council, EndedCouncil, GENERATION_MARK, Record, is_recovered};
+use midge::council::{ClaimMark, Council, EndedCouncil, is_recovered};
 use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
+use crate::api::LostClaim;
 use crate::logger::say;
 
 pub(super) struct KnownClaim {
@@ -14,8 +15,8 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
-    /// The generation of this node at its last reading; `None` if it could not have written a mark then.
-    generation: Option<u16>,
+    /// The [settled mark](Council::settled_mark) of this node at its last reading.
+    own_mark: Option<ClaimMark>,
     /// The program has begun to write the id of this node since the agent's start.
     pub(super) has_offered_id: bool,
     /// The founder in the first claim that this node has read for a council.
@@ -36,8 +37,8 @@ pub(super) enum Standing {
     Unrepaired,
     /// The entry names another founder. It may be from a backup, but that founder may also be a real one.
     Foreign,
-    /// The entry has the mark of a later generation. Either this node has missed a version, or a forced recovery has
-    /// replaced its council.
+    /// The entry has a mark that replaces that of this node. Either this node has missed a version, or a forced
+    /// recovery has replaced its council.
     Replaced,
 }
 
@@ -57,7 +58,7 @@ impl KnownClaim {
         entry: NO_ENTRY,
         standing: Standing::Fitting,
         predecessor: None,
-        generation: None,
+        own_mark: None,
         has_offered_id: false,
         first_founder: 0,
         first_read_for: 0,
@@ -85,11 +86,17 @@ impl KnownClaim {
     /// Whether the entry is still that of the `ended` council. It is not if an operator has recovered that council by
     /// force, without this node. An end that is only inferred shows nothing of that.
     pub(super) fn names_founder_of(&self, ended: Option<EndedCouncil>) -> bool {
-        ended.is_some_and(|ended| {
-            !ended.is_inferred()
-                && ended.is_founded_by(self.entry.founder)
-                && !self.entry.is_marked_after(ended.term)
-        })
+        self.ended_of_founder(ended).is_some_and(|ended| !self.entry.replaces(ended.mark()))
+    }
+
+    /// Whether the entry is that of a council that has replaced the `ended` one by a forced recovery.
+    pub(super) fn names_successor_of(&self, ended: Option<EndedCouncil>) -> bool {
+        self.ended_of_founder(ended).is_some_and(|ended| self.entry.replaces(ended.mark()))
+    }
+
+    /// The `ended` council, if its last node has ended it, and the entry names its founder.
+    fn ended_of_founder(&self, ended: Option<EndedCouncil>) -> Option<EndedCouncil> {
+        ended.filter(|ended| !ended.is_inferred() && ended.is_founded_by(self.entry.founder))
     }
 
     /// Whether a new founder may replace the entry. The entry must name the founder of the `ended` council, or no
@@ -104,20 +111,20 @@ impl KnownClaim {
         self.standing == Standing::Outdated
             && council.has_claimant(self.entry.founder)
             && council.has_council()
-            && council.settled_generation().is_none()
+            && council.has_vote()
+            && council.settled_mark().is_none()
     }
 
     /// Whether this node has become a voter since its last reading, or its generation has risen.
     pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
-        council.has_vote() && council.settled_generation() > self.generation
+        council.settled_mark().is_some_and(|mark| Some(mark) != self.own_mark)
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
     /// replace. `None` if the node knows no council.
-    pub(super) fn restoration(&self, council: &Council) -> Option<(Entry, Entry)> {
-        let generation = council.settled_generation();
-        let founder =
-            council.claimant()? | generation.map_or(0, |it| GENERATION_MARK | u64::from(it));
+    pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
+        let claimant = node.council().claimant()?;
+        let founder = node.mark_to_write().map_or(claimant, |mark| mark.written_into(claimant));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
@@ -144,8 +151,11 @@ impl KnownClaim {
         if self.is_outdated() && occasion == Some(Occasion::Repair) && !has_changed {
             self.standing = Standing::Unrepaired;
         }
+        if let Some(mark) = entry.mark() {
+            node.note_mark(mark);
+        }
         let council = node.council();
-        self.generation = council.settled_generation().filter(|_| council.has_vote());
+        self.own_mark = council.settled_mark();
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -157,20 +167,33 @@ impl KnownClaim {
         }
     }
 
-    /// Warns if the entry will end the council of this node when the voters next need the claim.
-    fn warn_of_end<const N: usize>(&self, now: Instant, node: &Node<N>) {
-        let Entry { founder, ended } = self.entry;
+    /// Why the entry will end the council of this node when the voters next need the claim. `None` if it will not.
+    pub(super) fn loss<const N: usize>(&self, node: &Node<N>) -> Option<LostClaim> {
+        let (Entry { founder, ended }, council) = (self.entry, node.council());
+        let is_own = council.has_claimant(founder);
         match self.standing {
-            Standing::Foreign if ended.is_some() || self.has_other_founder(node.council()) => {
-                let note = "the founding claim names the founder of another cluster, so this cluster may end at any change of its leader. If that one is gone for good, remove the claim, and restart a voter. If it still runs, both would keep a leader";
-                say(
-                    Level::Warn,
-                    format_args!("bootstrap_claim=other founder={founder:016x} note=\"{note}\""),
-                );
+            // The node may have gone over to the council of this entry since it has read it.
+            Standing::Foreign if council.claimant().is_some() && !is_own => {
+                (ended.is_some() || self.has_other_founder(council)).then_some(LostClaim::ToFounder)
             }
-            Standing::Replaced if node.leader(now, None).leader.is_some() => {
-                let note = "the founding claim says that this cluster was recovered by force, so it ends at its next outage. If the recovered cluster runs, join it: midge join HOST. If that is gone for good, remove the claim, and restart a voter";
-                say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{note}\""));
+            Standing::Replaced if is_own => {
+                // The record of a member without a vote may have an earlier generation than its council.
+                let own = node.mark_to_write().unwrap_or(council.mark());
+                self.entry.replaces(own).then_some(LostClaim::ToRecovery)
+            }
+            _ => None,
+        }
+    }
+
+    fn warn_of_end<const N: usize>(&self, now: Instant, node: &Node<N>) {
+        let founder = self.entry.founder;
+        match self.loss(node) {
+            Some(loss @ LostClaim::ToFounder) => say(
+                Level::Warn,
+                format_args!("bootstrap_claim=other founder={founder:016x} note=\"{loss}\""),
+            ),
+            Some(loss @ LostClaim::ToRecovery) if node.leader(now, None).leader.is_some() => {
+                say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{loss}\""));
             }
             _ => {}
         }
@@ -185,42 +208,60 @@ impl KnownClaim {
     ) -> Standing {
         let Entry { founder, ended } = self.entry;
         let council = node.council();
-        let is_of_others = council.claimant().is_some() && !council.has_claimant(founder);
-        // A node that has made a claim may join another council instead of founding one.
-        let has_no_council = self.has_offered_id && founder == council.me().id
-            || self.predecessor.is_some_and(|it| it.is_founded_by(founder));
-        let has_changed = self.has_other_founder(council);
-        if is_of_others && has_no_council {
-            Standing::Outdated
-        } else if occasion == Occasion::Precaution && founder != 0 && is_of_others {
-            Standing::Foreign
-        } else if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
+        if founder != 0 && council.claimant().is_some() && !council.has_claimant(founder) {
+            if self.has_no_council(founder, council) {
+                return Standing::Outdated;
+            } else if occasion == Occasion::Precaution {
+                return Standing::Foreign;
+            }
+        }
+        if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
             Standing::Fitting
-        } else if founder != 0 && !node.handle_claimed_founder(now, founder, has_changed) {
-            if node.council().ended().is_some() { Standing::Fitting } else { Standing::Foreign }
-        } else if node.council().has_claimant(founder) {
-            node.handle_own_claim(now, self.entry.mark().unwrap_or(0));
-            self.standing_of_own(node)
-        } else if founder == 0
-            && ended.is_some_and(|ended| is_of_other_origin(node.council(), ended))
-        {
+        } else if founder != 0 {
+            self.apply_founder(now, node)
+        } else if ended.is_some_and(|ended| is_of_other_origin(node.council(), ended)) {
             Standing::Outdated
         } else {
             Standing::Fitting
         }
     }
 
-    /// Compares the mark with the generation of this node. The entry names the founder of its council, unless the node
-    /// has just forgotten that.
+    /// Whether this `founder` is known to have no council: that has ended, or the founder is this node, which has
+    /// joined `council` instead of founding one.
+    fn has_no_council(&self, founder: u64, council: &Council) -> bool {
+        self.has_offered_id && founder == council.me().id
+            || self.predecessor.is_some_and(|it| it.is_founded_by(founder))
+    }
+
+    /// Tells the node of the founder in the entry, and of the mark.
+    fn apply_founder<const N: usize>(&self, now: Instant, node: &mut Node<N>) -> Standing {
+        let founder = self.entry.founder;
+        if !node.handle_claimed_founder(now, founder, self.has_other_founder(node.council())) {
+            let has_forgotten = node.council().ended().is_some();
+            return if has_forgotten { Standing::Fitting } else { Standing::Foreign };
+        }
+        if node.council().has_claimant(founder) {
+            node.handle_own_claim(now, self.entry.mark());
+        }
+        // The node may have forgotten its council by now.
+        if node.council().has_claimant(founder) {
+            self.standing_of_own(node)
+        } else {
+            Standing::Fitting
+        }
+    }
+
+    /// Compares the mark with that of this node. The entry names the founder of its council.
     fn standing_of_own<const N: usize>(&self, node: &Node<N>) -> Standing {
         let council = node.council();
-        let Record { cluster, term, .. } = *council.record();
         // The entry of the founder itself stands for the first generation of its council.
-        let unmarked = if is_recovered(cluster) { 0 } else { node.first_term().generation() };
+        let unmarked =
+            if is_recovered(council.record().cluster) { 0 } else { node.first_term().generation() };
+        let generation = self.entry.mark().map_or(unmarked, ClaimMark::generation);
         let may_mark = council.has_vote() && council.has_council();
-        if cluster != 0 && self.entry.is_marked_after(term) {
+        if self.entry.replaces(council.mark()) {
             Standing::Replaced
-        } else if may_mark && self.entry.mark().unwrap_or(unmarked) < term.generation() {
+        } else if may_mark && generation < council.mark().generation() {
             Standing::Outdated
         } else {
             Standing::Fitting

@@ -331,6 +331,7 @@ impl Voting {
             disk,
             new_id,
             founding_claim,
+            lost_claim: self.claim.known.loss(node),
             not_founding,
             founding_awaits,
             constants,

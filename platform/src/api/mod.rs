@@ -66,7 +66,7 @@ pub(crate) use messages::explain_failure;
 pub(crate) use settings::{changed_tags, find_truncating_member};
 pub(crate) use stats::Figure;
 pub use stats::{Counters, Hooks as HookStats, LoopStats, SyncStats};
-pub use summary::VotingStatus;
+pub use summary::{LostClaim, VotingStatus};
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -154,7 +154,7 @@ impl Deref for Figures {
 }
 
 /// The number of figures that [`Api::figures`] returns.
-const FIGURES: usize = 62;
+const FIGURES: usize = 63;
 
 /// How many figures `/v1/stats` shows, from the first one on. `/metrics` shows all.
 const FIGURES_IN_STATS: usize = 48;
@@ -342,6 +342,10 @@ impl<const N: usize> Api<'_, N> {
         figures.gauge(
             "other_council 1 while a member belongs to another council than this node",
             has_other.into(),
+        );
+        figures.gauge(
+            "lost_claim 1 while another council has the founding claim",
+            self.voting.lost_claim.is_some().into(),
         );
         figures.gauge_us(
             "uptime_us time since the start of the agent",

@@ -61,6 +61,31 @@ pub(super) fn has_council<const N: usize>(node: &Node<N>) -> bool {
     node.announcement().is_some() || node.council().has_council()
 }
 
+/// Another council holds the founding claim. This is displayed as a warning, with what to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LostClaim {
+    /// The claim names another founder.
+    ToFounder,
+    /// The claim has the mark of a forced recovery.
+    ToRecovery,
+}
+
+impl fmt::Display for LostClaim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (holder, if_it_runs) = match self {
+            Self::ToFounder => ("another founder's cluster", "stop one of the two"),
+            Self::ToRecovery => {
+                ("a cluster that was recovered by force", "join it: midge join HOST")
+            }
+        };
+        write!(
+            f,
+            "{holder} has the founding claim, so this one may end at any change of its leader. If that one runs, \
+             {if_it_runs}. If it is gone for good, remove the claim"
+        )
+    }
+}
+
 /// What the agent knows about this node's vote and about founding. The core does not know this.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct VotingStatus {
@@ -70,6 +95,8 @@ pub struct VotingStatus {
     pub new_id: Option<NewId>,
     /// The id of the node that holds the founding claim; 0 if none is known.
     pub founding_claim: u64,
+    /// Why the founding claim will end the council of this node.
+    pub lost_claim: Option<LostClaim>,
     /// Why this node does not found a council although an option tells it to.
     pub not_founding: Option<FoundError>,
     /// A message that says what this node waits for before it knows the founders; empty if it waits for nothing.
@@ -111,6 +138,8 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
             f.write_str("; ")?;
             self.write_names(f, &mut [member].into_iter())?;
             write!(f, " is of another council. {TO_HAVE_ONE_CLUSTER}")?;
+        } else if let Some(loss) = self.voting.lost_claim {
+            write!(f, "; {loss}")?;
         }
         if let Some(members) = self.node.id_conflict() {
             f.write_str("; ")?;
@@ -379,6 +408,9 @@ impl<const N: usize> Summary<'_, N> {
                 // The cluster may still run without its founder. If an operator removed the claim, this node would
                 // found a second cluster.
                 None => {
+                    if self.node.council().ended().is_some_and(|ended| ended.is_inferred()) {
+                        f.write_str("this node has forgotten its own, because ")?;
+                    }
                     if id as u32 == 0 {
                         // An elected node has written the claim again, and knew only half of the id.
                         f.write_str(

@@ -1,15 +1,35 @@
-//! A forced recovery marks the founding claim with its generation. So the lost voters learn of it from the store.
+//! A forced recovery marks the founding claim as its own. So the lost voters learn of it from the store.
 
 use std::fs;
+use std::time::UNIX_EPOCH;
 
 use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts};
-use crate::harness::run;
+use crate::harness::{Agent, eventually, request, run};
 use crate::removed_claim::new_node;
 use crate::scaled_to_zero::{
-    REPLACING_COMMAND, Store, join_next_cluster, leave, marked_claim, voter_and_member,
+    REPLACING_COMMAND, Store, claim_of_recovery, join_next_cluster, leave, voter_and_member,
 };
+
+/// The number of the recovery in the mark of this agent's cluster; 0 = it was not recovered.
+fn recovery(agent: &Agent) -> u64 {
+    let voters = agent.get("/v1/voters").unwrap();
+    match u64::from_str_radix(&voters["cluster"].as_str().unwrap()[8..], 16).unwrap() {
+        0 => 0,
+        half => 1 + half % 2_047,
+    }
+}
+
+/// The `claim` with the mark of this agent's cluster, in the generation of this token.
+pub(crate) fn own_claim(agent: &Agent, claim: &str, token: u64) -> String {
+    claim_of_recovery(claim, recovery(agent), token)
+}
+
+/// The same with the mark of another recovery.
+fn other_claim(agent: &Agent, claim: &str, token: u64) -> String {
+    claim_of_recovery(claim, recovery(agent) % 2_047 + 1, token)
+}
 
 /// The only voter fails, and an operator recovers the cluster on the other node. Also returns the marked claim.
 fn recover_on_the_member(store: &Store) -> (Council, String) {
@@ -18,7 +38,7 @@ fn recover_on_the_member(store: &Store) -> (Council, String) {
     council.agents[0].crash();
     council.wait_for_possible_recovery(1);
     run(&council.agents[1], &["recover", "--force"]);
-    let marked = marked_claim(&claim, council.leader_after(token).token);
+    let marked = own_claim(&council.agents[1], &claim, council.leader_after(token).token);
     assert_eq!(store.claim(), marked);
     (council, marked)
 }
@@ -38,17 +58,22 @@ fn lost_voter_neither_leads_nor_takes_the_claim_of_a_recovered_cluster() {
     join_next_cluster(&council, &[0]);
 }
 
-/// A later council has taken over the claim, so this one must not rise above it.
+/// Another council has taken over the claim, so this one must not rise above it. In the same generation, this node has
+/// restarted before it could mark the claim.
 #[test]
-fn recovered_node_that_returns_gives_way_to_a_later_mark() {
-    let store = Store::new(REPLACING_COMMAND);
-    let (mut council, marked) = recover_on_the_member(&store);
-    let later = marked_claim(&marked, council.leader_after(0).token + (1 << 40));
-    council.agents[1].crash();
-    store.put_claim(&later);
-    council.restart(&[1]);
-    council.agents[1].wait_for_log(&["former_cluster=ended"]);
-    assert_eq!(store.claim(), later);
+fn recovered_node_that_returns_gives_way_to_the_mark_of_another_recovery() {
+    for later in [0, 1] {
+        let store = Store::new(REPLACING_COMMAND);
+        let (mut council, marked) = recover_on_the_member(&store);
+        let token = council.leader_after(0).token + (later << 40);
+        let other = other_claim(&council.agents[1], &marked, token);
+        council.agents[1].crash();
+        store.put_claim(&other);
+        council.restart(&[1]);
+        council.agents[1].wait_for_log(&["former_cluster=ended"]);
+        assert_eq!(store.claim(), other);
+        assert!(run(&council.agents[1], &["status"]).contains("this node has forgotten its own"));
+    }
 }
 
 /// The lost voter still counts as failed.
@@ -69,10 +94,11 @@ fn second_recovery_rises_above_the_mark_of_the_first_one() {
         let (token, claim) = (council.leader_after(0).token + (later << 40), store.claim());
         council.agents[0].crash();
         council.wait_for_possible_recovery(1);
-        store.put_claim(&marked_claim(&claim, token));
+        store.put_claim(&claim_of_recovery(&claim, 5, token));
         run(&council.agents[1], &["recover", "--force"]);
         let next = council.leader_after(token).token;
-        assert_eq!((next >> 40, store.claim()), ((token >> 40) + 1, marked_claim(&claim, next)));
+        assert_eq!(next >> 40, (token >> 40) + 1);
+        assert_eq!(store.claim(), own_claim(&council.agents[1], &claim, next));
     }
 }
 
@@ -92,18 +118,63 @@ fn new_voter_writes_the_mark_that_is_missing() {
     council.join(new_node(&store, &recovered));
     council.agents[2].wait_for_log(&["bootstrap_claim="]);
     leave(&mut council, &[1]);
-    store.wait_for_claim(&marked_claim(&claim, token));
+    store.wait_for_claim(&own_claim(&council.agents[2], &claim, token));
 }
 
 /// An operator has recovered the cluster where the last node does not reach it.
 #[test]
 fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
-    let store = Store::new(REPLACING_COMMAND);
+    let store = Store::new(&format!(r#"{REPLACING_COMMAND}: >"$0.$MIDGE_EVENT_KIND""#));
     let mut council = Council::start(store.options(&hosts(1)));
     let token = council.leader_after(0).token;
-    let marked = marked_claim(&store.claim(), token + (1 << 40));
+    eventually("the leader has read its own claim", || {
+        fs::metadata(store.program().with_extension("bootstrap_restore")).map_err(|e| e.to_string())
+    });
+    let marked = claim_of_recovery(&store.claim(), 5, token + (1 << 40));
     store.put_claim(&marked);
     leave(&mut council, &[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
     assert_eq!(store.claim(), marked);
+}
+
+/// Waits until the status and the metrics of this agent say whether another cluster has the claim.
+fn wait_for_lost_claim(agent: &Agent, is_lost: bool) {
+    eventually("the agent says who has the claim", || {
+        let status = run(agent, &["status"]);
+        let is_named =
+            status.contains("a cluster that was recovered by force has the founding claim");
+        if is_named == is_lost { Ok(()) } else { Err(status) }
+    });
+    let (_, metrics) = request(agent.api(), "GET", "/metrics").unwrap();
+    assert!(metrics.contains(&format!("\nmidge_lost_claim {}\n", u8::from(is_lost))));
+}
+
+/// An operator has recovered the cluster by mistake, and has stopped the recovered node. Only a member without a vote
+/// has read the claim since then.
+#[test]
+fn member_warns_of_an_abandoned_recovery_until_the_claim_is_removed() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = voter_and_member(&store);
+    let (token, claim) = (council.leader_after(0).token, store.claim());
+    council.agents[1].crash();
+    store.put_claim(&claim_of_recovery(&claim, 5, token + (1 << 40)));
+    council.restart(&[1]);
+    council.agents[1].wait_for_log(&["bootstrap_claim=recovered"]);
+    wait_for_lost_claim(&council.agents[1], true);
+    store.remove_claim();
+    store.wait_for_claim(&own_claim(&council.agents[0], &claim, token));
+    wait_for_lost_claim(&council.agents[1], false);
+    assert_eq!(council.leader_after(0).token, token);
+}
+
+/// The recovered cluster is lost with all its members. A recovery may be in a later generation than the clock.
+#[test]
+fn founder_does_not_begin_below_a_mark_that_it_has_read() {
+    let store = Store::new(REPLACING_COMMAND);
+    let token = ((UNIX_EPOCH.elapsed().unwrap().as_secs() >> 19) + 3) << 40;
+    store.put_claim(&claim_of_recovery("81234567", 5, token));
+    let council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
+    store.remove_claim();
+    assert!(council.leader_after(0).token > token);
 }

@@ -83,8 +83,7 @@ fn node_that_joins_instead_of_founding_replaces_its_claim() {
     let store =
         Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
     let mut council = store.found();
-    // The new node has no vote, so it writes no mark.
-    let own = format!("{}00000000", &store.claim()[..8]);
+    let own = marked_claim(&store.claim(), council.leader_after(0).token);
     let seed = council.agents[0].addr().to_string();
     fs::write(store.hanging_marker(), "").unwrap();
     store.remove_claim();

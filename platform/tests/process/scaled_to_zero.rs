@@ -9,6 +9,7 @@ use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Agent, Directory, Options, eventually, run};
+use crate::marked_claim::own_claim;
 
 /// A *claim command* is the program of `--bootstrap-cmd`, which reads and writes the claim. This one writes a claim if
 /// there is none, or if `MIDGE_EVENT_REPLACES` names the present one. The lock keeps two nodes from writing at the same
@@ -96,9 +97,14 @@ fi"#;
     }
 }
 
-/// The `claim` with the mark of the cluster that has this fencing token.
+/// The `claim` with the mark of a cluster that has this fencing token, and was not recovered.
 pub(crate) fn marked_claim(claim: &str, token: u64) -> String {
-    format!("{}ffff{:04x}", &claim[..8], token >> 40)
+    claim_of_recovery(claim, 0, token)
+}
+
+/// The `claim` with the mark of a cluster that has this fencing token, and this number of its `recovery`.
+pub(crate) fn claim_of_recovery(claim: &str, recovery: u64, token: u64) -> String {
+    format!("{}ff{:06x}", &claim[..8], recovery << 13 | token >> 40)
 }
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -377,6 +383,7 @@ fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
         let answer = council.agents[1].get("/v1/leader")?;
         if answer["token"] == token { Ok(()) } else { Err(answer.to_string()) }
     });
+    let marked = own_claim(&council.agents[2], &claim, token);
     for at in [1, 2] {
         council.agents[at].crash();
     }
@@ -386,11 +393,12 @@ fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
         let is_late = status["uptime_ms"].as_u64() > Some(8_000) && status["joined"] == true;
         if is_late { Ok(()) } else { Err(status.to_string()) }
     });
-    assert_eq!(store.claim(), marked_claim(&claim, token));
+    assert_eq!(store.claim(), marked);
     // It does not begin to give the claim back either.
     fs::remove_file(store.hanging_marker()).unwrap();
     council.restart(&[0]);
     leave(&mut council, &[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "other nodes may still run"]);
     assert!(!store.hanging_marker().exists());
     council.restart(&[2]);
     council.leader_after(token);

@@ -1,6 +1,8 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
+use crate::council::ClaimMark;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Participation {
     /// The node is about to leave, and asks the leader to replace it as a voter.
@@ -25,6 +27,8 @@ pub(crate) struct Participation {
     pub(crate) has_given_way: bool,
     /// The node has recovered its council by force, and has not read the founding claim since.
     pub(crate) has_new_recovery: bool,
+    /// The mark of this node's council when the node last read a claim that did not replace that council.
+    pub(crate) unreplaced_mark: Option<ClaimMark>,
 }
 
 impl Participation {
@@ -39,5 +43,6 @@ impl Participation {
         has_removed_itself: false,
         has_given_way: false,
         has_new_recovery: false,
+        unreplaced_mark: None,
     };
 }

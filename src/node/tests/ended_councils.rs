@@ -1,7 +1,7 @@
 //! Voters read in the founding claim that their council has ended, and join the next one.
 
 use super::*;
-use crate::council::EndedCouncil;
+use crate::council::{ClaimMark, EndedCouncil};
 
 impl Cluster {
     /// Three voters with this lease, whose founder has held the founding claim.
@@ -223,18 +223,62 @@ impl Cluster {
     }
 }
 
+/// The mark of this node's council if it was `later` by some generations, and if it was made by this `recovery`.
+fn mark<const N: usize>(node: &Node<N>, later: u64, recovery: u64) -> Option<ClaimMark> {
+    let Record { cluster, term, .. } = *node.council().record();
+    Some(ClaimMark::of(cluster | recovery, Term::from_token(term.token() + (later << 40)).unwrap()))
+}
+
 /// The elected node may be unable to read the claim, so a follower acts on it, too.
 #[test]
-fn mark_of_a_later_generation_ends_the_council_in_an_inquiry() {
-    for (later, reader) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+fn mark_of_a_later_generation_or_a_rival_ends_the_council_in_an_inquiry() {
+    for (later, recovery, ends) in [(0, 0, false), (1, 0, true), (0, 5, true), (1, 5, true)] {
+        for reader in [0, 1] {
+            let mut cluster = Cluster::founded_with_the_claim(1_000);
+            let mark = mark(&cluster.hosts[0].node, later, recovery);
+            let elected = cluster.elect_after_a_restart();
+            cluster.run(500);
+            cluster.hosts[(elected + reader) % 3].node.handle_own_claim(cluster.now, mark);
+            cluster.run(1_000);
+            assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() != ends));
+        }
+    }
+}
+
+/// Lost voters may have returned without the means to read the claim. If the leader has seen the claim without the
+/// mark, somebody has recovered a council that was running.
+#[test]
+fn outside_an_inquiry_only_a_leader_that_has_missed_the_recovery_gives_way() {
+    for (reader, has_read, recovery, ends) in
+        [(0, false, 5, true), (0, true, 5, false), (0, false, 0, false), (1, false, 5, false)]
+    {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
-        let generation = cluster.hosts[0].node.council().record().term.generation() + later;
-        cluster.hosts[reader].node.handle_own_claim(cluster.now, generation);
-        let elected = cluster.elect_after_a_restart();
-        cluster.run(500);
-        cluster.hosts[(elected + reader) % 3].node.handle_own_claim(cluster.now, generation);
+        let at = (cluster.leader().unwrap() + reader) % 3;
+        let node = &mut cluster.hosts[at].node;
+        if has_read {
+            node.handle_own_claim(cluster.now, None);
+        }
+        node.handle_own_claim(cluster.now, mark(node, 1, recovery));
         cluster.run(1_000);
-        assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() == (later == 0)));
+        assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() != ends));
+    }
+}
+
+/// The voters cannot read the claim, so they ask all members to do so.
+#[test]
+fn member_without_a_vote_reads_the_mark_of_another_recovery_for_the_voters() {
+    for (recovery, ends) in [(5, true), (0, false)] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let at = cluster.start(4, None);
+        cluster.hosts[at].node.set_checks_end(true);
+        cluster.run(10_000);
+        cluster.elect_after_a_restart();
+        cluster.run_until("a reading", |cluster| cluster.hosts[0].node.end_check_since().is_some());
+        let member = &mut cluster.hosts[0].node;
+        assert!(!member.council().has_vote());
+        member.handle_own_claim(cluster.now, mark(member, 1, recovery));
+        cluster.run(3_000);
+        assert!(cluster.hosts.iter().all(|host| host.node.council().ended().is_some() == ends));
     }
 }
 
@@ -249,7 +293,7 @@ fn voter_that_is_cut_off_keeps_its_vote_although_the_mark_is_later() {
         cluster.run(1_500);
         let node = &mut cluster.hosts[at].node;
         assert!(node.end_check_since().is_some());
-        node.handle_own_claim(cluster.now, node.council().record().term.generation() + 1);
+        node.handle_own_claim(cluster.now, mark(node, 1, 0));
         assert!(node.council().has_vote());
     }
 }

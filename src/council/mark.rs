@@ -1,0 +1,194 @@
+//! The mark in the founding claim. The founder's id names all councils of one origin, and the mark says which of them
+//! holds the claim. The section "Ending" of `docs/council.md` has the rules.
+
+use super::relation::is_recovered;
+use super::{Council, EndedCouncil, Now, Record, Role, Term, Version, cluster_of_claimant};
+
+/// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
+const PREFIX: u32 = 0xff00_0000;
+
+/// The generation has the lowest bits of a mark. The recovery has those between the generation and the [`PREFIX`].
+const GENERATION_BITS: u32 = 13;
+
+/// The greatest number of a recovery.
+const RECOVERY_MAX: u32 = !PREFIX >> GENERATION_BITS;
+
+/// Which council holds the founding claim: its generation, and the forced recovery that has made it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ClaimMark {
+    generation: u16,
+    /// A number from the cluster id; 0 if the council was not recovered.
+    recovery: u16,
+}
+
+impl ClaimMark {
+    /// The mark of the council with this cluster id and term.
+    #[must_use]
+    pub const fn of(cluster: u64, term: Term) -> Self {
+        let recovery = if is_recovered(cluster) { 1 + cluster as u32 % RECOVERY_MAX } else { 0 };
+        Self { generation: term.generation(), recovery: recovery as u16 }
+    }
+
+    /// The mark in the `founder` of a claim. `None` if that is the id of a node. A lower half of zeros counts as a mark
+    /// that replaces no council.
+    #[must_use]
+    pub const fn in_claim(founder: u64) -> Option<Self> {
+        let half = founder as u32;
+        if half != 0 && half & PREFIX != PREFIX {
+            return None;
+        }
+        let generation = (half % (1 << GENERATION_BITS)) as u16;
+        Some(Self { generation, recovery: (half >> GENERATION_BITS & RECOVERY_MAX) as u16 })
+    }
+
+    /// The `founder` of a claim, with this mark as its lower half.
+    #[must_use]
+    pub const fn written_into(self, founder: u64) -> u64 {
+        let half = PREFIX | (self.recovery as u32) << GENERATION_BITS | self.generation as u32;
+        cluster_of_claimant(founder) | half as u64
+    }
+
+    /// The generation in which the council has written this mark.
+    #[must_use]
+    pub const fn generation(self) -> u16 {
+        self.generation
+    }
+
+    /// Whether a council with the mark `own` has lost the claim to this mark. Of two councils in one generation, the
+    /// one that has marked the claim first keeps it.
+    #[must_use]
+    pub fn replaces(self, own: Self) -> bool {
+        self.generation >= own.generation && self != own
+    }
+}
+
+/// Changes random bits so that they do not look like a mark.
+pub(crate) const fn unmarked(random: u64) -> u64 {
+    if random as u32 & PREFIX == PREFIX { random ^ 1 << 31 } else { random }
+}
+
+impl Council {
+    /// The mark of the council in this node's record.
+    #[must_use]
+    pub fn mark(&self) -> ClaimMark {
+        ClaimMark::of(self.record.cluster, self.record.term)
+    }
+
+    /// The mark that a voter writes. `None` if this node has no vote, has no version of its generation yet, or can give
+    /// its recovery up.
+    #[must_use]
+    pub fn settled_mark(&self) -> Option<ClaimMark> {
+        let Record { term, state, .. } = self.record.get();
+        let has_version = self.has_council() && state.id.term.generation() == term.generation();
+        (has_version && self.has_vote() && !self.can_give_up_recovery()).then(|| self.mark())
+    }
+
+    /// Notes the mark of any council. If this node founds or recovers one, its fencing tokens must not be lower.
+    pub(crate) fn note_mark(&mut self, mark: ClaimMark) {
+        if let Some(term) = Term::of_generation(mark.generation).filter(|_| !self.has_council()) {
+            self.note_announced_version(Version { term, seq: 0 });
+        }
+    }
+
+    /// Handles a founding claim that names the founder of this node's council. Returns that council if another one has
+    /// replaced it.
+    ///
+    /// If this node has just recovered its council, and has not led yet, the `mark` may be that of an earlier recovery.
+    /// Then the node takes a later generation.
+    pub(crate) fn handle_mark(
+        &mut self,
+        now: &Now,
+        mark: Option<ClaimMark>,
+    ) -> Option<EndedCouncil> {
+        let own = self.mark();
+        let is_first = core::mem::take(&mut self.participation.has_new_recovery);
+        let may_have_led = self.role == Role::Leader && !self.is_checking_end();
+        let is_new = is_first && own.recovery != 0 && self.is_only_voter() && !may_have_led;
+        match mark {
+            Some(mark) if is_new && mark.generation >= own.generation => {
+                self.overtake_mark(now, mark);
+                None
+            }
+            Some(mark) if mark.replaces(own) => {
+                self.gives_way_to(now, mark).then(|| self.as_inferred_end())
+            }
+            _ => {
+                self.participation.unreplaced_mark = Some(own);
+                None
+            }
+        }
+    }
+
+    /// Whether this node forgets its council for a `mark` that [replaces](ClaimMark::replaces) its own.
+    fn gives_way_to(&self, now: &Now, mark: ClaimMark) -> bool {
+        let own = self.mark();
+        // Otherwise this council may have written the mark itself, in a generation that this node has missed.
+        let is_of_other_council = mark.recovery != own.recovery;
+        let needs_claim = self.end_check_since().is_some();
+        if self.role == Role::Leader {
+            // If this leader has seen the claim without that mark, the recovery has happened beside a running council,
+            // and may have been abandoned.
+            let has_missed_it = self.participation.unreplaced_mark != Some(own);
+            self.is_acknowledged_in_time(now)
+                && (needs_claim || is_of_other_council && has_missed_it)
+        } else if self.has_vote() {
+            needs_claim && self.follows_elected_node(now)
+        } else {
+            needs_claim && is_of_other_council
+        }
+    }
+
+    /// Whether this node is in touch with the elected node. If not, its council may have a later generation.
+    fn follows_elected_node(&self, now: &Now) -> bool {
+        let Record { term, ref state, .. } = *self.record.get();
+        self.last_leader().is_some_and(|(_, of, heard_at)| {
+            of == term && now.mono.since(heard_at) < state.constants.election_timeout()
+        })
+    }
+
+    fn overtake_mark(&mut self, now: &Now, mark: ClaimMark) {
+        if let Some(first) = Term::of_generation(mark.generation + 1) {
+            self.enter_term(now, first.with_number_at_least(self.record.term));
+            self.start_election(now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FOUNDER: u64 = 0x8123_4567_0000_0001;
+
+    fn mark(recovery: u32, generation: u64) -> ClaimMark {
+        let cluster = cluster_of_claimant(FOUNDER) | u64::from(recovery);
+        ClaimMark::of(cluster, Term::from_token(generation << 40 | 7).unwrap())
+    }
+
+    #[test]
+    fn mark_is_read_as_it_was_written() {
+        for (mark, half) in [
+            (mark(0, 0), 0xff00_0000),
+            (mark(0, 0xd14), 0xff00_0d14),
+            (mark(2_047, 0xd14), 0xff00_2d14),
+            (mark(2_046, 0x1fff), 0xffff_ffff),
+        ] {
+            let founder = mark.written_into(FOUNDER);
+            assert_eq!(founder, 0x8123_4567 << 32 | half);
+            assert_eq!(ClaimMark::in_claim(founder), Some(mark));
+            assert_eq!(ClaimMark::in_claim(unmarked(founder)), None);
+        }
+        assert_eq!((ClaimMark::in_claim(FOUNDER), unmarked(FOUNDER)), (None, FOUNDER));
+    }
+
+    #[test]
+    fn later_generation_and_other_recovery_replace_a_council() {
+        for (recovery, generation, replaces) in
+            [(5, 3, false), (5, 2, false), (6, 2, false), (5, 4, true), (6, 3, true), (0, 3, true)]
+        {
+            assert_eq!(mark(recovery, generation).replaces(mark(5, 3)), replaces);
+        }
+        let zeros = ClaimMark::in_claim(cluster_of_claimant(FOUNDER)).unwrap();
+        assert!(![mark(0, 0), mark(0, 3), mark(5, 1)].iter().any(|own| zeros.replaces(*own)));
+    }
+}
