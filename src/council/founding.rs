@@ -216,6 +216,7 @@ impl Council {
             return false;
         }
         self.founds_alone = founders.len() == 1;
+        self.count_marks_as_announced();
         if self.is_behind_announced() {
             // The first election has a later term, whichever founder begins it.
             self.record.enter_term(self.record.term.greatest_parts(self.greatest_announced));

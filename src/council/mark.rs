@@ -13,6 +13,9 @@ const GENERATION_BITS: u32 = 13;
 /// The greatest number of a recovery.
 const RECOVERY_MAX: u32 = !PREFIX >> GENERATION_BITS;
 
+/// The mark of an unrelated council counts only if it is at most this many generations ahead of the clock.
+const AHEAD_MAX: u16 = 4;
+
 /// Which council holds the founding claim: its generation, and the forced recovery that has made it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClaimMark {
@@ -62,6 +65,16 @@ impl ClaimMark {
     }
 }
 
+/// What the node has to do after the council has handled a mark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MarkOutcome {
+    None,
+    /// The node forgets this council, which is its own.
+    Replaced(EndedCouncil),
+    /// The node has no vote. It tells the leader to rise above this council, which is gone.
+    Behind(EndedCouncil),
+}
+
 /// Changes random bits so that they do not look like a mark.
 pub(crate) const fn unmarked(random: u64) -> u64 {
     if random as u32 & PREFIX == PREFIX { random ^ 1 << 31 } else { random }
@@ -83,39 +96,51 @@ impl Council {
         (has_version && self.has_vote() && !self.can_give_up_recovery()).then(|| self.mark())
     }
 
-    /// Notes the mark of any council. If this node founds or recovers one, its fencing tokens must not be lower.
-    pub(crate) fn note_mark(&mut self, mark: ClaimMark) {
-        if let Some(term) = Term::of_generation(mark.generation).filter(|_| !self.has_council()) {
+    /// Notes the mark in the `founder` of any claim.
+    pub(crate) fn note_mark(&mut self, founder: u64) {
+        let Some(ClaimMark { generation, .. }) = ClaimMark::in_claim(founder) else { return };
+        // The id of a founder of the first release may look like a mark, with a random generation.
+        if self.has_claimant(founder) || generation <= self.least_term.generation() + AHEAD_MAX {
+            let greatest = &mut self.participation.marked_generation;
+            *greatest = generation.max(*greatest);
+        }
+    }
+
+    /// Call this before a founding or a recovery. A resource may have seen the fencing tokens of a marked council.
+    pub(super) fn count_marks_as_announced(&mut self) {
+        if let Some(term) = Term::of_generation(self.participation.marked_generation) {
             self.note_announced_version(Version { term, seq: 0 });
         }
     }
 
-    /// Handles a founding claim that names the founder of this node's council. Returns that council if another one has
-    /// replaced it.
-    ///
-    /// If this node has just recovered its council, and has not led yet, the `mark` may be that of an earlier recovery.
-    /// Then the node takes a later generation.
-    pub(crate) fn handle_mark(
-        &mut self,
-        now: &Now,
-        mark: Option<ClaimMark>,
-    ) -> Option<EndedCouncil> {
+    /// Handles a founding claim that names the founder of this node's council, and has this `mark`.
+    pub(crate) fn handle_mark(&mut self, now: &Now, mark: Option<ClaimMark>) -> MarkOutcome {
         let own = self.mark();
+        // If this node has just recovered its council, and has not led yet, the mark is that of an earlier recovery.
         let is_first = core::mem::take(&mut self.participation.has_new_recovery);
-        let may_have_led = self.role == Role::Leader && !self.is_checking_end();
-        let is_new = is_first && own.recovery != 0 && self.is_only_voter() && !may_have_led;
+        let is_new = is_first && own.recovery != 0 && self.is_only_voter();
         match mark {
-            Some(mark) if is_new && mark.generation >= own.generation => {
-                self.overtake_mark(now, mark);
-                None
+            Some(mark) if is_new && mark.generation >= own.generation => self.overtake_marks(now),
+            Some(mark) if mark.replaces(own) && self.gives_way_to(now, mark) => {
+                MarkOutcome::Replaced(self.as_inferred_end())
             }
-            Some(mark) if mark.replaces(own) => {
-                self.gives_way_to(now, mark).then(|| self.as_inferred_end())
-            }
+            Some(mark) if mark.replaces(own) => MarkOutcome::None,
             _ => {
                 self.participation.unreplaced_mark = Some(own);
-                None
+                // An operator has removed a later mark, because that council is gone. But the claim may also be from a
+                // backup. So a voter waits until its council is about to lead with this claim.
+                let is_behind = self.participation.marked_generation > own.generation;
+                let waits =
+                    self.has_vote() && !self.may_lead_by_claim() && !self.follows_elected_node(now);
+                if is_behind && !waits { self.overtake_marks(now) } else { MarkOutcome::None }
             }
+        }
+    }
+
+    /// A recovery is no longer new once this node has led. Somebody may recover the council again after that.
+    pub(super) fn update_new_recovery(&mut self, now: &Now) {
+        if self.participation.has_new_recovery && self.claim(now).is_ok() {
+            self.participation.has_new_recovery = false;
         }
     }
 
@@ -146,11 +171,21 @@ impl Council {
         })
     }
 
-    fn overtake_mark(&mut self, now: &Now, mark: ClaimMark) {
-        if let Some(first) = Term::of_generation(mark.generation + 1) {
-            self.enter_term(now, first.with_number_at_least(self.record.term));
-            self.start_election(now);
+    /// Takes a later generation than all marks that this node has read.
+    fn overtake_marks(&mut self, now: &Now) -> MarkOutcome {
+        let Some(first) = Term::of_generation(self.participation.marked_generation + 1) else {
+            return MarkOutcome::None;
+        };
+        if !self.has_vote() {
+            // The mark does not have the cluster id. The leader only has to see that it is not its own one.
+            return MarkOutcome::Behind(EndedCouncil {
+                cluster: self.record.cluster ^ 1,
+                term: first,
+            });
         }
+        self.enter_term(now, first.with_number_at_least(self.record.term));
+        self.start_election(now);
+        MarkOutcome::None
     }
 }
 

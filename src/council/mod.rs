@@ -69,7 +69,7 @@ pub use lease::{LeaseEnd, Now, Round};
 pub(crate) use local::Gossip;
 pub use local::PeerStatus;
 pub use mark::ClaimMark;
-pub(crate) use mark::unmarked;
+pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
 pub use record::Record;

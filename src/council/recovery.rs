@@ -60,6 +60,7 @@ impl Council {
     /// `random` becomes the lower half of the cluster id, and must not be 0. Returns `false`, and changes nothing, if
     /// the council has reached the last generation.
     pub fn recover(&mut self, now: &Now, lost: &LostCouncil, random: u32) -> bool {
+        self.count_marks_as_announced();
         let last_term = lost.id.term.max(self.record.term);
         let mut last = self.record.state.id.max(lost.id);
         if last.term == Term::ZERO {

@@ -72,6 +72,12 @@ impl EndNews {
         }
     }
 
+    /// This node has learned of a council that is `gone`. It tells each leader whose term is not above that one.
+    pub(super) fn tell_of_gone(&mut self, gone: EndedCouncil, leader: Option<Address>) {
+        (self.ended, self.last_term) = (gone, gone.term.max(self.last_term));
+        self.behind = leader.into_iter().collect();
+    }
+
     /// This node forgets its `own` council, and tells these voters at once. `claimed` is the term in the claim.
     pub(super) fn begin(
         &mut self,

@@ -8,7 +8,9 @@ use super::announcements::Announcements;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
-use crate::council::{ClaimMark, EndedCouncil, NOBODY, Record, Relation, Term, Version};
+use crate::council::{
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Record, Relation, Term, Version,
+};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -284,22 +286,28 @@ impl<const N: usize> Node<N> {
         false
     }
 
-    /// Call this when the founding claim is that of this node's council. `mark` comes from
-    /// [`ClaimMark::in_claim`].
-    ///
-    /// If a forced recovery has replaced the council, the node may forget it. If this node has just recovered the
-    /// council itself, it takes a later generation than the mark.
-    pub fn handle_own_claim(&mut self, now: Instant, mark: Option<ClaimMark>) {
-        let clocks = self.protocols.clocks(now);
-        if let Some(own) = self.protocols.council.handle_mark(&clocks, mark) {
-            self.note_ended_council(now, own, own.cluster);
-        }
+    /// Call this for each founding claim that names a `founder`. If it has a [mark](ClaimMark), a council that this
+    /// node founds or recovers later does not begin in an earlier generation.
+    pub fn note_mark(&mut self, founder: u64) {
+        self.protocols.council.note_mark(founder);
     }
 
-    /// Call this for each mark in the founding claim, of any council. If this node has no replicated state, and later
-    /// founds or recovers a council, that one does not begin in an earlier generation.
-    pub fn note_mark(&mut self, mark: ClaimMark) {
-        self.protocols.council.note_mark(mark);
+    /// Call this when the `founder` in the founding claim is that of this node's council.
+    ///
+    /// If the [mark](ClaimMark) says that a forced recovery has replaced the council, the node may forget it. The
+    /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
+    pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
+        self.note_mark(founder);
+        let Self { protocols, announcements, .. } = self;
+        let clocks = protocols.clocks(now);
+        match protocols.council.handle_mark(&clocks, ClaimMark::in_claim(founder)) {
+            MarkOutcome::None => {}
+            MarkOutcome::Replaced(own) => _ = self.note_ended_council(now, own, own.cluster),
+            MarkOutcome::Behind(gone) => {
+                let leader = announcements.known_leader(protocols, now).map(|(leader, _)| leader);
+                self.end_news.tell_of_gone(gone, leader);
+            }
+        }
     }
 
     /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes

@@ -147,12 +147,10 @@ impl KnownClaim {
             let shown = if founder == 0 { entry } else { Entry { ended: None, ..entry } };
             say(Level::Info, format_args!("bootstrap_claim={shown}"));
         }
+        node.note_mark(founder);
         self.standing = occasion.map_or(Standing::Fitting, |it| self.apply_entry(now, node, it));
         if self.is_outdated() && occasion == Some(Occasion::Repair) && !has_changed {
             self.standing = Standing::Unrepaired;
-        }
-        if let Some(mark) = entry.mark() {
-            node.note_mark(mark);
         }
         let council = node.council();
         self.own_mark = council.settled_mark();
@@ -241,7 +239,7 @@ impl KnownClaim {
             return if has_forgotten { Standing::Fitting } else { Standing::Foreign };
         }
         if node.council().has_claimant(founder) {
-            node.handle_own_claim(now, self.entry.mark());
+            node.handle_own_claim(now, founder);
         }
         // The node may have forgotten its council by now.
         if node.council().has_claimant(founder) {

@@ -36,6 +36,8 @@ pub(super) struct Voting {
     /// The node gives up this id if it moves while it has never voted: the id in the state directory at the start.
     /// Another node may run with a copy of that directory. 0 = none.
     provisional_id: u64,
+    /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
+    had_council: bool,
     /// The node has no vote at its present address, but has one at a former address. The agent keeps the record of
     /// that voter, so that the node can vote again when it returns there: see "Voters that move" in `docs/council.md`.
     is_away: bool,
@@ -76,6 +78,7 @@ impl Voting {
             reported: None,
             new_id: None,
             provisional_id: 0,
+            had_council: false,
             is_away: false,
             unstored_voter: None,
             keeps_vote: settings.council.keeps_vote,
@@ -458,13 +461,18 @@ impl Voting {
         node: &mut Node<N>,
         council_since: Instant,
     ) -> bool {
-        let had_council = node.knows_council();
+        let had_council = self.had_council || node.knows_council();
         let is_due = self.claim.advance(now, node, council_since);
-        if had_council && !node.knows_council() {
-            // The founding claim says that the council has ended. So this node may found the next one.
+        self.had_council = node.knows_council();
+        // The council has ended, as the founding claim or a member says. So this node may found the next one.
+        let has_ended = self.claim.is_used
+            && had_council
+            && !self.had_council
+            && node.council().ended().is_some();
+        if has_ended {
             self.bootstrap = Bootstrap::FoundingClaim;
         }
-        is_due
+        is_due || has_ended
     }
 
     /// Call this when `--bootstrap-cmd` starts and may write the id of this node to its store. From now on, the node

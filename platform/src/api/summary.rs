@@ -80,7 +80,7 @@ impl fmt::Display for LostClaim {
         };
         write!(
             f,
-            "{holder} has the founding claim, so this one may end at any change of its leader. If that one runs, \
+            "{holder} has the founding claim, so this one may end when it next elects a leader. If that one runs, \
              {if_it_runs}. If it is gone for good, remove the claim"
         )
     }

@@ -31,6 +31,12 @@ fn other_claim(agent: &Agent, claim: &str, token: u64) -> String {
     claim_of_recovery(claim, recovery(agent) % 2_047 + 1, token)
 }
 
+/// The command of this store fails on the node whose address is in the file with the extension `fails`.
+fn store_that_can_fail() -> Store {
+    let fails = r#"[ "$MIDGE_EVENT_ADDR" != "$(cat "$0.fails" 2>/dev/null)" ] || exit 1"#;
+    Store::new(&format!("{fails}{REPLACING_COMMAND}"))
+}
+
 /// The only voter fails, and an operator recovers the cluster on the other node. Also returns the marked claim.
 fn recover_on_the_member(store: &Store) -> (Council, String) {
     let mut council = voter_and_member(store);
@@ -105,8 +111,7 @@ fn second_recovery_rises_above_the_mark_of_the_first_one() {
 /// The recovered node cannot reach the store, and another one takes over from it.
 #[test]
 fn new_voter_writes_the_mark_that_is_missing() {
-    let fails = r#"[ "$MIDGE_EVENT_ADDR" != "$(cat "$0.fails" 2>/dev/null)" ] || exit 1"#;
-    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    let store = store_that_can_fail();
     let mut council = voter_and_member(&store);
     let (token, claim) = (council.leader_after(0).token, store.claim());
     let recovered = council.agents[1].addr().to_string();
@@ -150,7 +155,7 @@ fn wait_for_lost_claim(agent: &Agent, is_lost: bool) {
 }
 
 /// An operator has recovered the cluster by mistake, and has stopped the recovered node. Only a member without a vote
-/// has read the claim since then.
+/// has read the claim since then. Afterwards, the tokens are above those of the recovery.
 #[test]
 fn member_warns_of_an_abandoned_recovery_until_the_claim_is_removed() {
     let store = Store::new(REPLACING_COMMAND);
@@ -162,9 +167,9 @@ fn member_warns_of_an_abandoned_recovery_until_the_claim_is_removed() {
     council.agents[1].wait_for_log(&["bootstrap_claim=recovered"]);
     wait_for_lost_claim(&council.agents[1], true);
     store.remove_claim();
-    store.wait_for_claim(&own_claim(&council.agents[0], &claim, token));
+    let next = council.leader_after(token + (2 << 40)).token;
+    store.wait_for_claim(&own_claim(&council.agents[0], &claim, next));
     wait_for_lost_claim(&council.agents[1], false);
-    assert_eq!(council.leader_after(0).token, token);
 }
 
 /// The recovered cluster is lost with all its members. A recovery may be in a later generation than the clock.
@@ -177,4 +182,25 @@ fn founder_does_not_begin_below_a_mark_that_it_has_read() {
     council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
     store.remove_claim();
     assert!(council.leader_after(0).token > token);
+}
+
+/// The founder cannot read the claim, and hears of the mark from a member.
+#[test]
+fn founder_that_hears_of_the_end_founds_the_next_cluster() {
+    let store = store_that_can_fail();
+    let mut council = voter_and_member(&store);
+    let token = council.leader_after(0).token;
+    council.agents[1].wait_for_log(&["bootstrap_claim="]);
+    let marker = store.program().with_extension("fails");
+    fs::write(&marker, council.agents[0].addr().to_string()).unwrap();
+    let marked = claim_of_recovery(&store.claim(), 5, token + (1 << 40));
+    store.put_claim(&marked);
+    council.agents[0].signal(Signal::SIGSTOP);
+    council.agents[1].wait_for_log(&["bootstrap_claim=", &marked]);
+    council.agents[0].signal(Signal::SIGCONT);
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[1].crash();
+    fs::remove_file(marker).unwrap();
+    store.remove_claim();
+    council.leader_after(token);
 }

@@ -25,10 +25,12 @@ pub(crate) struct Participation {
     pub(crate) has_removed_itself: bool,
     /// The node has given way to another leader, and has not been elected since.
     pub(crate) has_given_way: bool,
-    /// The node has recovered its council by force, and has not read the founding claim since.
+    /// The node has recovered its council by force, and has neither read the founding claim nor led since.
     pub(crate) has_new_recovery: bool,
     /// The mark of this node's council when the node last read a claim that did not replace that council.
     pub(crate) unreplaced_mark: Option<ClaimMark>,
+    /// The latest generation in the marks that the node has read.
+    pub(crate) marked_generation: u16,
 }
 
 impl Participation {
@@ -44,5 +46,6 @@ impl Participation {
         has_given_way: false,
         has_new_recovery: false,
         unreplaced_mark: None,
+        marked_generation: 0,
     };
 }

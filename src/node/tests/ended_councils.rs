@@ -1,7 +1,7 @@
 //! Voters read in the founding claim that their council has ended, and join the next one.
 
 use super::*;
-use crate::council::{ClaimMark, EndedCouncil};
+use crate::council::{ClaimMark, EndedCouncil, LostCouncil};
 
 impl Cluster {
     /// Three voters with this lease, whose founder has held the founding claim.
@@ -223,10 +223,12 @@ impl Cluster {
     }
 }
 
-/// The mark of this node's council if it was `later` by some generations, and if it was made by this `recovery`.
-fn mark<const N: usize>(node: &Node<N>, later: u64, recovery: u64) -> Option<ClaimMark> {
+/// The founder in the claim of this node's council, if that was `later` by some generations, and made by this
+/// `recovery`.
+fn mark<const N: usize>(node: &Node<N>, later: u64, recovery: u64) -> u64 {
     let Record { cluster, term, .. } = *node.council().record();
-    Some(ClaimMark::of(cluster | recovery, Term::from_token(term.token() + (later << 40)).unwrap()))
+    let term = Term::from_token(term.token() + (later << 40)).unwrap();
+    ClaimMark::of(cluster | recovery, term).written_into(cluster)
 }
 
 /// The elected node may be unable to read the claim, so a follower acts on it, too.
@@ -256,7 +258,7 @@ fn outside_an_inquiry_only_a_leader_that_has_missed_the_recovery_gives_way() {
         let at = (cluster.leader().unwrap() + reader) % 3;
         let node = &mut cluster.hosts[at].node;
         if has_read {
-            node.handle_own_claim(cluster.now, None);
+            node.handle_own_claim(cluster.now, mark(node, 0, 0));
         }
         node.handle_own_claim(cluster.now, mark(node, 1, recovery));
         cluster.run(1_000);
@@ -356,4 +358,39 @@ fn no_member_founds_the_next_council_while_a_client_may_rely_on_the_last_leader(
     let ms = cluster.run_until("a node may found the next council", may_found);
     // The longest promise is 15 s.
     assert!((12_900..14_000).contains(&ms), "{ms} ms");
+}
+
+/// A claim of the first release may look like a mark far ahead of the clock.
+#[test]
+fn recovery_rises_above_the_marks_that_a_voter_has_read() {
+    for (is_own, later, rise) in [(true, 1, 2), (true, 500, 501), (false, 4, 5), (false, 5, 1)] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+
+        let node = &mut cluster.hosts[0].node;
+        node.note_mark(mark(node, later, 5) ^ u64::from(!is_own) << 32);
+        let clocks = node.protocols.clocks(cluster.now);
+        let council = &mut node.protocols.council;
+        let Record { cluster, term, ref state, .. } = *council.record();
+        let lost = LostCouncil { cluster, id: state.id, promise_ms: 0 };
+        assert!(council.recover(&clocks, &lost, 7));
+        assert_eq!(council.mark().generation(), term.generation() + rise);
+    }
+}
+
+/// An operator has abandoned a recovery, and has removed its claim. A resource may have seen its tokens.
+#[test]
+fn council_rises_above_a_mark_that_was_removed() {
+    for reader in 0..4 {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.run(10_000);
+        let node = &mut cluster.hosts[reader].node;
+        let generation = node.council().mark().generation();
+        for (later, recovery) in [(0, 0), (2, 5), (0, 0)] {
+            node.handle_own_claim(cluster.now, mark(node, later, recovery));
+        }
+        cluster.run(10_000);
+        let leader = &cluster.hosts[cluster.leader().unwrap()].node;
+        assert_eq!(leader.council().mark().generation(), generation + 3, "{reader}");
+    }
 }
