@@ -192,7 +192,7 @@ fn founder_that_hears_of_the_end_founds_the_next_cluster() {
     let token = council.leader_after(0).token;
     council.agents[1].wait_for_log(&["bootstrap_claim="]);
     let marker = store.program().with_extension("fails");
-    fs::write(&marker, council.agents[0].addr().to_string()).unwrap();
+    fs::write(&marker, council.agents[0].addr()).unwrap();
     let marked = claim_of_recovery(&store.claim(), 5, token + (1 << 40));
     store.put_claim(&marked);
     council.agents[0].signal(Signal::SIGSTOP);
