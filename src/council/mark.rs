@@ -171,11 +171,13 @@ impl Council {
         })
     }
 
-    /// Takes a later generation than all marks that this node has read.
+    /// Takes a later generation than all marks that this node has read. The tokens of locks depend on the number of the
+    /// term, and a recovery takes the time as its number. So the new number is at least the present time.
     fn overtake_marks(&mut self, now: &Now) -> MarkOutcome {
         let Some(first) = Term::of_generation(self.participation.marked_generation + 1) else {
             return MarkOutcome::None;
         };
+        let first = first.with_number_at_least(self.least_term);
         if !self.has_vote() {
             // The mark does not have the cluster id. The leader only has to see that it is not its own one.
             return MarkOutcome::Behind(EndedCouncil {

@@ -298,11 +298,14 @@ impl<const N: usize> Node<N> {
     /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
+        let announced = self.announcement().id.term.generation();
         let Self { protocols, announcements, .. } = self;
         let clocks = protocols.clocks(now);
         match protocols.council.handle_mark(&clocks, ClaimMark::in_claim(founder)) {
             MarkOutcome::None => {}
             MarkOutcome::Replaced(own) => _ = self.note_ended_council(now, own, own.cluster),
+            // The record of a member without a vote may have an earlier generation than its council.
+            MarkOutcome::Behind(gone) if announced >= gone.term.generation() => {}
             MarkOutcome::Behind(gone) => {
                 let leader = announcements.known_leader(protocols, now).map(|(leader, _)| leader);
                 self.end_news.tell_of_gone(gone, leader);

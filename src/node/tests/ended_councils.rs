@@ -6,8 +6,11 @@ use crate::council::{ClaimMark, EndedCouncil, LostCouncil};
 impl Cluster {
     /// Three voters with this lease, whose founder has held the founding claim.
     fn founded_with_the_claim(lease_ms: u32) -> Self {
-        let mut cluster =
-            Self { id: Some(crate::node_id(0x1234_5678_9abc_def0, false)), ..Self::new() };
+        Self::new().found_with_the_claim(lease_ms)
+    }
+
+    fn found_with_the_claim(self, lease_ms: u32) -> Self {
+        let mut cluster = Self { id: Some(crate::node_id(0x1234_5678_9abc_def0, false)), ..self };
         cluster.start(1, None);
         cluster.hosts[0].node.found_by_claim(cluster.now, Constants::of_lease(lease_ms)).unwrap();
         cluster.id = None;
@@ -377,20 +380,31 @@ fn recovery_rises_above_the_marks_that_a_voter_has_read() {
     }
 }
 
-/// An operator has abandoned a recovery, and has removed its claim. A resource may have seen its tokens.
+/// An operator has abandoned a recovery, and has removed its claim. A resource may have seen its tokens, and those of
+/// its locks, which begin at the time of the recovery.
 #[test]
 fn council_rises_above_a_mark_that_was_removed() {
     for reader in 0..4 {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let now = Instant::from_micros(1_800_000_000_000_000);
+        let mut cluster = Cluster { now, ..Cluster::new() }.found_with_the_claim(1_000);
+        let recovered_at = cluster.now.as_micros() / 1_000_000;
+        assert!(cluster.lock_block() < recovered_at);
         cluster.start(4, None);
         cluster.run(10_000);
         let node = &mut cluster.hosts[reader].node;
-        let generation = node.council().mark().generation();
-        for (later, recovery) in [(0, 0), (2, 5), (0, 0)] {
-            node.handle_own_claim(cluster.now, mark(node, later, recovery));
+        let (generation, own) = (node.council().mark().generation(), mark(node, 0, 0));
+        for founder in [own, mark(node, 2, 5), own] {
+            node.handle_own_claim(cluster.now, founder);
         }
         cluster.run(10_000);
-        let leader = &cluster.hosts[cluster.leader().unwrap()].node;
-        assert_eq!(leader.council().mark().generation(), generation + 3, "{reader}");
+        let leader = cluster.leader().unwrap();
+        assert_eq!(cluster.hosts[leader].node.council().mark().generation(), generation + 3);
+        assert!(cluster.lock_block() > recovered_at, "{reader}");
+
+        // Another reading causes no election.
+        let token = cluster.token(leader);
+        cluster.hosts[reader].node.handle_own_claim(cluster.now, own);
+        cluster.run(10_000);
+        assert_eq!(cluster.token(cluster.leader().unwrap()), token, "{reader}");
     }
 }
