@@ -31,7 +31,7 @@ pub(crate) struct Request {
     body: Vec<u8>,
 }
 
-/// The status, the headers other than `Content-Length`, and the body.
+/// The status, the headers other than `Connection` and `Content-Length`, and the body.
 pub(crate) type Answer = (u16, &'static str, String);
 
 pub(crate) fn answer(status: u16, body: &str) -> Answer {
@@ -92,11 +92,10 @@ fn serve(
         let Some(request) = read_request(&stream) else { continue };
         let (status, headers, body) = respond(&request);
         let length = body.len();
+        // Without `close`, a client may send its next request on this connection, and that request would be lost.
+        let head = format!("HTTP/1.1 {status} Status\r\nConnection: close\r\n{headers}");
         // The command may have ended.
-        let _ = write!(
-            stream,
-            "HTTP/1.1 {status} Status\r\n{headers}Content-Length: {length}\r\n\r\n{body}"
-        );
+        let _ = write!(stream, "{head}Content-Length: {length}\r\n\r\n{body}");
         let _ = sender.send(request);
     }
 }
