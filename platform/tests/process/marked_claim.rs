@@ -129,12 +129,10 @@ fn new_voter_writes_the_mark_that_is_missing() {
 /// An operator has recovered the cluster where the last node does not reach it.
 #[test]
 fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
-    let store = Store::new(&format!(r#"{REPLACING_COMMAND}: >"$0.$MIDGE_EVENT_KIND""#));
+    let store = Store::new(REPLACING_COMMAND);
     let mut council = Council::start(store.options(&hosts(1)));
     let token = council.leader_after(0).token;
-    eventually("the leader has read its own claim", || {
-        fs::metadata(store.program().with_extension("bootstrap_restore")).map_err(|e| e.to_string())
-    });
+    store.wait_for_first_reading();
     let marked = claim_of_recovery(&store.claim(), 5, token + (1 << 40));
     store.put_claim(&marked);
     leave(&mut council, &[0]);

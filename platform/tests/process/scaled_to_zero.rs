@@ -13,7 +13,8 @@ use crate::marked_claim::own_claim;
 
 /// A *claim command* is the program of `--bootstrap-cmd`, which reads and writes the claim. This one writes a claim if
 /// there is none, or if `MIDGE_EVENT_REPLACES` names the present one. The lock keeps two nodes from writing at the same
-/// time. The word `replaces` in the output tells the agent that the command can replace a claim.
+/// time. The word `replaces` in the output tells the agent that the command can replace a claim. At its end, the
+/// command creates a file that is named after the kind of the run.
 pub(crate) const REPLACING_COMMAND: &str = r#"
 if [ -n "${MIDGE_EVENT_ID-}" ]; then
     exec 9>"$0.lock"
@@ -23,6 +24,7 @@ if [ -n "${MIDGE_EVENT_ID-}" ]; then
     fi
 fi
 [ ! -e "$0.claim" ] || echo "$(cat "$0.claim") replaces"
+: >"$0.$MIDGE_EVENT_KIND"
 "#;
 
 /// A claim command that was written for an earlier release: it never replaces a claim.
@@ -70,6 +72,14 @@ fi"#;
     pub(crate) fn wait_for_claim(&self, claim: &str) {
         eventually("the claim names the founder of this cluster again", || {
             if self.claim() == claim { Ok(()) } else { Err(self.claim()) }
+        });
+    }
+
+    /// Waits until the founder, the only node so far, has read its claim as a leader. Until then, it gives way to any
+    /// later mark that a test puts into the store.
+    pub(crate) fn wait_for_first_reading(&self) {
+        eventually("the leader has read its own claim", || {
+            fs::metadata(self.directory.path("store.bootstrap_restore")).map_err(|e| e.to_string())
         });
     }
 
@@ -475,6 +485,7 @@ pub(crate) fn voter_and_member(store: &Store) -> Council {
     let member = options.split_off(1);
     let mut council = Council::start(options);
     council.leader_after(0);
+    store.wait_for_first_reading();
     council.join(member);
     council.agents[0].wait_for_state(council.agents[1].addr(), "alive");
     council.agents[1].wait_for_log(&["event=leader "]);
