@@ -9,7 +9,7 @@ use nix::fcntl::{OFlag, PosixFadviseAdvice, openat, posix_fadvise, renameat};
 use nix::sys::stat::{Mode, fstat};
 use nix::unistd::{UnlinkatFlags, Whence, fdatasync, fsync, lseek, unlinkat};
 
-use super::slot::{Refusal, SLOT_BYTES, Slot};
+use super::slot::{Refusal, SLOT_BYTES, Slot, has_same_content, sequence};
 use crate::files::{lock, read_bytes};
 use crate::os;
 use crate::socket::Socket;
@@ -27,6 +27,8 @@ pub(super) enum Place {
     NewFile,
     /// One slot of the present file.
     Slot(usize),
+    /// The record is the one that the agent has found at its start, and stays where it is: see [`adopt`].
+    Found,
 }
 
 /// The sequence number of the last write, and the place of the next one.
@@ -37,37 +39,35 @@ pub(super) struct NextWrite {
 }
 
 impl NextWrite {
-    /// The first write after the agent has started. `sequence` is the last number in the old file.
-    ///
-    /// This write creates a new file. The content of the old one may be only in the system's cache, not on the disk.
-    /// Also, the helper of an earlier agent may still write to the old file.
+    /// The first write after the agent has started. `sequence` is the last number in the old file; 0 = there is none.
     pub(super) const fn after(sequence: u64) -> Self {
-        Self { sequence, place: Place::NewFile }
+        Self { sequence, place: if sequence == 0 { Place::NewFile } else { Place::Found } }
     }
 
-    /// Returns the sequence number and the place of a write that starts now.
-    pub(super) fn start(&mut self) -> (u64, Place) {
+    /// Returns the sequence number of a write that starts now.
+    pub(super) fn next_sequence(&mut self) -> u64 {
         self.sequence += 1;
-        (self.sequence, self.place)
+        self.sequence
     }
 
-    /// Chooses the place of the next write. `synced` = the last write has succeeded. After a failed write, the system's
-    /// cache may show data that is not on the disk, so the next write creates a new file.
-    pub(super) fn finish(&mut self, synced: bool) {
-        self.place = match self.place {
-            Place::Slot(0) if synced => Place::Slot(1),
-            _ if synced => Place::Slot(0),
-            _ => Place::NewFile,
-        };
+    /// Chooses the place of the next write. `free_slot` is the result of [`write()`]; `None` = it has failed. After a
+    /// failed write, the system's cache may show data that is not on the disk, so the next write creates a new file.
+    pub(super) fn finish(&mut self, free_slot: Option<usize>) {
+        self.place = free_slot.map_or(Place::NewFile, Place::Slot);
     }
 }
 
 /// The steps of a write. Tests implement them with a simulated disk.
 pub(super) trait Disk {
-    /// Opens the present file.
+    /// Opens the present file, and locks it.
     fn open(&mut self) -> Result<(), Errno>;
+    /// Like [`open`](Self::open), but also fails if an earlier agent may still rename the new file, or if the present
+    /// file has another name, too.
+    fn open_alone(&mut self) -> Result<(), Errno>;
     /// Creates the new file, or opens the one that exists already. Locks the file.
     fn create(&mut self) -> Result<(), Errno>;
+    /// Reads both slots. Bypasses the system's cache, except for data that the system still has to write.
+    fn read(&mut self) -> Result<[Slot; 2], Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
     /// Waits until the written slots are on the disk.
     fn sync(&mut self) -> Result<(), Errno>;
@@ -77,25 +77,49 @@ pub(super) trait Disk {
     fn sync_directory(&mut self) -> Result<(), Errno>;
 }
 
-/// Writes the bytes of a slot to this place, and waits until they are on the disk.
-pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<(), Errno> {
-    let is_new = place == Place::NewFile;
-    if is_new {
-        disk.create()?
-    } else {
-        disk.open()?
-    }
-    for (at, offset) in OFFSETS.into_iter().enumerate() {
-        if is_new || place == Place::Slot(at) {
-            disk.write(offset, slot)?;
+/// Writes the bytes of a slot to this place, and waits until they are on the disk. Returns the slot that the next write
+/// may overwrite.
+pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<usize, Errno> {
+    match place {
+        Place::NewFile => {
+            disk.create()?;
+            OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
+            disk.sync()?;
+            disk.rename()?;
+            disk.sync_directory().map(|()| 0)
         }
+        Place::Slot(at) => {
+            disk.open()?;
+            disk.write(*OFFSETS.get(at).ok_or(Errno::EINVAL)?, slot)?;
+            disk.sync().map(|()| 1 - at)
+        }
+        Place::Found => adopt(disk, slot),
+    }
+}
+
+/// Takes over the file of an earlier agent: makes sure that the record in the slot `found` is on the disk, and not only
+/// in the system's cache. This needs no space, and fewer syncs than a new file. Returns the slot that the next write
+/// may overwrite.
+fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
+    disk.open_alone()?;
+    let slots = disk.read()?;
+    let [first, second] = slots.each_ref().map(sequence);
+    let newer = usize::from(second > first);
+    // A damaged slot may have a bad sector. A new file has another place on the disk.
+    if first == 0 || second == 0 || slots[newer] != *found {
+        return Err(Errno::ESTALE);
+    }
+    if first == second {
+        // The slots were synced before the file got its name. But the name may not be on the disk yet.
+        return disk.sync_directory().map(|()| 0);
+    }
+    if has_same_content(&slots[0], &slots[1]) {
+        // An agent writes to a slot only when the other one is on the disk. So the older slot is there.
+        return Ok(newer);
     }
     disk.sync()?;
-    if is_new {
-        disk.rename()?;
-        disk.sync_directory()?;
-    }
-    Ok(())
+    // If an earlier sync has failed, this one succeeds without a write. Only the disk itself shows what is there.
+    if disk.read()? == slots { Ok(1 - newer) } else { Err(Errno::ESTALE) }
 }
 
 /// The present file and the new one, in the state directory.
@@ -112,8 +136,8 @@ impl<'a> Files<'a> {
         Self { directory, agent, file: None }
     }
 
-    /// Creates the new file for the next agent, with empty slots, unless it has its full length already. So that agent
-    /// can store its record even if the disk has filled up by then.
+    /// Creates the next new file, with empty slots, unless it has its full length already. So an agent can replace the
+    /// present file even if the disk has filled up by then.
     pub(super) fn reserve_space(&mut self) -> Result<(), Errno> {
         self.create()?;
         if fstat(self.file()?)?.st_size as usize >= OFFSETS[1] as usize + SLOT_BYTES {
@@ -125,16 +149,24 @@ impl<'a> Files<'a> {
     /// Fails if the agent of this helper has ended. A helper can run longer than its agent, and must not write to the
     /// file of the next agent.
     ///
-    /// Open the file before this call. If the agent still runs after that, the next agent has not started yet, so the
-    /// open file cannot be that of the next agent.
+    /// Open and lock the file before this call. If the agent still runs after that, the next agent has not started yet.
+    /// So that agent will find the lock, and will not use this file.
     fn check_agent(&self) -> Result<(), Errno> {
         if self.agent.is_closed() { Err(Errno::ECANCELED) } else { Ok(()) }
     }
 
-    fn open_file(&mut self, name: &CStr, flags: OFlag) -> Result<&OwnedFd, Errno> {
-        let flags = flags | OFlag::O_WRONLY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+    /// Opens a file and locks it. Fails with `EAGAIN` if the helper of an earlier agent still has the lock.
+    fn open_locked(&mut self, name: &CStr, flags: OFlag) -> Result<(), Errno> {
+        let flags = flags | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         let file = openat(self.directory, name, flags, Mode::S_IRUSR | Mode::S_IWUSR)?;
-        Ok(self.file.insert(file))
+        lock(self.file.insert(file))?;
+        self.check_agent()
+    }
+
+    /// Whether the open file has another name. A tool that removes duplicates may have linked it to the file of another
+    /// agent. Then this agent would overwrite the record of that one.
+    fn is_linked(&self) -> Result<bool, Errno> {
+        Ok(fstat(self.file()?)?.st_nlink > 1)
     }
 
     fn file(&self) -> Result<&OwnedFd, Errno> {
@@ -144,21 +176,32 @@ impl<'a> Files<'a> {
 
 impl Disk for Files<'_> {
     fn open(&mut self) -> Result<(), Errno> {
-        self.open_file(NAME, OFlag::empty())?;
-        self.check_agent()
+        self.open_locked(NAME, OFlag::O_WRONLY)
+    }
+
+    fn open_alone(&mut self) -> Result<(), Errno> {
+        // A helper keeps its lock while it renames the file. So the new file has to be checked first.
+        match self.open_locked(NEW_NAME, OFlag::O_WRONLY) {
+            Ok(()) | Err(Errno::ENOENT) => self.open_locked(NAME, OFlag::O_RDWR)?,
+            Err(error) => return Err(error),
+        }
+        if self.is_linked()? { Err(Errno::EMLINK) } else { Ok(()) }
     }
 
     fn create(&mut self) -> Result<(), Errno> {
         // Without the lock, the helper of an earlier agent could rename this file before it is complete.
-        lock(self.open_file(NEW_NAME, OFlag::O_CREAT)?)?;
-        self.check_agent()?;
-        // The reserved files of all agents are equal, so a tool that removes duplicates may have linked them. Then this
-        // agent would overwrite the record of another one.
-        if fstat(self.file()?)?.st_nlink > 1 {
+        self.open_locked(NEW_NAME, OFlag::O_WRONLY | OFlag::O_CREAT)?;
+        if self.is_linked()? {
             unlinkat(self.directory, NEW_NAME, UnlinkatFlags::NoRemoveDir)?;
-            lock(self.open_file(NEW_NAME, OFlag::O_CREAT)?)?;
+            self.open_locked(NEW_NAME, OFlag::O_WRONLY | OFlag::O_CREAT)?;
         }
-        self.check_agent()
+        Ok(())
+    }
+
+    fn read(&mut self) -> Result<[Slot; 2], Errno> {
+        let file = self.file()?;
+        posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
+        read_file(file).map_err(|_| Errno::EIO)
     }
 
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno> {
@@ -188,13 +231,16 @@ pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<[Slot; 2]>, Refus
         Err(Errno::ENOENT) => return Ok(None),
         Err(error) => return Err(Refusal::Unreadable(error)),
     };
+    read_file(&file).map(Some)
+}
+
+fn read_file(file: &OwnedFd) -> Result<[Slot; 2], Refusal> {
     // Without this, Linux may read both slots at once, and fail for both if one has a bad sector.
-    let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
-    let slots = read_slots(&mut |offset, slot| {
-        lseek(&file, offset.into(), Whence::SeekSet)?;
-        read_bytes(&file, slot)
-    });
-    slots.map(Some)
+    let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
+    read_slots(&mut |offset, slot| {
+        lseek(file, offset.into(), Whence::SeekSet)?;
+        read_bytes(file, slot)
+    })
 }
 
 /// Reads both slots. `read_slot` returns how many bytes of a slot it has read.

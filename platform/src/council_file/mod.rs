@@ -74,19 +74,27 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// This number in [`Work::kind`] means that the helper writes a new file. Any other number is that of a slot.
+/// These numbers in [`Work::kind`] stand for [`Place::NewFile`] and [`Place::Found`]. Any other one is that of a slot.
 const NEW_FILE: u8 = u8::MAX;
+const FOUND: u8 = u8::MAX - 1;
 
 /// The work of a helper: writes a slot or a new file, and sends the error number (errno) to the agent, or 0 if there is
-/// no error. A second byte is 1 if the helper could not reserve the space for the next new file.
+/// no error. A second byte is 1 if the helper could not reserve the space for the next new file. A third one
+/// is the slot that the next write may overwrite.
 fn write(socket: &Socket, work: &Work<'_>) {
     let (Some(directory), Ok(slot)) = (work.directory, work.input.try_into()) else { return };
-    let place = if work.kind == NEW_FILE { Place::NewFile } else { Place::Slot(work.kind.into()) };
+    let place = match work.kind {
+        NEW_FILE => Place::NewFile,
+        FOUND => Place::Found,
+        at => Place::Slot(at.into()),
+    };
     let mut files = Files::new(directory, socket);
-    let error = disk::write(&mut files, place, slot).err();
-    // The record is safe even if there is no space for the reserve. The next write tries again.
-    let lacks_reserve = error.is_none() && files.reserve_space().is_err();
-    let _ = socket.send(&[error.map_or(0, error_byte), lacks_reserve.into()]);
+    let answer = match disk::write(&mut files, place, slot) {
+        // The record is safe even if there is no space for the reserve. The next write tries again.
+        Ok(free_slot) => [0, files.reserve_space().is_err().into(), free_slot as u8],
+        Err(error) => [error_byte(error), 0, 0],
+    };
+    let _ = socket.send(&answer);
 }
 
 /// The addresses of the node that wrote the file in this directory, if that node is a voter.
@@ -130,7 +138,7 @@ pub struct CouncilFile {
     due: Instant,
     trouble: Option<Trouble>,
     errors: u32,
-    /// The last write could not reserve space. So the next agent may be unable to store its record.
+    /// The last write could not reserve space. So an agent may be unable to replace the file.
     pub(crate) lacks_reserve: bool,
     /// One of the two slots was damaged when the file was read.
     pub(crate) had_damaged_slot: bool,
@@ -139,7 +147,10 @@ pub struct CouncilFile {
     last: Slot,
     /// When `last` is copied; [`Instant::FAR_FUTURE`] if both slots have the last record.
     copy_at: Instant,
+    /// The write that is under way confirms no change of the record.
     is_copying: bool,
+    /// A record has been stored since the agent's start.
+    has_stored: bool,
 }
 
 impl CouncilFile {
@@ -166,6 +177,7 @@ impl CouncilFile {
             last: [0; SLOT_BYTES],
             copy_at: Instant::FAR_FUTURE,
             is_copying: false,
+            has_stored: false,
         }
     }
 
@@ -207,7 +219,7 @@ impl CouncilFile {
     /// this before the first write.
     ///
     /// Returns the record if there is one, and a [`NewId`] if the node needs a new id. The record may be only in the
-    /// cache of the system, so write it again before the node relies on it.
+    /// cache of the system, so pass it to [`run`](Self::run) before the node relies on it.
     ///
     /// # Errors
     /// [`Refusal`]: the agent must not start with this file, which stays as it is.
@@ -254,19 +266,24 @@ impl CouncilFile {
         if written.is_some() || now < self.due {
             return written;
         }
-        let (sequence, place) = self.next_write.start();
+        let mut next = self.last;
         self.is_copying = wanted.is_none();
         if let Some((change, record)) = wanted {
             self.change = change;
-            if !slot::encode(&mut self.last, &self.owner, record) {
+            if !slot::encode(&mut next, &self.owner, record) {
                 self.fail(now, Trouble::Failed(Errno::EFBIG));
                 return None;
             }
         }
-        self.has_changed = false;
-        self.notes.encode(&mut self.last);
-        slot::complete(&mut self.last, sequence, self.former);
-        self.begin(now, poll, token, directory, place);
+        self.notes.encode(&mut next);
+        slot::complete(&mut next, self.next_write.next_sequence(), self.former);
+        // Nothing is written to a file before the record in it is known to be on the disk.
+        if self.next_write.place != Place::Found {
+            self.last = next;
+        }
+        self.has_changed = !slot::has_same_content(&next, &self.last);
+        self.is_copying |= self.has_changed;
+        self.begin(now, poll, token, directory);
         None
     }
 
@@ -313,23 +330,23 @@ impl CouncilFile {
         self.trouble
     }
 
+    /// Whether [`run`](Self::run) has returned a change yet.
+    pub(crate) const fn has_stored(&self) -> bool {
+        self.has_stored
+    }
+
     /// The number of failed writes, copies included.
     #[must_use]
     pub const fn errors(&self) -> u32 {
         self.errors
     }
 
-    /// Starts a helper that writes `last` to this place.
-    fn begin(
-        &mut self,
-        now: Instant,
-        poll: &Poll,
-        token: Token,
-        directory: BorrowedFd<'_>,
-        place: Place,
-    ) {
+    /// Starts a helper that writes `last` to the next place.
+    fn begin(&mut self, now: Instant, poll: &Poll, token: Token, directory: BorrowedFd<'_>) {
+        let place = self.next_write.place;
         let kind = match place {
             Place::NewFile => NEW_FILE,
+            Place::Found => FOUND,
             Place::Slot(at) => at as u8,
         };
         let directory = Some(directory);
@@ -343,7 +360,7 @@ impl CouncilFile {
                 self.copy_at = match place {
                     Place::NewFile => Instant::FAR_FUTURE,
                     Place::Slot(_) if self.is_copying => Instant::FAR_FUTURE,
-                    Place::Slot(_) => now + COPY_AFTER,
+                    Place::Slot(_) | Place::Found => now + COPY_AFTER,
                 };
             }
             Err(error) => self.fail(now, Trouble::Failed(error)),
@@ -356,7 +373,7 @@ impl CouncilFile {
         // The helper closes its socket right after its answer. One event may report both, so the loop goes on until
         // nothing is left to read.
         while let Some(helper) = &self.helper {
-            let mut answer = [0; 2];
+            let mut answer = [0; 3];
             match helper.read(&mut answer) {
                 Ok(0) => {
                     self.helper = None;
@@ -368,7 +385,7 @@ impl CouncilFile {
                     self.has_answered = true;
                     if answer[0] == 0 {
                         self.lacks_reserve = answer[1] != 0;
-                        self.next_write.finish(true);
+                        self.next_write.finish(Some(answer[2].into()));
                         if self.copy_at != Instant::FAR_FUTURE {
                             let write_time = now.since(self.started_at);
                             let pause = if self.has_changed { Duration::ZERO } else { COPY_AFTER };
@@ -376,6 +393,11 @@ impl CouncilFile {
                         }
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);
+                        self.has_stored |= written.is_some();
+                    } else if self.next_write.place == Place::Found {
+                        // This is no fault of the disk. If that has one, the new file shows it.
+                        self.next_write.finish(None);
+                        self.copy_at = now;
                     } else {
                         self.fail(now, Trouble::Failed(Errno::from_raw(answer[0].into())));
                     }
@@ -393,7 +415,7 @@ impl CouncilFile {
         if !self.is_copying || self.next_write.place == Place::NewFile {
             self.trouble = Some(trouble);
         }
-        self.next_write.finish(false);
+        self.next_write.finish(None);
         self.due = now + RETRY;
         if self.is_copying {
             self.copy_at = self.due;

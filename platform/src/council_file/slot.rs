@@ -270,6 +270,11 @@ pub(super) fn sequence(slot: &Slot) -> u64 {
     if is_valid(slot) { number(&slot[SEQUENCE_AT..RECORD_AT]) } else { 0 }
 }
 
+/// Whether two slots differ in their sequence numbers at most.
+pub(super) fn has_same_content(one: &Slot, other: &Slot) -> bool {
+    one[..SEQUENCE_AT] == other[..SEQUENCE_AT] && one[RECORD_AT..SUM_AT] == other[RECORD_AT..SUM_AT]
+}
+
 /// Decodes a number of up to eight bytes.
 #[inline(never)]
 fn number(bytes: &[u8]) -> u64 {

@@ -4,7 +4,7 @@ use midge::council::Record;
 use nix::errno::Errno;
 
 use super::super::disk::{Disk, NextWrite, OFFSETS, Place, write};
-use super::super::slot::{Refusal, SLOT_BYTES, Slot, sequence};
+use super::super::slot::{Refusal, SLOT_BYTES, Slot, newest, sequence};
 use super::{OWNER, load, record, slot};
 
 /// How many agents use the disk, one after the other.
@@ -61,6 +61,14 @@ enum Flaw {
     NoSyncOfTheNewFile,
     /// An agent writes to `council.new` while an earlier agent may still rename this file.
     NoLock,
+    /// An agent adopts a file to which an earlier agent may still write.
+    AdoptLockedFile,
+    /// An agent adopts a file that an earlier agent may still replace.
+    AdoptBeforeRename,
+    /// An agent that adopts a file does not sync it.
+    AdoptWithoutSync,
+    /// An agent that adopts a file reads it from the system's cache.
+    AdoptFromCache,
 }
 
 struct File {
@@ -80,9 +88,16 @@ struct Late {
 }
 
 enum Step {
+    /// A step that changes nothing.
     Open,
-    Write { file: usize, at: usize, slot: Box<Slot> },
-    Sync { file: usize },
+    Write {
+        file: usize,
+        at: usize,
+        slot: Box<Slot>,
+    },
+    Sync {
+        file: usize,
+    },
     Rename,
     SyncDirectory,
 }
@@ -108,6 +123,8 @@ struct SimDisk<'a> {
     is_off: bool,
     /// The agent has crashed.
     is_dead: bool,
+    /// The agent has opened the file to adopt it, and has not written since.
+    is_adopting: bool,
 }
 
 impl SimDisk<'_> {
@@ -151,6 +168,11 @@ impl SimDisk<'_> {
         step.is_err() && !self.is_off && !self.is_dead
     }
 
+    /// Whether an agent that has crashed still has the lock of this file.
+    fn is_locked(&self, file: Option<usize>) -> bool {
+        file.is_some() && self.late.as_ref().is_some_and(|late| late.lock == file)
+    }
+
     fn file(&mut self) -> &mut File {
         &mut self.files[self.open]
     }
@@ -158,7 +180,8 @@ impl SimDisk<'_> {
     fn load(&self) -> Result<Option<Found>, Refusal> {
         let Some(name) = self.name else { return Ok(None) };
         let (sequence, record) = load(&self.files[name].seen)?;
-        Ok(Some(Found { sequence, record }))
+        let (slot, _) = newest(self.files[name].seen.each_ref())?;
+        Ok(Some(Found { sequence, record, slot: *slot }))
     }
 
     /// Cuts the power, and switches it on again. Each slot then has its synced content, an unsynced write, or a mixture
@@ -217,8 +240,11 @@ impl File {
         self.unsynced[at].push(slot);
     }
 
+    /// Writes only what was written since the last sync, even if that sync has failed.
     fn sync(&mut self) {
-        self.disk = self.seen;
+        for at in (0..2).filter(|at| !self.unsynced[*at].is_empty()) {
+            self.disk[at] = self.seen[at];
+        }
         self.unsynced = [vec![], vec![]];
     }
 
@@ -247,14 +273,37 @@ impl Disk for SimDisk<'_> {
         self.lock = None;
         self.step(Step::Open)?;
         self.open = self.name.expect("the file exists");
+        if self.is_locked(self.name) && self.flaw != Flaw::AdoptLockedFile {
+            return Err(Errno::EAGAIN);
+        }
+        self.lock = self.name;
         Ok(())
+    }
+
+    fn open_alone(&mut self) -> Result<(), Errno> {
+        self.lock = None;
+        self.step(Step::Open)?;
+        if self.is_locked(self.new_name) && self.flaw != Flaw::AdoptBeforeRename {
+            return Err(Errno::EAGAIN);
+        }
+        self.is_adopting = true;
+        self.open()
+    }
+
+    fn read(&mut self) -> Result<[Slot; 2], Errno> {
+        self.step(Step::Open)?;
+        let keeps_cache = self.flaw == Flaw::AdoptFromCache;
+        let file = self.file();
+        for at in (0..2).filter(|at| file.unsynced[*at].is_empty() && !keeps_cache) {
+            file.seen[at] = file.disk[at];
+        }
+        Ok(file.seen)
     }
 
     fn create(&mut self) -> Result<(), Errno> {
         self.lock = None;
         self.step(Step::Open)?;
-        let is_locked = |late: &Late| late.lock.is_some() && late.lock == self.new_name;
-        if self.late.as_ref().is_some_and(is_locked) && self.flaw != Flaw::NoLock {
+        if self.is_locked(self.new_name) && self.flaw != Flaw::NoLock {
             return Err(Errno::EAGAIN);
         }
         self.open = self.new_name.unwrap_or(self.files.len());
@@ -268,6 +317,7 @@ impl Disk for SimDisk<'_> {
 
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno> {
         let at = OFFSETS.iter().position(|o| *o == offset).expect("a slot begins there");
+        self.is_adopting = false;
         let step = self.step(Step::Write { file: self.open, at, slot: Box::new(*slot) });
         if step.is_ok() {
             self.file().put(at, *slot);
@@ -282,6 +332,7 @@ impl Disk for SimDisk<'_> {
         let step = self.step(Step::Sync { file: self.open });
         let is_left_out = match self.flaw {
             Flaw::NoSync => true,
+            Flaw::AdoptWithoutSync => self.is_adopting,
             Flaw::NoSyncOfTheNewFile => self.new_name == Some(self.open),
             _ => false,
         };
@@ -336,7 +387,7 @@ impl Agent {
     }
 
     fn next(&mut self) -> (u64, Place) {
-        let (sequence, place) = self.next_write.start();
+        let (sequence, place) = (self.next_write.next_sequence(), self.next_write.place);
         let changes_order = matches!(
             self.flaw,
             Flaw::OneSlot | Flaw::OtherSlotAfterFailure | Flaw::TrustWhatWasRead
@@ -344,8 +395,9 @@ impl Agent {
         (sequence, if changes_order { self.place } else { place })
     }
 
-    fn finish_write(&mut self, synced: bool) {
-        self.next_write.finish(synced);
+    fn finish_write(&mut self, free_slot: Option<usize>) {
+        self.next_write.finish(free_slot);
+        let synced = free_slot.is_some();
         self.place = match self.place {
             _ if !synced && self.flaw != Flaw::OtherSlotAfterFailure => Place::NewFile,
             Place::NewFile if !synced => Place::NewFile,
@@ -359,6 +411,7 @@ impl Agent {
 struct Found {
     sequence: u64,
     record: Record,
+    slot: Slot,
 }
 
 /// The records that an agent may find at its start.
@@ -393,6 +446,7 @@ fn walk(choices: &mut Choices, flaw: Flaw, faults: u32) -> bool {
         late: None,
         is_off: false,
         is_dead: false,
+        is_adopting: false,
     };
     let mut ledger = Ledger { safe: None, later: vec![] };
     let mut term = 0;
@@ -415,24 +469,28 @@ fn walk(choices: &mut Choices, flaw: Flaw, faults: u32) -> bool {
 fn run_agent(disk: &mut SimDisk<'_>, ledger: &mut Ledger, term: &mut u64, found: Option<Found>) {
     let sequence = found.as_ref().map_or(0, |found| found.sequence);
     let mut agent = Agent::start(disk, sequence);
-    // The found record may be only in the cache of the system, so the agent first writes it again.
+    let found_slot = found.as_ref().map(|found| found.slot);
+    // The found record may be only in the cache of the system, so the agent first stores it again.
     let mut unconfirmed = found.map(|found| found.record);
     if disk.flaw == Flaw::TrustWhatWasRead {
         ledger.safe = unconfirmed.take().or(ledger.safe.take());
     }
-    for _ in 0..WRITES {
+    for number in 1..=WRITES {
         let next = unconfirmed.clone().unwrap_or_else(|| {
-            *term += 1;
+            // The last write may be a copy of the record.
+            let is_copy = number == WRITES && disk.choices.pick(2) == 1;
+            *term += u64::from(!is_copy);
             record(*term)
         });
         ledger.later.push(next.clone());
         let (sequence, place) = agent.next();
-        let slot = slot(&OWNER, sequence, &next);
+        let found_slot = found_slot.filter(|_| place == Place::Found);
+        let slot = found_slot.unwrap_or_else(|| slot(&OWNER, sequence, &next));
         let written = write(disk, place, &slot);
         if disk.is_off || disk.is_dead {
             return;
         }
-        agent.finish_write(written.is_ok());
+        agent.finish_write(written.ok());
         if written.is_ok() {
             unconfirmed = None;
             ledger.later.clear();
@@ -478,8 +536,12 @@ fn every_omitted_safeguard_loses_a_record() {
         Flaw::NoSyncOfTheDirectory,
         Flaw::NoSyncOfTheNewFile,
         Flaw::NoLock,
+        Flaw::AdoptLockedFile,
+        Flaw::AdoptBeforeRename,
+        Flaw::AdoptWithoutSync,
+        Flaw::AdoptFromCache,
     ] {
-        let (walks, good) = walk_all(flaw, 2);
-        assert!(!good, "{flaw:?} is not found in {walks} walks");
+        // Walks with one fault are few, and find most flaws.
+        assert!((1..=2).any(|faults| !walk_all(flaw, faults).1), "{flaw:?} is not found");
     }
 }

@@ -1,5 +1,9 @@
 //! The writes of a running agent: their helpers, errors and delays.
 
+use std::os::unix::fs::MetadataExt;
+
+use nix::sys::stat::fstat;
+
 use super::*;
 
 /// Calls [`CouncilFile::run`] as the agent's event loop does, with a simulated clock.
@@ -30,7 +34,10 @@ impl<'a> Loop<'a> {
         while self.file.helper.is_some() {
             self.poll.wait(&mut self.events, Some(Duration::from_secs(60))).unwrap();
             assert!(!self.events.is_empty(), "the helper reports nothing");
-            stored = stored.or(self.run(None));
+            stored = stored.or_else(|| self.run(Some(wanted)));
+            if stored.is_some() {
+                assert_eq!(self.run(None), None, "each change is reported only once");
+            }
         }
         stored
     }
@@ -90,21 +97,53 @@ fn stored_record_is_read_at_the_next_start() {
     assert_eq!(agent.file.poll_timeout(), Instant::FAR_FUTURE);
     for change in 1..=5 {
         assert_eq!(agent.write((change, &record(change))), Some(change));
-        assert_eq!(agent.run(None), None, "each change is reported only once");
         assert_eq!(folder.read(), Ok((Some(record(change)), None)));
     }
     assert_eq!(fs::read(folder.new_file()).unwrap(), [0; 4_096 + SLOT_BYTES], "reserved space");
     let mode = fs::metadata(folder.file()).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     assert_eq!((agent.file.trouble(), agent.file.errors()), (None, 0));
+}
 
-    // The next agent writes the same record into a new file. The link `before` keeps the old file for a comparison.
-    let mut next = Loop::new(&folder);
-    fs::hard_link(folder.file(), folder.path.join("before")).unwrap();
-    assert_eq!(next.write((0, &record(5))), Some(0));
-    let before = fs::read(folder.path.join("before")).unwrap();
-    assert_ne!(fs::read(folder.file()).unwrap(), before);
-    assert_eq!(folder.read(), Ok((Some(record(5)), None)));
+/// The slots are from a new file, have different records, or have a record and its copy.
+#[test]
+fn next_agent_stores_the_found_record_without_a_write_and_the_next_one_beside_it() {
+    for (records, free_offset) in
+        [([(1, 2), (1, 2)], 0), ([(1, 1), (2, 2)], 0), ([(1, 2), (2, 2)], 4_096)]
+    {
+        let folder = Folder::new();
+        folder.put(&records.map(|(sequence, number)| slot(&OWNER, sequence, &record(number))));
+        let mut expected = fs::read(folder.file()).unwrap();
+        let mut agent = Loop::new(&folder);
+        assert_eq!(agent.write((1, &record(2))), Some(1));
+        assert_eq!(fs::read(folder.file()).unwrap(), expected);
+        assert_eq!(agent.write((2, &record(3))), Some(2));
+        let sequence = slot::sequence(&agent.file.last);
+        expected[free_offset..][..SLOT_BYTES].copy_from_slice(&slot(&OWNER, sequence, &record(3)));
+        assert_eq!(fs::read(folder.file()).unwrap(), expected);
+        assert_eq!(folder.read(), Ok((Some(record(3)), None)));
+    }
+}
+
+#[test]
+fn next_agent_replaces_a_file_that_is_locked_linked_damaged_or_changed() {
+    let obstacles: [fn(&Folder, &OwnedFd); 4] = [
+        |_, file| lock(file).unwrap(),
+        |folder, _| fs::hard_link(folder.file(), folder.path.join("of-another-agent")).unwrap(),
+        |folder, _| folder.put(&[[0; SLOT_BYTES], slots()[1]]),
+        |folder, _| folder.put(&[slot(&OWNER, 3, &record(3)), slots()[1]]),
+    ];
+    for obstacle in obstacles {
+        let folder = Folder::new();
+        folder.put(&slots());
+        let old = OwnedFd::from(fs::File::open(folder.file()).unwrap());
+        let mut agent = Loop::new(&folder);
+        obstacle(&folder, &old);
+        assert_eq!(agent.write((1, &record(2))), Some(1));
+        assert_ne!(fs::metadata(folder.file()).unwrap().ino(), fstat(&old).unwrap().st_ino);
+        assert_eq!((agent.file.trouble(), agent.file.errors()), (None, 0));
+        assert_eq!(folder.read(), Ok((Some(record(2)), None)));
+    }
 }
 
 #[test]
@@ -161,6 +200,7 @@ fn record_is_not_written_to_a_reserved_file_that_has_another_link() {
     assert_eq!(Loop::new(&folder).write((1, &record(1))), Some(1));
     let other = folder.path.join("of-another-agent");
     fs::hard_link(folder.new_file(), &other).unwrap();
+    fs::remove_file(folder.file()).unwrap();
     assert_eq!(Loop::new(&folder).write((2, &record(2))), Some(2));
     assert!(fs::read(other).unwrap().iter().all(|byte| *byte == 0));
     assert_eq!(folder.read(), Ok((Some(record(2)), None)));
