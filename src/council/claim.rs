@@ -26,7 +26,8 @@ impl Council {
         }
         let has_to_wait =
             self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        if has_to_wait || self.awaits_news(now.mono) || self.is_checking_end() {
+        if has_to_wait || self.awaits_news(now.mono) || self.is_checking_end() || self.has_to_rise()
+        {
             return Err(NoClaim::Waiting);
         }
         let end = self.lease_end();

@@ -105,6 +105,14 @@ impl Council {
         is_other.then(|| self.as_inferred_end())
     }
 
+    /// Whether the first release has founded this council, and the `founder` in the founding claim is one of its
+    /// voters. Nothing else shows that such a claim belongs to the council.
+    #[must_use]
+    pub fn has_first_release_founder(&self, founder: u64) -> bool {
+        let Record { term, state, .. } = self.record.get();
+        term.has_generation_from_0() && state.configuration.contains(founder)
+    }
+
     /// Returns the council of this node if the node can end it: the node leads with a valid lease, is the only voter,
     /// and has committed the newest version. Then no other node can lead this council.
     pub(crate) fn council_to_end(&self, now: &Now) -> Option<EndedCouncil> {

@@ -2,7 +2,7 @@
 //! holds the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::relation::is_recovered;
-use super::{Council, EndedCouncil, Now, Record, Role, Term, Version, cluster_of_claimant};
+use super::{Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant};
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xff00_0000;
@@ -150,7 +150,9 @@ impl Council {
         // Otherwise this council may have written the mark itself, in a generation that this node has missed.
         let is_of_other_council = mark.recovery != own.recovery;
         let needs_claim = self.end_check_since().is_some();
-        if self.role == Role::Leader {
+        if !self.follows(Rule::GiveWayToMark) {
+            false
+        } else if self.role == Role::Leader {
             // If this leader has seen the claim without that mark, the recovery has happened beside a running council,
             // and may have been abandoned.
             let has_missed_it = self.participation.unreplaced_mark != Some(own);
@@ -174,7 +176,8 @@ impl Council {
     /// Takes a later generation than all marks that this node has read. The tokens of locks depend on the number of the
     /// term, and a recovery takes the time as its number. So the new number is at least the present time.
     fn overtake_marks(&mut self, now: &Now) -> MarkOutcome {
-        let Some(first) = Term::of_generation(self.participation.marked_generation + 1) else {
+        let first = Term::of_generation(self.participation.marked_generation + 1);
+        let Some(first) = first.filter(|_| self.follows(Rule::RiseAboveMark)) else {
             return MarkOutcome::None;
         };
         let first = first.with_number_at_least(self.least_term);
@@ -185,9 +188,44 @@ impl Council {
                 term: first,
             });
         }
+        self.start_election_from(now, first);
+        MarkOutcome::None
+    }
+
+    /// Whether this node needs the founding claim, and its council is in an earlier generation than the clock. If the
+    /// claim is missing then, it may have been that of a lost council with greater fencing tokens.
+    #[must_use]
+    pub fn is_behind_clock(&self) -> bool {
+        self.end_check_since().is_some()
+            && self.record.term.generation() < self.least_term.generation()
+    }
+
+    /// An operator has removed the claim, and the council has had no leader since then.
+    pub(crate) fn note_removed_claim(&mut self) {
+        if self.is_behind_clock() && self.follows(Rule::RiseAfterRemoval) {
+            self.participation.removal_generation = self.least_term.generation();
+        }
+    }
+
+    /// Whether this node must not lead in its present generation, because the claim was removed.
+    pub(super) fn has_to_rise(&self) -> bool {
+        self.record.term.generation() < self.participation.removal_generation
+    }
+
+    /// Takes the generation of the removal if this elected node has to, and would otherwise lead. Until then, it may
+    /// hear of a recovered council that lives. It has to join that council, and must not become its successor.
+    pub(super) fn rise_after_removal(&mut self, now: &Now) {
+        let is_due = self.has_to_rise() && !self.awaits_news(now.mono) && !self.is_checking_end();
+        let first = Term::of_generation(self.participation.removal_generation);
+        if let Some(first) = first.filter(|_| is_due) {
+            self.start_election_from(now, first.with_number_at_least(self.least_term));
+        }
+    }
+
+    /// Starts an election in the generation of `first`, and with a greater number than its own and that of `first`.
+    fn start_election_from(&mut self, now: &Now, first: Term) {
         self.enter_term(now, first.with_number_at_least(self.record.term));
         self.start_election(now);
-        MarkOutcome::None
     }
 }
 

@@ -307,6 +307,9 @@ impl Council {
     pub fn handle_timeout(&mut self, now: &Now) {
         self.limit_promises(now);
         self.update_inquiry(now);
+        if self.role == Role::Leader {
+            self.rise_after_removal(now);
+        }
         match self.role {
             Role::Leader => self.handle_leader_timeout(now),
             _ if now.mono >= self.election.timeout_at() => self.start_pre_vote(now),

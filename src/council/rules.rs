@@ -84,6 +84,14 @@ pub enum Rule {
     ShareSeekers,
     /// An elected node waits for the clients of a predecessor of which it hears.
     AwaitPredecessor,
+    /// A voter that stops stays while the quorum needs it, and the leader can change that.
+    StayForQuorum,
+    /// A node forgets a council that the mark in the founding claim replaces.
+    GiveWayToMark,
+    /// A council takes a later generation than a mark that is gone.
+    RiseAboveMark,
+    /// Voters that return to a removed claim take the generation of the present time.
+    RiseAfterRemoval,
 }
 
 impl From<Rule> for u32 {

@@ -114,6 +114,12 @@ impl Term {
         least.number().saturating_sub(self.number()) > COUNCIL_AGE_END
     }
 
+    /// Whether this term belongs to a council that counts its generations from 0, as in the first release. Other
+    /// councils take their first generation from a clock, which shows a later year than 2004.
+    pub(super) const fn has_generation_from_0(self) -> bool {
+        self.generation() < Self::at_unix_secs(COUNCIL_AGE_END).generation()
+    }
+
     /// This term with `seq` added to its number. The sum stops at the greatest valid number.
     pub(super) fn raised_by(self, seq: u64) -> Self {
         Self(self.0 + seq.min((NUMBER_END - 1).saturating_sub(self.number())))

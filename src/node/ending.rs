@@ -313,6 +313,13 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Call this when the founding claim names the founder of this node's council, but has zeros instead of a
+    /// [mark](ClaimMark). Somebody has removed it then. If the council [is behind the
+    /// clock](crate::council::Council::is_behind_clock), this node leads only in the generation of the present time.
+    pub fn note_removed_claim(&mut self) {
+        self.protocols.council.note_removed_claim();
+    }
+
     /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes
     /// it from the announcement of its council.
     #[must_use]

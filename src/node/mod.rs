@@ -36,6 +36,7 @@ mod messages;
 mod moved_voters;
 mod parts;
 mod protocols;
+mod quorum_check;
 mod recovery;
 mod reports;
 pub mod requests;

@@ -5,6 +5,7 @@ use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
 use super::protocols::Protocols;
+use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::possible_voter;
 use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
@@ -26,7 +27,7 @@ const TIMEOUT_AFTER_LEASE: Duration = Duration::from_secs(20);
 /// Between two steps of the council, the leader may wait for this many writes of one learner after another.
 const WRITES_A_STEP: u32 = 4;
 
-/// A node that leaves, and that the council still needs, goes on waiting while the council makes [`Progress`]. But it
+/// A node whose vote the council still needs goes on waiting while the council makes [`Progress`]. But it
 /// waits at most this long in all, because the steps may lead nowhere.
 const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
@@ -83,7 +84,7 @@ pub(super) enum Shutdown {
     /// The node leaves for good. [`TIMEOUT`] ends at this instant.
     Leaving(Instant),
     /// The node stops for a while, and stays a voter. [`TIMEOUT`] ends at this instant.
-    Stopping(Instant),
+    Stopping(Instant, QuorumCheck),
     /// The process may exit.
     Done,
 }
@@ -94,7 +95,7 @@ impl Shutdown {
     }
 
     pub(super) fn stopping(now: Instant) -> Self {
-        Self::Stopping(now + TIMEOUT)
+        Self::Stopping(now + TIMEOUT, QuorumCheck::NONE)
     }
 
     /// Goes on with the shutdown; returns whether this node still has to wait.
@@ -110,7 +111,7 @@ impl Shutdown {
         let (until, is_leaving) = match *self {
             Self::None | Self::Done => return false,
             Self::Leaving(until) => (until, true),
-            Self::Stopping(until) => (until, false),
+            Self::Stopping(until, _) => (until, false),
         };
         let council = &protocols.council;
         progress.observe(council, now);
@@ -118,9 +119,9 @@ impl Shutdown {
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
         let departure = Departure { protocols, is_leaving, begun_at, now };
-        let after_step = progress.ends_at().min(begun_at + LONGEST_LEAVE);
+        let while_needed = (until + extra).max(progress.ends_at().min(begun_at + LONGEST_LEAVE));
         let deadline = match (departure.is_needed(), is_leaving) {
-            (true, true) => (until + extra).max(after_step),
+            (true, true) => while_needed,
             (true, false) => until + extra,
             (false, _) => until,
         };
@@ -134,7 +135,10 @@ impl Shutdown {
         if now < until && announcements.has_just_withdrawn(now) {
             return true;
         }
-        if !is_leaving {
+        if let Self::Stopping(_, check) = self {
+            if now < while_needed && check.run(protocols, now) {
+                return true;
+            }
             *self = Self::Done;
             return false;
         }

@@ -33,6 +33,7 @@ mod recovery;
 mod recovery_advice;
 mod recovery_news;
 mod recovery_obstacles;
+mod replacements;
 mod requests;
 mod restarts;
 mod restored_disks;
@@ -47,6 +48,9 @@ mod unrelated_councils;
 mod wrong_windows;
 
 const START: Instant = Instant::from_micros(1_000_000_000);
+
+/// A start with a real date, because founders and restarted voters take their terms from the clock.
+const IN_2027: Instant = Instant::from_micros(1_800_000_000_000_000);
 
 fn address(host: u8) -> Address {
     Address::v4([10, 0, 0, host], 6434)

@@ -80,8 +80,15 @@ fn is_present<const N: usize>(protocols: &Protocols<N>, now: Instant, voter: &Vo
         && swim.member(voter.address).is_some_and(|member| member.state != State::Left)
 }
 
-fn must_not_vote(member: &Member<'_>) -> bool {
+pub(super) fn must_not_vote(member: &Member<'_>) -> bool {
     tag(member.tags, "voter") == Some("never")
+}
+
+/// How many voters the council should have.
+pub(super) fn target<const N: usize>(protocols: &Protocols<N>) -> usize {
+    let (state, members) = (&protocols.council.record().state, protocols.swim.status());
+    let voters = state.configuration.old_set().len();
+    voter_target(state.constants.voters, members.alive + members.suspect, voters)
 }
 
 /// A voter that writes to its disk acknowledges nothing, like one that is out of reach. So a new leader asks such
@@ -215,7 +222,7 @@ impl<const N: usize> Review<'_, N> {
         if are_well && self.watch.is_check_due(self.now) {
             return Some(Step::CheckDisks);
         }
-        if are_well && self.voters().len() == self.target() {
+        if are_well && self.voters().len() == target(self.protocols) {
             return None;
         }
         if let Some(successor) = self.next_leader() {
@@ -310,10 +317,10 @@ impl<const N: usize> Review<'_, N> {
         if self.gives_up_vote && self.is_only_voter() {
             // If some members could not become voters together, one of them may still be able to lead alone.
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
-            return successors(if have_failed { 1 } else { self.target() });
+            return successors(if have_failed { 1 } else { target(self.protocols) });
         }
         let is_going = self.is_leaving || self.protocols.council.is_stopping();
-        match choose_voters(me, voters, self.target(), self.eligible, &members) {
+        match choose_voters(me, voters, target(self.protocols), self.eligible, &members) {
             // The machine of a leader that leaves or stops may be switched off at any time. So the council must not
             // depend on this node alone if another member stays.
             Some(alone) if is_going && alone.len() == 1 => successors(1).or(Some(alone)),
@@ -329,13 +336,6 @@ impl<const N: usize> Review<'_, N> {
         };
         let lacks_majority = self.voters().iter().filter(stays).count() <= self.voters().len() / 2;
         self.is_urgent && !self.is_only_voter() && self.has_slow_learners && lacks_majority
-    }
-
-    /// How many voters the council should have.
-    fn target(&self) -> usize {
-        let wanted = self.protocols.council.record().state.constants.voters;
-        let members = self.protocols.swim.status();
-        voter_target(wanted, members.alive + members.suspect, self.voters().len())
     }
 
     /// Whether a voter can stay one.

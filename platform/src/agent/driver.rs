@@ -322,7 +322,7 @@ impl<E: Embedder> Driver<'_, E> {
             true_time: &mut self.clock.time,
             counters,
             voting: &voting,
-            ready: *is_ready,
+            ready: *is_ready && !voting.awaits_disk,
             now,
         };
         let serve = self.settings.api.serve;

@@ -5,13 +5,15 @@ use log::Level;
 use midge::council::{ClaimMark, Council, EndedCouncil, is_recovered};
 use midge::{Instant, Node};
 
-use super::claim_entry::{Entry, NO_ENTRY};
+use super::claim_entry::{Answer, Entry, NO_ENTRY};
 use crate::api::LostClaim;
 use crate::logger::say;
 
 pub(super) struct KnownClaim {
     /// The entry that this node has read last.
     pub(super) entry: Entry,
+    /// The program can replace that entry.
+    can_replace: bool,
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
@@ -56,6 +58,7 @@ pub(super) enum Occasion {
 impl KnownClaim {
     pub(super) const NONE: Self = Self {
         entry: NO_ENTRY,
+        can_replace: false,
         standing: Standing::Fitting,
         predecessor: None,
         own_mark: None,
@@ -124,7 +127,11 @@ impl KnownClaim {
     /// replace. `None` if the node knows no council.
     pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
         let claimant = node.council().claimant()?;
-        let founder = node.mark_to_write().map_or(claimant, |mark| mark.written_into(claimant));
+        // An entry without a mark tells the elected node that the claim was missing.
+        let mark = node
+            .mark_to_write()
+            .filter(|_| self.is_outdated() || !node.council().is_behind_clock());
+        let founder = mark.map_or(claimant, |mark| mark.written_into(claimant));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
@@ -132,15 +139,16 @@ impl KnownClaim {
         Some((Entry { founder, ended }, replaces))
     }
 
-    /// Handles the `entry` that the program has read. The node may forget its council. Without an `occasion`, the entry
+    /// Handles the entry that the program has read. The node may forget its council. Without an `occasion`, the entry
     /// may be older than this council, and says nothing about it.
     pub(super) fn handle_entry<const N: usize>(
         &mut self,
         now: Instant,
         node: &mut Node<N>,
-        entry: Entry,
+        Answer { entry, can_replace }: Answer,
         occasion: Option<Occasion>,
     ) {
+        self.can_replace = can_replace;
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -207,7 +215,7 @@ impl KnownClaim {
         let Entry { founder, ended } = self.entry;
         let council = node.council();
         if founder != 0 && council.claimant().is_some() && !council.has_claimant(founder) {
-            if self.has_no_council(founder, council) {
+            if self.has_no_council(founder, council) || council.has_first_release_founder(founder) {
                 return Standing::Outdated;
             } else if occasion == Occasion::Precaution {
                 return Standing::Foreign;
@@ -240,6 +248,11 @@ impl KnownClaim {
         }
         if node.council().has_claimant(founder) {
             node.handle_own_claim(now, founder);
+            // If the program cannot replace the entry, the removal may have been long ago.
+            if self.entry.shows_removal() && self.can_replace && node.council().is_behind_clock() {
+                node.note_removed_claim();
+                return Standing::Fitting;
+            }
         }
         // The node may have forgotten its council by now.
         if node.council().has_claimant(founder) {

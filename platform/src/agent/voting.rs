@@ -332,6 +332,8 @@ impl Voting {
         let disk = self.trouble();
         VotingStatus {
             disk,
+            awaits_disk: node.council().has_vote()
+                && self.file.as_ref().is_some_and(|file| !file.has_stored()),
             new_id,
             founding_claim,
             lost_claim: self.claim.known.loss(node),
@@ -400,7 +402,7 @@ impl Voting {
             node.handle_persisted(now, written);
         }
         if file.lacks_reserve && !lacked_reserve {
-            let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a restart, this node could not vote";
+            let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a failed write, this node could not vote";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
         }
     }

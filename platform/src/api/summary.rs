@@ -91,6 +91,8 @@ impl fmt::Display for LostClaim {
 pub struct VotingStatus {
     /// Why this node cannot write its record, and so has no vote.
     pub disk: Option<Trouble>,
+    /// This node has a vote, but cannot use it yet: its disk has stored no record since the agent's start.
+    pub awaits_disk: bool,
     /// Why this node started with a new node id.
     pub new_id: Option<NewId>,
     /// The id of the node that holds the founding claim; 0 if none is known.

@@ -68,7 +68,9 @@ pub(super) fn status(options: &Options) -> Result<(), Failure> {
     let is_led = !contains(status, b"\"valid\":\"no\"");
     // A leader with a valid lease passes the check even if `joined` is false: it may be the only live member.
     let has_joined = contains(status, b"\"joined\":true") || contains(status, b"\"valid\":\"yes\"");
-    if has_joined && is_led { Ok(()) } else { Err(Failure::No) }
+    // An operator who restarts one voter after the other has to wait until this one can vote again.
+    let awaits_disk = contains(status, b"\"awaits_disk\":true");
+    if has_joined && is_led && !awaits_disk { Ok(()) } else { Err(Failure::No) }
 }
 
 /// Gets a short answer in JSON.

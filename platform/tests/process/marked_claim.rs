@@ -12,10 +12,13 @@ use crate::scaled_to_zero::{
     REPLACING_COMMAND, Store, claim_of_recovery, join_next_cluster, leave, voter_and_member,
 };
 
+pub(crate) fn cluster_id(agent: &Agent) -> String {
+    agent.get("/v1/voters").unwrap()["cluster"].as_str().unwrap().into()
+}
+
 /// The number of the recovery in the mark of this agent's cluster; 0 = it was not recovered.
 fn recovery(agent: &Agent) -> u64 {
-    let voters = agent.get("/v1/voters").unwrap();
-    match u64::from_str_radix(&voters["cluster"].as_str().unwrap()[8..], 16).unwrap() {
+    match u64::from_str_radix(&cluster_id(agent)[8..], 16).unwrap() {
         0 => 0,
         half => 1 + half % 2_047,
     }

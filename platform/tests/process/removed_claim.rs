@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, run};
+use crate::marked_claim::{cluster_id, own_claim};
 use crate::scaled_to_zero::{
     KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, marked_claim,
     wait_for_three_voters,
@@ -58,14 +59,52 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
     }
 }
 
+fn found_with_the_first_release(store: &Store) -> Council {
+    let mut options = store.options(&hosts(3));
+    options.iter_mut().for_each(|options| options.program = released().into());
+    let council = Council::start(options);
+    council.wait_for_voters(3);
+    council
+}
+
+#[test]
+fn upgraded_cluster_renews_its_claim_and_gives_it_back() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = found_with_the_first_release(&store);
+    council.upgrade();
+    let token = council.leader_after(0).token;
+    assert_eq!(
+        store.claim(),
+        own_claim(&council.agents[0], &cluster_id(&council.agents[0]), token)
+    );
+    council.wait_for_three_live_voters();
+    leave_all(&mut council);
+    council.join(store.options(&hosts(1)));
+    council.leader_after(token);
+}
+
+/// The first release begins in generation 0. So this cluster is far behind the clock, like one that is weeks old.
+#[test]
+fn voters_that_return_to_a_removed_claim_lead_above_any_cluster_that_may_have_had_it() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = found_with_the_first_release(&store);
+    council.upgrade();
+    let token = council.leader_after(0).token;
+    lose_all(&store, &mut council);
+    council.join(store.options(&hosts(1)));
+    let token = council.leader_after(token).token;
+    lose_all(&store, &mut council);
+    council.restart_apart(3);
+    let token = council.leader_after(token).token;
+    store.wait_for_claim(&own_claim(&council.agents[0], &cluster_id(&council.agents[0]), token));
+    council.check_claims();
+}
+
 /// The cluster id says nothing about the founder here, so the nodes have to remember the claim.
 #[test]
 fn upgraded_nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
     let store = Store::new(&only_writing_an_id());
-    let mut options = store.options(&hosts(3));
-    options.iter_mut().for_each(|options| options.program = released().into());
-    let mut council = Council::start(options);
-    council.wait_for_voters(3);
+    let mut council = found_with_the_first_release(&store);
     council.upgrade();
     council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
     let token = council.leader_after(0).token;

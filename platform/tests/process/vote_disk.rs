@@ -11,7 +11,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::electing::{Council, hosts, voter, voters_at};
-use crate::harness::{Directory, Options, eventually, midge, run, skip, stderr, stdout};
+use crate::harness::{Directory, Options, eventually, midge, request, run, skip, stderr, stdout};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -128,10 +128,38 @@ fn voter_whose_disk_has_filled_up_leads_after_a_restart() {
     let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", &state_dir]));
     let mut token = council.leader_after(0).token;
     for filler in ["first", "second"] {
+        // The first release reserves no space, and another program may have taken that of a later one.
+        let _ = fs::remove_file(state.join("council.new"));
         assert!(fs::write(state.join(filler), [0; 65_536]).is_err(), "the disk is full");
         council.restart(&[0]);
         token = council.leader_after(token).token;
     }
+}
+
+/// Operators restart the next voter when this one is ready. A directory in place of the new file keeps the agent from
+/// storing its record.
+#[test]
+fn restarted_voter_is_ready_when_it_has_stored_its_record() {
+    let mut council = Council::found(3, DURABLE);
+    let at = (council.leader_after(0).agent + 1) % 3;
+    council.agents[at].crash();
+    let in_the_way = council.state(at).join("council.new");
+    let _ = fs::remove_file(&in_the_way);
+    fs::create_dir(&in_the_way).unwrap();
+    council.restart(&[at]);
+    let agent = &council.agents[at];
+    let readiness = || {
+        let (_, text) = request(agent.api(), "GET", "/readyz").unwrap();
+        (agent.client(&["status", "--check"]).status.code(), text)
+    };
+    agent.wait_for_log(&["event=leader "]);
+    let (check, text) = readiness();
+    assert!(check == Some(3) && text.contains("this voter has not stored its record"), "{text}");
+    fs::remove_dir(&in_the_way).unwrap();
+    eventually("the voter is ready", || match readiness() {
+        (Some(0), text) if text == "ok\n" => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
 }
 
 /// Checks that an agent refuses to start with this state directory. Its error has to be a single line that contains

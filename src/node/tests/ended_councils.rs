@@ -1,7 +1,8 @@
 //! Voters read in the founding claim that their council has ended, and join the next one.
 
 use super::*;
-use crate::council::{ClaimMark, EndedCouncil, LostCouncil};
+use crate::council::mutation::assert_needed;
+use crate::council::{ClaimMark, EndedCouncil, LostCouncil, Rule};
 
 impl Cluster {
     /// Three voters with this lease, whose founder has held the founding claim.
@@ -385,8 +386,7 @@ fn recovery_rises_above_the_marks_that_a_voter_has_read() {
 #[test]
 fn council_rises_above_a_mark_that_was_removed() {
     for reader in 0..4 {
-        let now = Instant::from_micros(1_800_000_000_000_000);
-        let mut cluster = Cluster { now, ..Cluster::new() }.found_with_the_claim(1_000);
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
         let recovered_at = cluster.now.as_micros() / 1_000_000;
         assert!(cluster.lock_block() < recovered_at);
         cluster.start(4, None);
@@ -407,4 +407,45 @@ fn council_rises_above_a_mark_that_was_removed() {
         cluster.run(10_000);
         assert_eq!(cluster.token(cluster.leader().unwrap()), token, "{reader}");
     }
+}
+
+/// The council is two weeks old when its voters return, or a minute. They find that the claim was removed. A lost
+/// council may have been recovered or founded up to now.
+#[test]
+fn council_takes_the_generation_of_the_clock_if_its_claim_was_removed() {
+    for days in [14, 0] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.now += Duration::from_secs(days * 86_400);
+        let lost = Term::at_unix_secs(cluster.now.as_micros() / 1_000_000 - 1);
+        let elected = cluster.elect_after_a_restart();
+        cluster.hosts[elected].node.note_removed_claim();
+        cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
+        // The elected node may still hear of a recovered council that lives.
+        cluster.run(100);
+        let council = cluster.hosts[elected].node.council();
+        assert_eq!(council.mark().generation() < lost.generation(), days != 0);
+
+        // After each election, the drivers read the claim again.
+        let leader = (0..5_000).find_map(|_| {
+            let readers = cluster.hosts.iter_mut().filter(|it| it.node.end_check_since().is_some());
+            readers.for_each(|host| host.node.pass_end_check(cluster.now));
+            cluster.run(1);
+            cluster.leader()
+        });
+        let term = Term::from_token(cluster.token(leader.expect("a leader in 5 s"))).unwrap();
+        assert!(term > lost && term.generation() == lost.generation(), "{term:?} {lost:?}");
+    }
+}
+
+#[test]
+fn rules_of_the_mark_are_needed() {
+    assert_needed(
+        Rule::GiveWayToMark,
+        mark_of_a_later_generation_or_a_rival_ends_the_council_in_an_inquiry,
+    );
+    assert_needed(Rule::RiseAboveMark, council_rises_above_a_mark_that_was_removed);
+    assert_needed(
+        Rule::RiseAfterRemoval,
+        council_takes_the_generation_of_the_clock_if_its_claim_was_removed,
+    );
 }

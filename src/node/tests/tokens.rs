@@ -12,11 +12,9 @@ impl Cluster {
         }
     }
 
-    /// Three voters, the first of which leads. The clock shows a real date, because founders and restarted voters take
-    /// their terms from the clock.
+    /// Three voters, the first of which leads.
     pub(super) fn with_voters_in_2027() -> Self {
-        let now = Instant::from_micros(1_800_000_000_000_000);
-        let mut cluster = Self { now, ..Self::new() };
+        let mut cluster = Self { now: IN_2027, ..Self::new() };
         let first = cluster.start(1, None);
         cluster.found_at_once(first);
         cluster.start(2, None);
