@@ -461,7 +461,7 @@ impl Council {
     }
 
     /// Whether a node has the newest version on its disk.
-    fn has_newest(&self, id: u64) -> bool {
+    pub(crate) fn has_newest(&self, id: u64) -> bool {
         if id == self.settings.me.id {
             return self.is_durable();
         }

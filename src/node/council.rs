@@ -305,7 +305,10 @@ impl<const N: usize> Node<N> {
     ///
     /// After [`stop`](Self::stop), a node can still leave until [`may_stop`](Self::may_stop) returns true.
     pub fn leave(&mut self, now: Instant) {
-        if matches!(self.tasks.shutdown, Shutdown::None | Shutdown::Stopping(..)) {
+        if matches!(
+            self.tasks.shutdown,
+            Shutdown::None | Shutdown::Checking(_) | Shutdown::Stopping(_)
+        ) {
             self.protocols.council.request_replacement();
             self.start_shutdown(now, Shutdown::leaving(now));
         }
@@ -330,8 +333,9 @@ impl<const N: usize> Node<N> {
     /// node can take over, or after 5 s. A leader that has not committed its newest replicated state, or can still
     /// transfer its leadership, waits for up to 30 s, or for a lease and 25 s if that is longer.
     ///
-    /// A voter first asks the other voters. If they are no quorum without it, and other members can take the places of
-    /// the missing ones, it waits for that change: as long as a leader, and up to 3 minutes while there is progress.
+    /// Before all that, a voter asks the other voters, for up to 2 s. If they are no quorum without it, and other
+    /// members can take the places of the missing ones, it waits for that change: as long as a leader, and up to 150 s
+    /// while there is progress.
     #[must_use]
     pub fn may_stop(&self) -> bool {
         self.tasks.shutdown == Shutdown::Done

@@ -5,29 +5,32 @@
 
 use heapless::Vec;
 
-use super::protocols::{Protocols, is_live};
+use super::protocols::{Protocols, may_be_live};
 use super::voters::{must_not_vote, target};
 use crate::address::Address;
-use crate::council::Rule;
+use crate::council::{Role, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::Member;
 use crate::time::{Duration, Instant};
 
 /// A member that does not answer for this long counts as missing.
-const ROUND: Duration = Duration::from_secs(1);
+const ROUND: Duration = Duration::from_secs(2);
 
 /// The voter repeats an unanswered request this often.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct QuorumCheck {
     /// Zero = the first round has not begun.
     round_ends_at: Instant,
     request_at: Instant,
+    /// The answers of the present round show that the leader can do without this node. So another round may follow.
+    has_hope: bool,
 }
 
 impl QuorumCheck {
-    pub(super) const NONE: Self = Self { round_ends_at: Instant::ZERO, request_at: Instant::ZERO };
+    pub(super) const NONE: Self =
+        Self { round_ends_at: Instant::ZERO, request_at: Instant::ZERO, has_hope: false };
 
     /// Asks the members if that is due. Returns whether this node has to stay.
     pub(super) fn run<const N: usize>(
@@ -35,26 +38,24 @@ impl QuorumCheck {
         protocols: &mut Protocols<N>,
         now: Instant,
     ) -> bool {
-        let may_stay =
-            protocols.council.has_vote() && protocols.council.follows(Rule::StayForQuorum);
-        if !may_stay || !can_do_without_me(protocols, &|_| true) {
+        if !may_be_needed(protocols) {
             return false;
         }
         if self.round_ends_at != Instant::ZERO {
             let has_answered = |address| protocols.swim.has_answered(address);
-            if is_quorum(protocols, &has_answered, false) {
+            if is_quorum(protocols, &|voter| can_vote(protocols, voter), false) {
                 return false;
             }
-            if now < self.round_ends_at {
-                self.request(protocols, now);
-                return true;
-            }
-            if !can_do_without_me(protocols, &has_answered) {
+            // A new leader forgets the answers, too. So they count as soon as they arrive.
+            self.has_hope |= can_do_without_me(protocols, &has_answered);
+            if now >= self.round_ends_at && !self.has_hope {
                 return false;
             }
         }
-        protocols.swim.forget_answers();
-        *self = Self { round_ends_at: now + ROUND, request_at: now };
+        if now >= self.round_ends_at {
+            protocols.swim.forget_answers();
+            *self = Self { round_ends_at: now + ROUND, request_at: now, has_hope: false };
+        }
         self.request(protocols, now);
         true
     }
@@ -79,10 +80,28 @@ impl QuorumCheck {
     }
 }
 
-/// Whether the live voters that `answer` are a quorum, with or without this node.
+/// Whether it is worth asking, as far as gossip shows. A follower asks even without a spare member: the leader may
+/// know one that has just joined.
+fn may_be_needed<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let council = &protocols.council;
+    let is_follower = council.role() != Role::Leader && !council.is_only_voter();
+    council.has_vote()
+        && council.follows(Rule::StayForQuorum)
+        && is_quorum(protocols, &|_| true, true)
+        && (is_follower || can_do_without_me(protocols, &|_| true))
+}
+
+/// Whether this voter has answered, and its disk works. Only the leader knows what the disks have stored.
+fn can_vote<const N: usize>(protocols: &Protocols<N>, voter: &Voter) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    swim.has_answered(voter.address)
+        && (council.role() != Role::Leader || council.has_newest(voter.id))
+}
+
+/// Whether the live voters that `count` are a quorum, with or without this node.
 fn is_quorum<const N: usize>(
     protocols: &Protocols<N>,
-    answers: &dyn Fn(Address) -> bool,
+    counts: &dyn Fn(&Voter) -> bool,
     counts_me: bool,
 ) -> bool {
     let configuration = &protocols.council.record().state.configuration;
@@ -90,8 +109,9 @@ fn is_quorum<const N: usize>(
         if id == protocols.council.me().id {
             return counts_me;
         }
-        let mut voters = configuration.voters();
-        voters.any(|it| it.id == id && answers(it.address) && is_live(&protocols.swim, it))
+        configuration
+            .voters()
+            .any(|it| it.id == id && counts(it) && may_be_live(&protocols.swim, it))
     })
 }
 
@@ -101,8 +121,10 @@ fn can_do_without_me<const N: usize>(
     answers: &dyn Fn(Address) -> bool,
 ) -> bool {
     let others = possible_voters(protocols).filter(|member| answers(member.address)).count();
-    let voters = target(protocols);
-    voters > 1 && others > voters / 2 && is_quorum(protocols, answers, true)
+    // The leader chooses an odd number of voters, and keeps a silent one that it cannot replace.
+    let present = protocols.council.record().state.configuration.old_set().len();
+    let voters = target(protocols).min(present.max(others / 2 * 2 + 1));
+    voters > 1 && others > voters / 2 && is_quorum(protocols, &|voter| answers(voter.address), true)
 }
 
 /// The other live members that may vote.

@@ -31,6 +31,9 @@ const WRITES_A_STEP: u32 = 4;
 /// waits at most this long in all, because the steps may lead nowhere.
 const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
+/// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
+const LONGEST_CHECK: Duration = Duration::from_secs(150);
+
 /// A member that has failed less than this long ago may be restarting, together with its machine.
 const RESTART_TIME: Duration = Duration::from_secs(300);
 
@@ -47,6 +50,8 @@ pub(super) struct Progress {
     writing_since: Option<Instant>,
     /// How long the last write has taken.
     write_time: Duration,
+    /// Whether a node that stops still waits for these steps.
+    quorum_check: QuorumCheck,
 }
 
 impl Progress {
@@ -55,6 +60,7 @@ impl Progress {
         stepped_at: Instant::ZERO,
         writing_since: None,
         write_time: Duration::ZERO,
+        quorum_check: QuorumCheck::NONE,
     };
 
     fn observe(&mut self, council: &Council, now: Instant) {
@@ -83,8 +89,10 @@ pub(super) enum Shutdown {
     None,
     /// The node leaves for good. [`TIMEOUT`] ends at this instant.
     Leaving(Instant),
-    /// The node stops for a while, and stays a voter. [`TIMEOUT`] ends at this instant.
-    Stopping(Instant, QuorumCheck),
+    /// The node is about to stop, and stays while the quorum needs it. [`TIMEOUT`] ends at this instant.
+    Checking(Instant),
+    /// The node stops for a while, and stays a voter. [`TIMEOUT`] begins again, and ends at this instant.
+    Stopping(Instant),
     /// The process may exit.
     Done,
 }
@@ -95,7 +103,7 @@ impl Shutdown {
     }
 
     pub(super) fn stopping(now: Instant) -> Self {
-        Self::Stopping(now + TIMEOUT, QuorumCheck::NONE)
+        Self::Checking(now + TIMEOUT)
     }
 
     /// Goes on with the shutdown; returns whether this node still has to wait.
@@ -111,15 +119,24 @@ impl Shutdown {
         let (until, is_leaving) = match *self {
             Self::None | Self::Done => return false,
             Self::Leaving(until) => (until, true),
-            Self::Stopping(until, _) => (until, false),
+            Self::Checking(until) | Self::Stopping(until) => (until, false),
         };
         let council = &protocols.council;
         progress.observe(council, now);
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
+        let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
+        let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
+        if matches!(self, Self::Checking(_)) {
+            // A leader goes on leading meanwhile, because an election would delay the change of voters.
+            if now < while_needed && progress.quorum_check.run(protocols, now) {
+                return true;
+            }
+            *self = Self::Stopping(now + TIMEOUT);
+            return self.run(protocols, announcements, id_conflicts, ending, progress, now);
+        }
         let departure = Departure { protocols, is_leaving, begun_at, now };
-        let while_needed = (until + extra).max(progress.ends_at().min(begun_at + LONGEST_LEAVE));
         let deadline = match (departure.is_needed(), is_leaving) {
             (true, true) => while_needed,
             (true, false) => until + extra,
@@ -133,12 +150,14 @@ impl Shutdown {
             return true;
         }
         if now < until && announcements.has_just_withdrawn(now) {
+            if !is_leaving && protocols.council.role() != Role::Leader {
+                // The successor may be stopping, too. It must not pass the leadership back, term after term.
+                let clocks = protocols.clocks(now);
+                protocols.council.stop_leading(&clocks);
+            }
             return true;
         }
-        if let Self::Stopping(_, check) = self {
-            if now < while_needed && check.run(protocols, now) {
-                return true;
-            }
+        if !is_leaving {
             *self = Self::Done;
             return false;
         }

@@ -258,7 +258,7 @@ impl FoundingClaim {
                 (self.failures, self.has_begun) = (0, false);
                 let occasion = self.occasion(kind, council_since);
                 self.read_at = *started_at;
-                self.note_claim(now, node, *answer, council_since, occasion);
+                self.note_claim(now, node, answer.entry, council_since, occasion);
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
@@ -349,18 +349,18 @@ impl FoundingClaim {
         }
     }
 
-    /// Handles the entry that the program has read.
+    /// Handles the `entry` that the program has read.
     fn note_claim<const N: usize>(
         &mut self,
         now: Instant,
         node: &mut Node<N>,
-        answer: Answer,
+        entry: Entry,
         council_since: Instant,
         occasion: Occasion,
     ) {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
-        self.known.handle_entry(now, node, answer, occasion);
+        self.known.handle_entry(now, node, entry, occasion);
         let is_done = match self.known.standing {
             Standing::Fitting | Standing::Unrepaired => true,
             // Any new node could take this claim, so an elected node waits until it has replaced it.

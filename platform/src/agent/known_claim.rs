@@ -5,15 +5,13 @@ use log::Level;
 use midge::council::{ClaimMark, Council, EndedCouncil, is_recovered};
 use midge::{Instant, Node};
 
-use super::claim_entry::{Answer, Entry, NO_ENTRY};
+use super::claim_entry::{Entry, NO_ENTRY};
 use crate::api::LostClaim;
 use crate::logger::say;
 
 pub(super) struct KnownClaim {
     /// The entry that this node has read last.
     pub(super) entry: Entry,
-    /// The program can replace that entry.
-    can_replace: bool,
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
@@ -58,7 +56,6 @@ pub(super) enum Occasion {
 impl KnownClaim {
     pub(super) const NONE: Self = Self {
         entry: NO_ENTRY,
-        can_replace: false,
         standing: Standing::Fitting,
         predecessor: None,
         own_mark: None,
@@ -139,16 +136,15 @@ impl KnownClaim {
         Some((Entry { founder, ended }, replaces))
     }
 
-    /// Handles the entry that the program has read. The node may forget its council. Without an `occasion`, the entry
+    /// Handles the `entry` that the program has read. The node may forget its council. Without an `occasion`, the entry
     /// may be older than this council, and says nothing about it.
     pub(super) fn handle_entry<const N: usize>(
         &mut self,
         now: Instant,
         node: &mut Node<N>,
-        Answer { entry, can_replace }: Answer,
+        entry: Entry,
         occasion: Option<Occasion>,
     ) {
-        self.can_replace = can_replace;
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -248,8 +244,7 @@ impl KnownClaim {
         }
         if node.council().has_claimant(founder) {
             node.handle_own_claim(now, founder);
-            // If the program cannot replace the entry, the removal may have been long ago.
-            if self.entry.shows_removal() && self.can_replace && node.council().is_behind_clock() {
+            if self.entry.shows_removal() && node.council().is_behind_clock() {
                 node.note_removed_claim();
                 return Standing::Fitting;
             }

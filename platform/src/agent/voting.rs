@@ -36,6 +36,8 @@ pub(super) struct Voting {
     /// The node gives up this id if it moves while it has never voted: the id in the state directory at the start.
     /// Another node may run with a copy of that directory. 0 = none.
     provisional_id: u64,
+    /// The node has seen a commit in its term since the agent's start.
+    has_seen_commit: bool,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
     had_council: bool,
     /// The node has no vote at its present address, but has one at a former address. The agent keeps the record of
@@ -78,6 +80,7 @@ impl Voting {
             reported: None,
             new_id: None,
             provisional_id: 0,
+            has_seen_commit: false,
             had_council: false,
             is_away: false,
             unstored_voter: None,
@@ -332,8 +335,7 @@ impl Voting {
         let disk = self.trouble();
         VotingStatus {
             disk,
-            awaits_disk: node.council().has_vote()
-                && self.file.as_ref().is_some_and(|file| !file.has_stored()),
+            awaits_disk: self.awaits_disk(now, node),
             new_id,
             founding_claim,
             lost_claim: self.claim.known.loss(node),
@@ -342,6 +344,15 @@ impl Voting {
             constants,
             council_since,
         }
+    }
+
+    /// See [`VotingStatus::awaits_disk`].
+    fn awaits_disk<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+        let awaits_commit = !self.has_seen_commit
+            && !has_commit_in_term(node.council())
+            && node.leader(now, None).leader.is_some();
+        node.council().has_vote()
+            && self.file.as_ref().is_some_and(|file| !file.has_written() || awaits_commit)
     }
 
     /// The number of failed writes of the record.
@@ -378,6 +389,12 @@ impl Voting {
         node.restore_first_term(file.notes().first_term);
         if let Some(ended) = file.notes().predecessor {
             node.restore_predecessor(ended);
+        }
+
+        self.has_seen_commit |= has_commit_in_term(node.council());
+        if self.has_seen_commit {
+            // A write that is not needed could have delayed the election.
+            file.try_disk(now);
         }
 
         let is_away = self.is_away;
@@ -545,6 +562,11 @@ impl Voting {
             say(Level::Info, format_args!("bootstrap=no note=\"{why}\""));
         }
     }
+}
+
+fn has_commit_in_term(council: &Council) -> bool {
+    let term = council.record().term;
+    term != Term::ZERO && council.committed().term == term
 }
 
 /// Whether no leader can be elected without this voter. While the only voter adds others, this is still so.

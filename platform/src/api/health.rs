@@ -35,7 +35,9 @@ impl<const N: usize> Api<'_, N> {
             }
             (false, true) => return reply.begin(StatusCode::Ok, ContentType::Text).push(b"ok\n"),
             (true, _) => "leaving",
-            _ if self.voting.awaits_disk => "this voter has not stored its record yet; see the log",
+            _ if self.voting.awaits_disk => {
+                "this voter has restarted, and waits for a disk; see the log"
+            }
             _ if status.seeds.is_empty() && self.seeds.has_unresolved() => {
                 "not joined yet: names do not resolve"
             }

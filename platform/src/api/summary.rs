@@ -91,7 +91,7 @@ impl fmt::Display for LostClaim {
 pub struct VotingStatus {
     /// Why this node cannot write its record, and so has no vote.
     pub disk: Option<Trouble>,
-    /// This node has a vote, but cannot use it yet: its disk has stored no record since the agent's start.
+    /// This voter has restarted, and still waits for its first write, or for the first commit of the elected node.
     pub awaits_disk: bool,
     /// Why this node started with a new node id.
     pub new_id: Option<NewId>,

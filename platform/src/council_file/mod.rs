@@ -149,8 +149,8 @@ pub struct CouncilFile {
     copy_at: Instant,
     /// The write that is under way confirms no change of the record.
     is_copying: bool,
-    /// A record has been stored since the agent's start.
-    has_stored: bool,
+    /// A write has succeeded since the agent's start. The adoption of a file is no write.
+    has_written: bool,
 }
 
 impl CouncilFile {
@@ -177,7 +177,7 @@ impl CouncilFile {
             last: [0; SLOT_BYTES],
             copy_at: Instant::FAR_FUTURE,
             is_copying: false,
-            has_stored: false,
+            has_written: false,
         }
     }
 
@@ -330,9 +330,16 @@ impl CouncilFile {
         self.trouble
     }
 
-    /// Whether [`run`](Self::run) has returned a change yet.
-    pub(crate) const fn has_stored(&self) -> bool {
-        self.has_stored
+    /// Whether the disk has shown since the agent's start that it can be written.
+    pub(crate) const fn has_written(&self) -> bool {
+        self.has_written
+    }
+
+    /// Copies the record now if nothing has been written yet, and no write has failed.
+    pub(crate) fn try_disk(&mut self, now: Instant) {
+        if !self.has_written && self.errors == 0 && self.copy_at != Instant::FAR_FUTURE {
+            self.copy_at = now;
+        }
     }
 
     /// The number of failed writes, copies included.
@@ -385,6 +392,7 @@ impl CouncilFile {
                     self.has_answered = true;
                     if answer[0] == 0 {
                         self.lacks_reserve = answer[1] != 0;
+                        self.has_written |= self.next_write.place != Place::Found;
                         self.next_write.finish(Some(answer[2].into()));
                         if self.copy_at != Instant::FAR_FUTURE {
                             let write_time = now.since(self.started_at);
@@ -393,7 +401,6 @@ impl CouncilFile {
                         }
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);
-                        self.has_stored |= written.is_some();
                     } else if self.next_write.place == Place::Found {
                         // This is no fault of the disk. If that has one, the new file shows it.
                         self.next_write.finish(None);

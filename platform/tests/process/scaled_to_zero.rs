@@ -13,8 +13,8 @@ use crate::marked_claim::own_claim;
 
 /// A *claim command* is the program of `--bootstrap-cmd`, which reads and writes the claim. This one writes a claim if
 /// there is none, or if `MIDGE_EVENT_REPLACES` names the present one. The lock keeps two nodes from writing at the same
-/// time. The word `replaces` in the output tells the agent that the command can replace a claim. At its end, the
-/// command creates a file that is named after the kind of the run.
+/// time. If it only reads, the word `replaces` in the output tells the agent that the command can replace a claim. At
+/// its end, the command creates a file that is named after the kind of the run.
 pub(crate) const REPLACING_COMMAND: &str = r#"
 if [ -n "${MIDGE_EVENT_ID-}" ]; then
     exec 9>"$0.lock"
@@ -22,8 +22,10 @@ if [ -n "${MIDGE_EVENT_ID-}" ]; then
     if [ ! -e "$0.claim" ] || [ "$(cat "$0.claim")" = "$MIDGE_EVENT_REPLACES" ]; then
         printf '%s\n' "$MIDGE_EVENT_ID" >"$0.claim"
     fi
+    cat "$0.claim"
+elif [ -e "$0.claim" ]; then
+    echo "$(cat "$0.claim") replaces"
 fi
-[ ! -e "$0.claim" ] || echo "$(cat "$0.claim") replaces"
 : >"$0.$MIDGE_EVENT_KIND"
 "#;
 

@@ -154,7 +154,7 @@ fn restarted_voter_is_ready_when_it_has_stored_its_record() {
     };
     agent.wait_for_log(&["event=leader "]);
     let (check, text) = readiness();
-    assert!(check == Some(3) && text.contains("this voter has not stored its record"), "{text}");
+    assert!(check == Some(3) && text.contains("waits for a disk"), "{text}");
     fs::remove_dir(&in_the_way).unwrap();
     eventually("the voter is ready", || match readiness() {
         (Some(0), text) if text == "ok\n" => Ok(()),

@@ -65,7 +65,7 @@ fn only_voter_stops_when_two_new_members_vote() {
 /// The hosts in `gone` have just stopped, so gossip still says that they are alive.
 #[test]
 fn voter_does_not_stay_if_the_quorum_does_not_need_it_or_nobody_can_take_its_place() {
-    for (gone, longest_ms) in [(&[][..], 50), (&[3], 1_000), (&[1, 3], 1_000)] {
+    for (gone, longest_ms) in [(&[][..], 50), (&[3], 2_000), (&[1, 3], 2_000)] {
         for has_spare in [false, true] {
             let mut cluster = Cluster::founded(2);
             cluster.run(10_000);
@@ -90,4 +90,58 @@ fn voter_stops_after_30_seconds_although_the_quorum_needs_it() {
     cluster.stop(3);
     let ms = cluster.stop(2);
     assert!((30_000..=30_100).contains(&ms), "{ms} ms");
+}
+
+/// The second voter that stops may be elected meanwhile. Five voters are wanted, but only three nodes may vote.
+#[test]
+fn council_survives_replacements_with_slow_disks_or_too_few_members() {
+    for (write_ms, voters) in [(1_000, 0), (2_000, 0), (4_000, 0), (0, 5)] {
+        for order in [[1, 2, 3], [1, 3, 2]] {
+            let mut cluster = Cluster::founded_with(Constants { voters, ..Constants::DEFAULT }, 2);
+            cluster.run(10_000);
+            let write_time = Duration::from_millis(write_ms);
+            cluster.hosts.iter_mut().for_each(|host| host.write_time = write_time);
+            for host in order {
+                cluster.stop(host);
+                cluster.add(host + 10);
+                cluster.hosts.last_mut().unwrap().write_time = write_time;
+            }
+            cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+        }
+    }
+}
+
+#[test]
+fn leader_leads_until_a_voter_with_a_failed_disk_is_replaced() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.add(4);
+    cluster.hosts[2].disk_hangs = true;
+    cluster.transfer_to(1);
+    cluster.run(5_000);
+    let token = cluster.token(1);
+    cluster.hosts[1].node.stop(cluster.now);
+    cluster.run_until("the voter is replaced", |cluster| {
+        assert_eq!((cluster.leader(), cluster.token(1)), (Some(1), token));
+        cluster.voters(1) == [1, 2, 4]
+    });
+    cluster.stop(2);
+    cluster.run_until("the next leader", |cluster| cluster.leader().is_some());
+}
+
+/// The number of a term must not outrun the clock, from which the next founding takes its own.
+#[test]
+fn voters_that_all_stop_do_not_pass_the_leadership_around() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let token = cluster.token(0);
+    cluster.hosts.iter_mut().for_each(|host| host.node.stop(cluster.now));
+    let mut last = token;
+    for _ in 0..10_000 {
+        let terms = cluster.hosts.iter().map(|host| host.node.council().record().term.token());
+        last = terms.fold(last, u64::max);
+        cluster.hosts.retain(|host| !host.node.may_stop());
+        cluster.run(1);
+    }
+    assert!(cluster.hosts.is_empty() && last <= token + 3, "{last} {token}");
 }
