@@ -276,6 +276,7 @@ impl<const N: usize> Swim<N> {
         self.table.pin(Some(slot));
         self.record_session(slot, sender);
         self.receive_header(slot, header);
+        self.receive_condition(slot, datagram.condition);
         if !datagram.has(kind::CHALLENGE) {
             self.note_datagram(slot);
         }

@@ -7,7 +7,7 @@ use crate::address::Address;
 use crate::limits::CONFIRMATIONS;
 use crate::seal::Session;
 use crate::time::Instant;
-use crate::wire::Token;
+use crate::wire::{Condition, Token};
 
 /// The place of a row in the table. When the row is removed, another one may get this place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,6 +142,8 @@ pub(crate) struct Row {
     pub(crate) address: Address,
     pub(crate) state: State,
     pub(crate) flags: Flags,
+    /// What the last datagram of the member has said.
+    pub(crate) condition: Condition,
     pub(crate) incarnation: Incarnation,
     /// The last change of state. For a suspect, the start of its time to refute.
     pub(crate) since: Instant,
@@ -206,6 +208,7 @@ impl Row {
         address: Address::NONE,
         state: State::Alive,
         flags: Flags(0),
+        condition: Condition::NONE,
         incarnation: Incarnation::ZERO,
         since: Instant::ZERO,
         deadline: Instant::ZERO,

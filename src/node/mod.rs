@@ -10,6 +10,7 @@
 //! - [`requests`]: requests to the leader
 //! - `parts`: what a driver can add to a node: `locks` and `messages`
 //! - `tasks`: periodic work for the council, in `founding`, `seed_wait`, `voters` and `shutdown`
+//! - `quorum_check`, `condition`: how voters that stop keep the quorum
 //! - `moved_voters`: voters that have other addresses than before
 //! - `ending`, `end_news`: how the last node ends the council, and how voters that return learn of that
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
@@ -17,10 +18,12 @@
 //! - `recovery`: what to do when too few voters remain
 //! - `reports`, `id_conflicts`: events about the council
 //!
-//! The other methods of [`Node`] are in `membership`, `council`, `ending`, `inquiry`, `keys`, `locks` and `messages`.
+//! The other methods of [`Node`] are in `membership`, `council`, `condition`, `ending`, `inquiry`, `keys`, `locks` and
+//! `messages`.
 
 mod announcements;
 mod clock;
+mod condition;
 mod council;
 mod deprecated;
 mod end_news;
@@ -249,6 +252,7 @@ impl<const N: usize> Node<N> {
         buffer: &mut [u8; MTU_BYTES],
     ) -> Option<Transmit> {
         self.now = now;
+        self.update_condition();
         let mut out = self.protocols.swim.start_transmit(buffer);
         if self.encode_for_council(now, &mut out) {
             return Some(self.protocols.swim.close(out));
@@ -372,6 +376,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         let received = self.protocols.swim.receive_datagram(now, from, received)?;
         self.handle_introduction(now);
+        self.handle_stop(now);
         let Some(received) = received else { return Ok(None) };
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {
@@ -456,7 +461,8 @@ impl<const N: usize> Node<N> {
         let council = &self.protocols.council;
         let is_heartbeat =
             matches!(message.body, Body::Append(_)) && message.to.id == council.me().id;
-        if is_heartbeat && !council.has_vote() && self.protocols.swim.status().leaving {
+        let is_exiting = || self.may_stop() || self.protocols.swim.status().leaving;
+        if is_heartbeat && !council.has_vote() && is_exiting() {
             // The process is about to exit, and waits for no successor any more. So it must not get a vote now.
             return true;
         }

@@ -7,8 +7,8 @@ use super::protocols::{Protocols, is_live};
 use super::voter_watch::VoterWatch;
 use crate::config::tag;
 use crate::council::{
-    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
-    voter_target,
+    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Rule, ShowMembers, Voter, Voters,
+    choose_voters, voter_target,
 };
 use crate::limits::COUNCIL_PEERS;
 use crate::member::{Member, State};
@@ -54,7 +54,9 @@ pub(super) fn possible_voter<const N: usize>(
     // to wait until the leader forgets that failure. A member that is not alive may still return.
     let may_be_back =
         !is_alive || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
+    let is_stopping = protocols.swim.condition(member.address).is_stopping();
     let is_unfit = member.own && is_leaving
+        || !votes && is_stopping
         || member.state == State::Left
         || id_conflicts.contains(voter.id)
         || !votes && !may_be_back && council.has_failed_to_join(now, voter.id)
@@ -65,6 +67,7 @@ pub(super) fn possible_voter<const N: usize>(
         zone: tag(member.tags, "zone").map_or(0, |zone| crc_32c(zone.as_bytes()).max(1)),
         is_suitable: !is_unfit && !must_not_vote(&member),
         answers: answers && !watch.is_useless(now, voter.id),
+        is_stopping,
         has_locks: !protocols.swim.lacks_locks(member.address),
         turn: council.learner_turn(now, voter.id),
     }
@@ -80,7 +83,7 @@ fn is_present<const N: usize>(protocols: &Protocols<N>, now: Instant, voter: &Vo
         && swim.member(voter.address).is_some_and(|member| member.state != State::Left)
 }
 
-pub(super) fn must_not_vote(member: &Member<'_>) -> bool {
+fn must_not_vote(member: &Member<'_>) -> bool {
     tag(member.tags, "voter") == Some("never")
 }
 
@@ -137,9 +140,10 @@ pub(super) fn update_voters<const N: usize>(
     let Protocols { council, swim, .. } = protocols;
     council.note_gossip(|voter| Gossip {
         seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
+        is_stopping: swim.condition(voter.address).is_stopping(),
         lacks_locks: swim.lacks_locks(voter.address),
     });
-    watch.observe(council, &clocks);
+    watch.observe(council, &clocks, &|voter| swim.condition(voter.address));
     council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
@@ -154,7 +158,7 @@ pub(super) fn update_voters<const N: usize>(
     let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
     let has_slow_learners = council.has_slow_learners(now, leaving_since);
-    let review = Review {
+    let mut review = Review {
         protocols,
         id_conflicts,
         watch,
@@ -163,8 +167,10 @@ pub(super) fn update_voters<const N: usize>(
         gives_up_vote,
         is_urgent,
         has_slow_learners,
+        stopping_voter: None,
         now,
     };
+    review.plan_for_stops();
     let Some(step) = review.next_step() else { return };
     let council = &mut protocols.council;
     // If the council refuses the step, the next call tries again.
@@ -213,10 +219,44 @@ struct Review<'a, const N: usize> {
     is_urgent: bool,
     /// A learner has taken too long since a voter began to give up its vote.
     has_slow_learners: bool,
+    /// The id of a voter that stops, and that the leader replaces like a silent one.
+    stopping_voter: Option<u64>,
     now: Instant,
 }
 
 impl<const N: usize> Review<'_, N> {
+    /// Voters that stop may never return. If the others are no majority, the leader replaces them one by one, but only
+    /// by members that keep their records: these may be the next to stop. The number of voters stays the same.
+    fn plan_for_stops(&mut self) {
+        let Protocols { council, swim, .. } = self.protocols;
+        let stops = |voter: &&Voter| swim.condition(voter.address).is_stopping();
+        let majority = self.voters().len() / 2 + 1;
+        let staying = self.voters().iter().filter(|it| !stops(it) && self.is_well(it)).count();
+        if staying >= majority
+            || !self.voters().iter().any(|it| stops(&it))
+            || !council.follows(Rule::ReplaceStoppingVoters)
+        {
+            return;
+        }
+        self.eligible = &Eligible::AT_ONCE;
+        let members = swim.members_with_last_change().map(|row| self.describe(row));
+        let spares = members.filter(|c| c.is_suitable && c.answers && self.is_durable_spare(c));
+        // Silent voters, and those that leave, are replaced first.
+        if staying + spares.count() >= majority && self.voters().iter().all(|it| self.is_well(it)) {
+            // A voter that has already stopped goes first, because the others have to store the change.
+            let timeout = council.record().state.constants.election_timeout();
+            let rank =
+                |it: &&Voter| (it.id == self.me(), council.has_answered(self.now, it.id, timeout));
+            self.stopping_voter =
+                self.voters().iter().filter(stops).min_by_key(rank).map(|it| it.id);
+        }
+    }
+
+    fn is_durable_spare(&self, member: &PossibleVoter) -> bool {
+        !self.voters().contains(&member.voter)
+            && self.protocols.swim.condition(member.voter.address).keeps_record()
+    }
+
     fn next_step(&self) -> Option<Step> {
         let are_well = self.voters().iter().all(|voter| self.is_well(voter));
         if are_well && self.watch.is_check_due(self.now) {
@@ -324,6 +364,7 @@ impl<const N: usize> Review<'_, N> {
             // The machine of a leader that leaves or stops may be switched off at any time. So the council must not
             // depend on this node alone if another member stays.
             Some(alone) if is_going && alone.len() == 1 => successors(1).or(Some(alone)),
+            None if self.stopping_voter == Some(me) => successors(1),
             chosen => chosen,
         }
     }
@@ -347,7 +388,13 @@ impl<const N: usize> Review<'_, N> {
 
     fn describe(&self, row: (Member<'_>, Instant)) -> PossibleVoter {
         let Self { protocols, id_conflicts, watch, is_leaving, now, .. } = *self;
-        possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
+        let mut member = possible_voter(protocols, id_conflicts, watch, is_leaving, now, row);
+        if let Some(id) = self.stopping_voter {
+            member.answers &= member.voter.id != id;
+            member.is_suitable &=
+                self.voters().contains(&member.voter) || self.is_durable_spare(&member);
+        }
+        member
     }
 
     fn voters(&self) -> &Voters {
@@ -379,7 +426,8 @@ fn choose_successors(
             }
         });
     };
-    let rank = |c: &PossibleVoter| (current.contains(&c.voter), c.has_locks, c.stable);
+    let rank =
+        |c: &PossibleVoter| (!c.is_stopping, current.contains(&c.voter), c.has_locks, c.stable);
     let mut best: Option<PossibleVoter> = None;
     others(&mut |c| {
         if best.is_none_or(|best| rank(c) > rank(&best)) {

@@ -30,13 +30,50 @@ const CHECKSUM_BYTES: usize = 4;
 
 pub(super) const FRONT_BYTES: usize = VERSION_BYTES + CHECKSUM_BYTES;
 
-/// The bits of the flags byte: see [`Header`]. Senders set all other bits to 0, and receivers ignore them.
+/// The bits of the flags byte: see [`Header`] and [`Condition`].
 mod flag {
     pub(super) const ADVERTISED_V4: u8 = 1;
     pub(super) const ADVERTISED_V6: u8 = 2;
     pub(super) const PARTIAL: u8 = 4;
     pub(super) const WANTS_DETAILS: u8 = 8;
     pub(super) const LEAVING: u8 = 16;
+    pub(super) const STOPPING: u8 = 32;
+    pub(super) const WRITING: u8 = 64;
+    pub(super) const KEEPS_RECORD: u8 = 128;
+}
+
+/// The flags of a header that concern the council. The first release sets none of them, and ignores them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Condition(u8);
+
+impl Condition {
+    pub(crate) const NONE: Self = Self(0);
+
+    pub(crate) const fn new(is_stopping: bool, is_writing: bool, keeps_record: bool) -> Self {
+        let stopping = if is_stopping { flag::STOPPING } else { 0 };
+        let writing = if is_writing { flag::WRITING } else { 0 };
+        Self(stopping | writing | if keeps_record { flag::KEEPS_RECORD } else { 0 })
+    }
+
+    /// The condition in the flags byte of a header.
+    pub(crate) const fn in_flags(flags: u8) -> Self {
+        Self(flags & (flag::STOPPING | flag::WRITING | flag::KEEPS_RECORD))
+    }
+
+    /// Whether the sender is about to stop, and stays a member.
+    pub(crate) const fn is_stopping(self) -> bool {
+        self.0 & flag::STOPPING != 0
+    }
+
+    /// Whether the sender's disk has not stored its newest record yet.
+    pub(crate) const fn is_writing(self) -> bool {
+        self.0 & flag::WRITING != 0
+    }
+
+    /// Whether the sender has its record again after a restart.
+    pub(crate) const fn keeps_record(self) -> bool {
+        self.0 & flag::KEEPS_RECORD != 0
+    }
 }
 
 /// The part of each datagram that describes its sender.
@@ -77,7 +114,12 @@ impl Header {
     /// Appends the header, with zeros in place of the checksum. Returns `false` and appends nothing if there is no
     /// room.
     pub fn encode(&self, builder: &mut Builder<'_>) -> bool {
-        let mut flags = match &self.advertised {
+        self.encode_with(Condition::NONE, builder)
+    }
+
+    pub(super) fn encode_with(&self, condition: Condition, builder: &mut Builder<'_>) -> bool {
+        let mut flags = condition.0;
+        flags |= match &self.advertised {
             None => 0,
             Some(address) if is_v6(address) => flag::ADVERTISED_V6,
             Some(_) => flag::ADVERTISED_V4,

@@ -257,6 +257,7 @@ fn start_node<const N: usize>(
     let has_claim = settings.council.bootstrap == Bootstrap::FoundingClaim;
     node.set_ends_council(has_claim);
     node.set_checks_end(has_claim);
+    node.set_keeps_record(settings.state_dir.is_some());
     Ok(())
 }
 

@@ -1,0 +1,61 @@
+//! What a node tells the members of its stop and of its disk, and what a voter does when another one stops. The section
+//! "Leaving" of `docs/council.md` has the rules.
+
+use super::Node;
+use super::protocols::{Protocols, is_live};
+use crate::council::{Role, Rule};
+use crate::time::Instant;
+use crate::wire::Condition;
+
+impl<const N: usize> Node<N> {
+    /// Sets whether the driver stores the [record](Self::poll_persist), and passes it to the node after a restart. Only
+    /// such a node gets the vote of a voter that [stops](Self::stop). [`init`](Self::init) sets this to `false`.
+    pub fn set_keeps_record(&mut self, keeps: bool) {
+        if self.is_started() {
+            self.set_condition(keeps);
+        }
+    }
+
+    /// Call this before the node sends a datagram.
+    pub(super) fn update_condition(&mut self) {
+        if self.id().is_some() {
+            self.set_condition(self.protocols.swim.own_condition().keeps_record());
+        }
+    }
+
+    fn set_condition(&mut self, keeps_record: bool) {
+        let Protocols { council, swim, .. } = &mut self.protocols;
+        let is_writing = council.poll_persist().is_some();
+        let has_written = swim.own_condition().is_writing() && !is_writing;
+        swim.set_condition(Condition::new(self.tasks.shutdown.is_stop(), is_writing, keeps_record));
+        if has_written && council.has_vote() {
+            // Voters that stop wait for this news. Any datagram carries it.
+            for voter in council.record().state.configuration.voters() {
+                if swim.condition(voter.address).is_stopping() {
+                    swim.request_details(voter.address);
+                }
+            }
+        }
+    }
+
+    /// Call this after each datagram, whose sender may be a voter that has begun to stop.
+    pub(super) fn handle_stop(&mut self, now: Instant) {
+        let Protocols { council, swim, .. } = &mut self.protocols;
+        let Some(address) = swim.take_stopping().filter(|_| council.has_vote()) else { return };
+        let voters = || council.record().state.configuration.voters();
+        if !voters().any(|voter| voter.address == address) {
+            return;
+        }
+        // A disk that has failed shows only in a write. Without a spare member, that news would be of no use, and the
+        // write could delay an election.
+        let live_voters = voters().filter(|voter| is_live(swim, voter)).count();
+        let has_spare = swim.live() as usize > live_voters;
+        if has_spare && council.poll_persist().is_none() && council.follows(Rule::CheckDisksAtStop)
+        {
+            council.store_again();
+        }
+        if council.role() == Role::Leader {
+            self.tasks.schedule_soon(now);
+        }
+    }
+}
