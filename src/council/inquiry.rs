@@ -5,7 +5,7 @@
 //! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::local::{EndCheck, OpenInquiry};
-use super::{Council, Now, Role, Voter};
+use super::{Council, Now, Role, Rule, Voter};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -25,6 +25,8 @@ pub struct Inquiry {
     pub reads_claim: bool,
     /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
     pub knows_seeker: bool,
+    /// The sender has found in this inquiry that the founding claim was removed, or another member has told it so.
+    pub knows_removal: bool,
 }
 
 impl Council {
@@ -153,6 +155,9 @@ impl Council {
             return;
         }
         self.note_touch(now.mono, told.from);
+        if told.knows_removal && self.inquiry.is_open() && self.follows(Rule::ShareRemoval) {
+            self.note_removed_claim();
+        }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
             self.inquiry.note_age(now.mono, age);
         }
@@ -177,6 +182,7 @@ impl Council {
             is_seeking,
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
             knows_seeker: knows_seeker && self.has_vote(),
+            knows_removal: self.inquiry.knows_removal(),
         })
     }
 

@@ -44,6 +44,12 @@ impl ClaimMark {
         Some(Self { generation, recovery: (half >> GENERATION_BITS & RECOVERY_MAX) as u16 })
     }
 
+    /// Whether the `founder` of a claim has zeros instead of a mark. A member has then written it again after a removal.
+    #[must_use]
+    pub const fn shows_removal(founder: u64) -> bool {
+        founder != 0 && founder as u32 == 0
+    }
+
     /// The `founder` of a claim, with this mark as its lower half.
     #[must_use]
     pub const fn written_into(self, founder: u64) -> u64 {
@@ -192,38 +198,8 @@ impl Council {
         MarkOutcome::None
     }
 
-    /// Whether this node needs the founding claim, and its council is in an earlier generation than the clock. If the
-    /// claim is missing then, it may have been that of a lost council with greater fencing tokens.
-    #[must_use]
-    pub fn is_behind_clock(&self) -> bool {
-        self.end_check_since().is_some()
-            && self.record.term.generation() < self.least_term.generation()
-    }
-
-    /// An operator has removed the claim, and the council has had no leader since then.
-    pub(crate) fn note_removed_claim(&mut self) {
-        if self.is_behind_clock() && self.follows(Rule::RiseAfterRemoval) {
-            self.participation.removal_generation = self.least_term.generation();
-        }
-    }
-
-    /// Whether this node must not lead in its present generation, because the claim was removed.
-    pub(super) fn has_to_rise(&self) -> bool {
-        self.record.term.generation() < self.participation.removal_generation
-    }
-
-    /// Takes the generation of the removal if this elected node has to, and would otherwise lead. Until then, it may
-    /// hear of a recovered council that lives. It has to join that council, and must not become its successor.
-    pub(super) fn rise_after_removal(&mut self, now: &Now) {
-        let is_due = self.has_to_rise() && !self.awaits_news(now.mono) && !self.is_checking_end();
-        let first = Term::of_generation(self.participation.removal_generation);
-        if let Some(first) = first.filter(|_| is_due) {
-            self.start_election_from(now, first.with_number_at_least(self.least_term));
-        }
-    }
-
     /// Starts an election in the generation of `first`, and with a greater number than its own and that of `first`.
-    fn start_election_from(&mut self, now: &Now, first: Term) {
+    pub(super) fn start_election_from(&mut self, now: &Now, first: Term) {
         self.enter_term(now, first.with_number_at_least(self.record.term));
         self.start_election(now);
     }

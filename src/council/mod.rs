@@ -33,6 +33,7 @@ mod lease;
 mod local;
 mod record;
 mod relation;
+mod removal;
 mod request;
 mod rules;
 

@@ -94,8 +94,10 @@ pub enum Rule {
     GiveWayToMark,
     /// A council takes a later generation than a mark that is gone.
     RiseAboveMark,
-    /// Voters that return to a removed claim take the generation of the present time.
+    /// Voters that return to a removed claim take a term of the present time.
     RiseAfterRemoval,
+    /// They also do so if only another member can read the claim.
+    ShareRemoval,
 }
 
 impl From<Rule> for u32 {

@@ -1,5 +1,5 @@
 //! What a node tells the members of its stop and of its disk, and what a voter does when another one stops. The section
-//! "Leaving" of `docs/council.md` has the rules.
+//! "Stopping" of `docs/council.md` has the rules.
 
 use super::Node;
 use super::protocols::{Protocols, is_live};

@@ -296,8 +296,13 @@ impl<const N: usize> Node<N> {
     ///
     /// If the [mark](ClaimMark) says that a forced recovery has replaced the council, the node may forget it. The
     /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
+    /// If the node [needs the claim](Self::end_check_since), and that [shows a removal](ClaimMark::shows_removal), the
+    /// council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
+        if ClaimMark::shows_removal(founder) && self.end_check_since().is_some() {
+            self.protocols.council.note_removed_claim();
+        }
         let announced = self.announcement().id.term.generation();
         let Self { protocols, announcements, .. } = self;
         let clocks = protocols.clocks(now);
@@ -313,11 +318,18 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Call this when the founding claim names the founder of this node's council, but has zeros instead of a
-    /// [mark](ClaimMark). Somebody has removed it then. If the council [is behind the
-    /// clock](crate::council::Council::is_behind_clock), this node leads only in the generation of the present time.
-    pub fn note_removed_claim(&mut self) {
-        self.protocols.council.note_removed_claim();
+    /// Whether the first release has founded this node's council, and the `founder` in the founding claim is one of its
+    /// voters. Nothing else shows that such a claim belongs to the council.
+    #[must_use]
+    pub fn has_first_release_founder(&self, now: Instant, founder: u64) -> bool {
+        let council = &self.protocols.council;
+        // Without a leader, a new founder may have the address of a lost voter that the announcement names.
+        let is_announced = || {
+            self.leader(now, None).leader.is_some()
+                && self.voters(now).iter().any(|voter| voter.id == founder && voter.is_live)
+        };
+        council.is_of_first_release()
+            && (council.record().state.configuration.contains(founder) || is_announced())
     }
 
     /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes

@@ -15,7 +15,7 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
-    /// The [settled mark](Council::settled_mark) of this node at its last reading.
+    /// The [mark](Self::mark_of) of this node at its last reading.
     own_mark: Option<ClaimMark>,
     /// The program has begun to write the id of this node since the agent's start.
     pub(super) has_offered_id: bool,
@@ -115,19 +115,42 @@ impl KnownClaim {
             && council.settled_mark().is_none()
     }
 
-    /// Whether this node has become a voter since its last reading, or its generation has risen.
-    pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
-        council.settled_mark().is_some_and(|mark| Some(mark) != self.own_mark)
+    /// Whether this node has become a voter since its last reading, its generation has risen, or it may replace the
+    /// zeros now.
+    pub(super) fn may_have_new_mark(&self, now: Instant, council: &Council) -> bool {
+        self.mark_of(now, council).is_some_and(|mark| Some(mark) != self.own_mark)
+    }
+
+    /// The [settled mark](Council::settled_mark) of this node, unless it has to leave the zeros in the entry.
+    fn mark_of(&self, now: Instant, council: &Council) -> Option<ClaimMark> {
+        council.settled_mark().filter(|_| !self.keeps_zeros(now, council))
+    }
+
+    fn keeps_zeros(&self, now: Instant, council: &Council) -> bool {
+        ClaimMark::shows_removal(self.entry.founder) && council.keeps_zeros(now)
+    }
+
+    /// Whether the entry is a claim that the first release has made for this council, and this node has not found that
+    /// at its last reading. A new member learns the ids of the voters only after a while.
+    pub(super) fn may_be_renewed<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+        let founder = self.entry.founder;
+        !self.is_outdated()
+            && founder != 0
+            && !node.council().has_claimant(founder)
+            && node.has_first_release_founder(now, founder)
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
     /// replace. `None` if the node knows no council.
-    pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
+    pub(super) fn restoration<const N: usize>(
+        &self,
+        now: Instant,
+        node: &Node<N>,
+    ) -> Option<(Entry, Entry)> {
         let claimant = node.council().claimant()?;
         // An entry without a mark tells the elected node that the claim was missing.
-        let mark = node
-            .mark_to_write()
-            .filter(|_| self.is_outdated() || !node.council().is_behind_clock());
+        let mark =
+            node.mark_to_write().filter(|_| self.is_outdated() || !node.council().keeps_zeros(now));
         let founder = mark.map_or(claimant, |mark| mark.written_into(claimant));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
@@ -157,7 +180,7 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
-        self.own_mark = council.settled_mark();
+        self.own_mark = self.mark_of(now, council);
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -211,7 +234,8 @@ impl KnownClaim {
         let Entry { founder, ended } = self.entry;
         let council = node.council();
         if founder != 0 && council.claimant().is_some() && !council.has_claimant(founder) {
-            if self.has_no_council(founder, council) || council.has_first_release_founder(founder) {
+            if self.has_no_council(founder, council) || node.has_first_release_founder(now, founder)
+            {
                 return Standing::Outdated;
             } else if occasion == Occasion::Precaution {
                 return Standing::Foreign;
@@ -244,13 +268,9 @@ impl KnownClaim {
         }
         if node.council().has_claimant(founder) {
             node.handle_own_claim(now, founder);
-            if self.entry.shows_removal() && node.council().is_behind_clock() {
-                node.note_removed_claim();
-                return Standing::Fitting;
-            }
         }
         // The node may have forgotten its council by now.
-        if node.council().has_claimant(founder) {
+        if node.council().has_claimant(founder) && !self.keeps_zeros(now, node.council()) {
             self.standing_of_own(node)
         } else {
             Standing::Fitting

@@ -83,6 +83,17 @@ fn upgraded_cluster_renews_its_claim_and_gives_it_back() {
     council.leader_after(token);
 }
 
+/// An upgrade may replace the founder before any new node votes. Then nothing would show whose claim this is.
+#[test]
+fn new_member_without_a_vote_renews_the_claim_of_the_first_release() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = found_with_the_first_release(&store);
+    let token = council.leader_after(0).token;
+    council.join(new_node(&store, council.agents[0].addr()));
+    council.agents[3].wait_for_log(&["event=leader "]);
+    store.wait_for_claim(&own_claim(&council.agents[3], &cluster_id(&council.agents[3]), token));
+}
+
 /// The first release begins in generation 0. So this cluster is far behind the clock, like one that is weeks old.
 #[test]
 fn voters_that_return_to_a_removed_claim_lead_above_any_cluster_that_may_have_had_it() {
@@ -152,7 +163,14 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
         lose_all(&store, &mut council);
         council.restart(&[0, 1, 2]);
         let token = council.leader_after(token).token;
-        assert_eq!(store.claim(), marked_claim(&claim, token));
+        // The zeros stay if the command cannot replace them.
+        let (marked, zeros) = (marked_claim(&claim, token), format!("{}00000000", &claim[..8]));
+        let may_have_zeros = program != REPLACING_COMMAND;
+        assert!(
+            store.claim() == marked || may_have_zeros && store.claim() == zeros,
+            "{}",
+            store.claim()
+        );
         council.wait_for_three_live_voters();
         leave_all(&mut council);
         // Only a command that can replace the claim lets the last node give it back.

@@ -2,6 +2,7 @@
 
 use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
 use crate::council::replicated::Constants;
+use crate::council::term::Term;
 use crate::time::{Duration, Instant};
 
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
@@ -35,6 +36,9 @@ pub(crate) struct OpenInquiry {
     /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
+    /// The term of the present time when this node learned that the claim was removed; zero = it has not. This outlasts
+    /// the inquiry, too.
+    removal_term: Term,
 }
 
 impl OpenInquiry {
@@ -47,6 +51,7 @@ impl OpenInquiry {
         waited_at: Instant::ZERO,
         needs_claim: false,
         claim_since: Instant::ZERO,
+        removal_term: Term::ZERO,
     };
 
     pub(crate) const fn new(now: Instant) -> Self {
@@ -162,6 +167,26 @@ impl OpenInquiry {
 
     pub(crate) const fn note_claim(&mut self) {
         self.needs_claim = false;
+    }
+
+    /// Only the first call counts. The clock goes on, so with each further one, the elected node would rise again.
+    pub(crate) fn note_removal(&mut self, least_term: Term) {
+        if !self.knows_removal() {
+            self.removal_term = least_term;
+        }
+    }
+
+    /// Another node leads. It has risen, or still has to read the claim itself.
+    pub(crate) const fn forget_removal(&mut self) {
+        self.removal_term = Term::ZERO;
+    }
+
+    pub(crate) fn knows_removal(&self) -> bool {
+        self.removal_term != Term::ZERO
+    }
+
+    pub(crate) const fn removal_term(&self) -> Term {
+        self.removal_term
     }
 
     /// Since when the driver has to read the founding claim.

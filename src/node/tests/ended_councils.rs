@@ -409,32 +409,99 @@ fn council_rises_above_a_mark_that_was_removed() {
     }
 }
 
-/// The council is two weeks old when its voters return, or a minute. They find that the claim was removed. A lost
-/// council may have been recovered or founded up to now.
-#[test]
-fn council_takes_the_generation_of_the_clock_if_its_claim_was_removed() {
-    for days in [14, 0] {
-        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
-        cluster.now += Duration::from_secs(days * 86_400);
-        let lost = Term::at_unix_secs(cluster.now.as_micros() / 1_000_000 - 1);
-        let elected = cluster.elect_after_a_restart();
-        cluster.hosts[elected].node.note_removed_claim();
-        cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
-        // The elected node may still hear of a recovered council that lives.
-        cluster.run(100);
-        let council = cluster.hosts[elected].node.council();
-        assert_eq!(council.mark().generation() < lost.generation(), days != 0);
-
-        // After each election, the drivers read the claim again.
-        let leader = (0..5_000).find_map(|_| {
-            let readers = cluster.hosts.iter_mut().filter(|it| it.node.end_check_since().is_some());
-            readers.for_each(|host| host.node.pass_end_check(cluster.now));
-            cluster.run(1);
-            cluster.leader()
-        });
-        let term = Term::from_token(cluster.token(leader.expect("a leader in 5 s"))).unwrap();
-        assert!(term > lost && term.generation() == lost.generation(), "{term:?} {lost:?}");
+impl Cluster {
+    /// Runs until a node leads, and returns its term. Meanwhile, each of the `readers` finds zeros whenever it needs
+    /// the claim. The other hosts do not reach the store.
+    fn lead_with_a_removed_claim(&mut self, readers: &[usize]) -> Term {
+        for _ in 0..30_000 {
+            for at in readers {
+                let node = &mut self.hosts[*at].node;
+                if node.end_check_since().is_some() {
+                    node.handle_own_claim(self.now, node.council().claimant().unwrap());
+                    node.pass_end_check(self.now);
+                }
+            }
+            self.run(1);
+            if let Some(leader) = self.leader() {
+                return Term::from_token(self.token(leader)).unwrap();
+            }
+        }
+        panic!("no leader");
     }
+
+    /// The term of a council that was founded a second ago.
+    fn term_of_the_clock(&self) -> Term {
+        Term::at_unix_secs(self.now.as_micros() / 1_000_000 - 1)
+    }
+}
+
+/// The council is two weeks old when its voters return, or a minute. They have restarted, or were only cut off. They
+/// find that the claim was removed. A lost council may have been recovered or founded up to now.
+#[test]
+fn council_takes_a_term_of_the_clock_if_its_claim_was_removed() {
+    for (days, restarts) in [(14, true), (0, true), (0, false)] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+        cluster.run(20_000);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.now += Duration::from_secs(days * 86_400);
+        let lost = cluster.term_of_the_clock();
+        if restarts {
+            cluster.elect_after_a_restart();
+        }
+        let began_at = cluster.now;
+        let term = cluster.lead_with_a_removed_claim(&[0, 1, 2]);
+        assert!(term > lost && term.generation() == lost.generation(), "{term:?} {lost:?}");
+        assert!(cluster.now.since(began_at) < Duration::from_secs(10), "{days} {restarts}");
+    }
+}
+
+/// Until then, the elected node may hear of a recovered council that lives.
+#[test]
+fn elected_node_does_not_rise_while_it_waits_for_news() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.now += Duration::from_secs(14 * 86_400);
+    let elected = cluster.elect_after_a_restart();
+    let node = &mut cluster.hosts[elected].node;
+    let term = node.council().record().term;
+    node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+    node.pass_end_check(cluster.now);
+    cluster.run(1_000);
+    assert_eq!(cluster.hosts[elected].node.council().record().term, term);
+}
+
+#[test]
+fn elected_node_rises_if_only_another_member_reads_the_zeros() {
+    for is_voter in [true, false] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.hosts[3].node.set_checks_end(true);
+        cluster.run(10_000);
+        cluster.now += Duration::from_secs(14 * 86_400);
+        let lost = cluster.term_of_the_clock();
+        let elected = cluster.elect_after_a_restart();
+        let reader = if is_voter { elected % 3 + 1 } else { cluster.position(4) };
+        let term = cluster.lead_with_a_removed_claim(&[reader]);
+        assert!(term > lost, "{is_voter}: {term:?} {lost:?}");
+    }
+}
+
+/// A voter that wrote a mark earlier would hide the removal from the elected node.
+#[test]
+fn voters_that_return_keep_the_zeros_until_the_elected_node_has_risen() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    let keepers = |cluster: &Cluster| {
+        cluster.hosts.iter().filter(|host| host.node.council().keeps_zeros(cluster.now)).count()
+    };
+    assert_eq!(keepers(&cluster), 0);
+    cluster.now += Duration::from_secs(14 * 86_400);
+    cluster.elect_after_a_restart();
+    cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
+    assert_eq!(keepers(&cluster), 3);
+    cluster.lead_with_a_removed_claim(&[0, 1, 2]);
+    cluster.run(3_000);
+    assert_eq!(keepers(&cluster), 0);
 }
 
 #[test]
@@ -446,6 +513,7 @@ fn rules_of_the_mark_are_needed() {
     assert_needed(Rule::RiseAboveMark, council_rises_above_a_mark_that_was_removed);
     assert_needed(
         Rule::RiseAfterRemoval,
-        council_takes_the_generation_of_the_clock_if_its_claim_was_removed,
+        council_takes_a_term_of_the_clock_if_its_claim_was_removed,
     );
+    assert_needed(Rule::ShareRemoval, elected_node_rises_if_only_another_member_reads_the_zeros);
 }
