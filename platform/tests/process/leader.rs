@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::electing::{Council, LONG_LEASE, voter, wait_for_probes};
-use crate::harness::{Agent, Directory, Options, eventually};
+use crate::harness::{Agent, Directory, Options, eventually, wait_for_names, wait_for_one_view};
 
 const DURABLE: &[&str] = &["--state-dir=STATE"];
 
@@ -64,6 +64,25 @@ fn voters_stay_the_same_in_a_rolling_restart() {
         assert_eq!(count(agent, "voters"), 1, "{}", agent.log());
         assert_eq!(count(agent, "member_left"), 0, "{}", agent.log());
     }
+    council.check_claims();
+}
+
+/// A scale-in ends all voters at once, and they never return.
+#[test]
+fn members_that_stay_take_over_from_voters_that_stop_together() {
+    let mut council = Council::found(3, DURABLE);
+    let token = council.leader_after(0).token;
+    let spare = |_| Options { join: vec![council.agents[0].addr().into()], ..voter(DURABLE) };
+    let spares = (0..2).map(spare).collect();
+    council.join(spares);
+    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
+    wait_for_names(&council.agents);
+    council.agents[..3].iter().for_each(|agent| agent.signal(Signal::SIGTERM));
+    council.agents[..3].iter_mut().for_each(|agent| assert!(agent.wait_for_end().success()));
+    eventually("a member that stays leads", || {
+        let leader = council.leader_after(token);
+        (leader.agent >= 3).then_some(()).ok_or(council.agents[3].log())
+    });
     council.check_claims();
 }
 
