@@ -314,10 +314,12 @@ impl Council {
         match self.role {
             Role::Leader => self.handle_leader_timeout(now),
             _ if now.mono >= self.election.timeout_at() => self.start_pre_vote(now),
-            Role::PreCandidate | Role::Candidate if now.mono >= self.election.resend_at() => {
-                self.repeat_vote_requests(now);
-            }
             _ => {}
+        }
+        // A node whose disk still writes starts no new round, so its requests may be due, too.
+        let is_asking = matches!(self.role, Role::PreCandidate | Role::Candidate);
+        if is_asking && now.mono >= self.election.resend_at() {
+            self.repeat_vote_requests(now);
         }
     }
 
