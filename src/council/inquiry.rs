@@ -5,7 +5,7 @@
 //! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::local::{EndCheck, OpenInquiry};
-use super::{Council, Now, Role, Rule, Voter};
+use super::{Council, Now, Role, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -25,8 +25,8 @@ pub struct Inquiry {
     pub reads_claim: bool,
     /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
     pub knows_seeker: bool,
-    /// The sender has found in this inquiry that the founding claim was removed, or another member has told it so.
-    pub knows_removal: bool,
+    /// If the sender knows that the founding claim was removed: the term of the time at which that was found.
+    pub removal: Option<Term>,
 }
 
 impl Council {
@@ -155,8 +155,8 @@ impl Council {
             return;
         }
         self.note_touch(now.mono, told.from);
-        if told.knows_removal && self.inquiry.is_open() && self.follows(Rule::ShareRemoval) {
-            self.note_removed_claim();
+        if let Some(term) = told.removal {
+            self.handle_removal(now, term);
         }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
             self.inquiry.note_age(now.mono, age);
@@ -182,7 +182,7 @@ impl Council {
             is_seeking,
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
             knows_seeker: knows_seeker && self.has_vote(),
-            knows_removal: self.inquiry.knows_removal(),
+            removal: self.inquiry.removal_term(),
         })
     }
 

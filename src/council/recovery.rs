@@ -220,7 +220,6 @@ impl Council {
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
         self.inquiry.close();
-        self.inquiry.forget_removal();
         self.election.own_vote = OwnVote::NONE;
         self.peers.clear_turns();
         let constants = self.record.state.constants;

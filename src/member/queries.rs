@@ -119,6 +119,11 @@ impl<const N: usize> Swim<N> {
         self.is_known_to_lack(address, LONG_DETAILS_PROTOCOL)
     }
 
+    /// Whether a member speaks only the protocol of the first release.
+    pub(crate) fn runs_first_release(&self, address: Address) -> bool {
+        self.is_known_to_lack(address, LOCKS_PROTOCOL)
+    }
+
     /// Whether the highest protocol of a member is known, and lower than `protocol`.
     fn is_known_to_lack(&self, address: Address, protocol: u8) -> bool {
         let highest = self.find(&address).map_or(0, |slot| self.row(slot).protocol_high);

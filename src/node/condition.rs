@@ -38,11 +38,22 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Call this after each datagram, whose sender may be a voter that has begun to stop.
+    /// Tells the voters that this node stops. Gossip would show it as alive for seconds, and the leader could choose it
+    /// in place of a voter that stops, too.
+    pub(super) fn tell_voters_of_stop(&mut self, now: Instant) {
+        for voter in self.voters(now) {
+            self.protocols.swim.request_details(voter.address);
+        }
+    }
+
+    /// Call this after each datagram, whose sender may have begun to stop.
     pub(super) fn handle_stop(&mut self, now: Instant) {
         let Protocols { council, swim, .. } = &mut self.protocols;
         let Some(address) = swim.take_stopping().filter(|_| council.has_vote()) else { return };
         let voters = || council.record().state.configuration.voters();
+        if council.role() == Role::Leader {
+            self.tasks.schedule_soon(now);
+        }
         if !voters().any(|voter| voter.address == address) {
             return;
         }
@@ -53,9 +64,6 @@ impl<const N: usize> Node<N> {
         if has_spare && council.poll_persist().is_none() && council.follows(Rule::CheckDisksAtStop)
         {
             council.store_again();
-        }
-        if council.role() == Role::Leader {
-            self.tasks.schedule_soon(now);
         }
     }
 }

@@ -321,6 +321,7 @@ impl<const N: usize> Node<N> {
     pub fn stop(&mut self, now: Instant) {
         if self.tasks.shutdown == Shutdown::None {
             self.protocols.council.note_stop();
+            self.tell_voters_of_stop(now);
             self.start_shutdown(now, Shutdown::stopping(now));
         }
     }

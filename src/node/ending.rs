@@ -296,12 +296,13 @@ impl<const N: usize> Node<N> {
     ///
     /// If the [mark](ClaimMark) says that a forced recovery has replaced the council, the node may forget it. The
     /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
-    /// If the node [needs the claim](Self::end_check_since), and that [shows a removal](ClaimMark::shows_removal), the
-    /// council leads only in a term of the present time.
+    /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
-        if ClaimMark::shows_removal(founder) && self.end_check_since().is_some() {
+        if ClaimMark::shows_removal(founder) {
             self.protocols.council.note_removed_claim();
+            self.inquiry_rounds.tell_leader_of_removal(now);
+            self.follow_council(now);
         }
         let announced = self.announcement().id.term.generation();
         let Self { protocols, announcements, .. } = self;

@@ -556,6 +556,11 @@ impl<const N: usize> Node<N> {
     fn run_tasks(&mut self, now: Instant) {
         let Self { protocols, announcements, id_conflicts, tasks, .. } = self;
         tasks.handle_timeout(protocols, announcements, id_conflicts, now);
+        if tasks.shutdown.take_wish_to_lead() {
+            let to = protocols.council.me().id;
+            // If this request fails, the next round of the check makes another one.
+            let _ = self.ask(now, requests::LeaderRequest::Transfer { to });
+        }
     }
 
     /// Encodes the next datagram for the council; returns `false` if there is none.
@@ -572,6 +577,7 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
+            || self.inquiry_rounds.encode_removal(&mut self.protocols, &self.announcements, now, out)
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

@@ -21,6 +21,10 @@ const ROUND: Duration = Duration::from_secs(2);
 /// The voter repeats an unanswered request this often.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Members that were killed seem alive for seconds. So with each request, the voter asks this many further members,
+/// until enough of them have answered. In one round, it can ask 640.
+const SPARES_A_REQUEST: usize = 64;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct QuorumCheck {
     /// Zero = the first round has not begun.
@@ -28,11 +32,19 @@ pub(super) struct QuorumCheck {
     request_at: Instant,
     /// The answers of the present round show that the leader can do without this node. So another round may follow.
     has_hope: bool,
+    /// How many spare members come before the one that the next request begins with.
+    next_spare: usize,
+    wishes_to_lead: bool,
 }
 
 impl QuorumCheck {
-    pub(super) const NEW: Self =
-        Self { round_ends_at: Instant::ZERO, request_at: Instant::ZERO, has_hope: false };
+    pub(super) const NEW: Self = Self {
+        round_ends_at: Instant::ZERO,
+        request_at: Instant::ZERO,
+        has_hope: false,
+        next_spare: 0,
+        wishes_to_lead: false,
+    };
 
     /// Asks the members if that is due. Returns whether this node has to stay.
     pub(super) fn run<const N: usize>(
@@ -56,15 +68,21 @@ impl QuorumCheck {
             }
         }
         if now >= self.round_ends_at {
+            self.wishes_to_lead = self.has_hope && others.need_other_leader();
             protocols.swim.forget_answers();
-            *self = Self { round_ends_at: now + ROUND, request_at: now, has_hope: false };
+            (self.round_ends_at, self.request_at, self.has_hope) = (now + ROUND, now, false);
         }
         if now >= self.request_at {
             self.request_at = now + REQUEST_INTERVAL;
-            let asked = Others { protocols, id_conflicts, now }.to_ask();
+            let asked = Others { protocols, id_conflicts, now }.to_ask(&mut self.next_spare);
             asked.iter().for_each(|address| protocols.swim.request_details(*address));
         }
         true
+    }
+
+    /// Whether this node has to ask for the leadership now, because the leader would not replace the voters that stop.
+    pub(super) const fn take_wish_to_lead(&mut self) -> bool {
+        core::mem::replace(&mut self.wishes_to_lead, false)
     }
 }
 
@@ -76,15 +94,33 @@ struct Others<'a, const N: usize> {
 }
 
 impl<const N: usize> Others<'_, N> {
-    /// The voters, and as many other members as could become voters, except for those that have answered.
-    fn to_ask(&self) -> Vec<Address, { COUNCIL_PEERS + VOTERS }> {
-        let voters = self.protocols.council.record().state.configuration.voters().copied();
-        let spares = self.staying().filter(|member| !self.votes(member)).take(VOTERS);
-        let addresses = voters.chain(spares).map(|member| member.address);
-        addresses
-            .filter(|at| !self.protocols.swim.has_answered(*at))
-            .take(COUNCIL_PEERS + VOTERS)
-            .collect()
+    /// The voters that have not answered, and the next spare members. Advances `next_spare`.
+    fn to_ask(&self, next_spare: &mut usize) -> Vec<Address, { COUNCIL_PEERS + SPARES_A_REQUEST }> {
+        let Protocols { council, swim, .. } = self.protocols;
+        let spares = || self.staying().filter(|it| !self.votes(it)).map(|it| it.address);
+        let is_useful = |at: &Address| swim.has_answered(*at) && swim.condition(*at).keeps_record();
+        let wanted = if spares().filter(is_useful).count() < VOTERS { SPARES_A_REQUEST } else { 0 };
+        let first = *next_spare;
+        *next_spare = if first + wanted < spares().count() { first + wanted } else { 0 };
+        let voters = council.record().state.configuration.voters().map(|voter| voter.address);
+        let asked = voters.take(COUNCIL_PEERS).chain(spares().skip(first).take(wanted));
+        asked.filter(|at| !swim.has_answered(*at)).collect()
+    }
+
+    /// Whether another voter stops, too, and the leader runs the first release, which does not notice that.
+    fn need_other_leader(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        council.role() == Role::Follower
+            && self.is_other_voter_stopping()
+            && council
+                .last_leader()
+                .is_some_and(|(leader, ..)| swim.runs_first_release(leader.address))
+    }
+
+    fn is_other_voter_stopping(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let mut voters = council.record().state.configuration.voters();
+        voters.any(|it| *it != council.me() && self.stops(it) && swim.has_answered(it.address))
     }
 
     /// Whether it is worth asking, as far as gossip shows. A follower asks even without a spare member: the leader may
@@ -130,9 +166,7 @@ impl<const N: usize> Others<'_, N> {
             return council.follows(Rule::ReplaceStoppingVoters);
         }
         // Any member may replace a silent voter, but not one that stops and still answers.
-        let needs_durable = configuration
-            .voters()
-            .any(|it| *it != council.me() && self.stops(it) && swim.has_answered(it.address));
+        let needs_durable = self.is_other_voter_stopping();
         let is_spare = |it: &Voter| !self.votes(it) && (is_durable(it) || !needs_durable);
         let spares = answering().filter(is_spare).count();
         // A disk that is still writing may have failed. It is worth waiting for only if the voters can change.

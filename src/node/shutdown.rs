@@ -110,6 +110,11 @@ impl Shutdown {
         matches!(self, Self::Checking(..) | Self::Stopping(_) | Self::Done)
     }
 
+    /// See [`QuorumCheck::take_wish_to_lead`].
+    pub(super) fn take_wish_to_lead(&mut self) -> bool {
+        if let Self::Checking(_, check) = self { check.take_wish_to_lead() } else { false }
+    }
+
     /// Goes on with the shutdown; returns whether this node still has to wait.
     pub(super) fn run<const N: usize>(
         &mut self,

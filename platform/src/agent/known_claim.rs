@@ -117,17 +117,17 @@ impl KnownClaim {
 
     /// Whether this node has become a voter since its last reading, its generation has risen, or it may replace the
     /// zeros now.
-    pub(super) fn may_have_new_mark(&self, now: Instant, council: &Council) -> bool {
-        self.mark_of(now, council).is_some_and(|mark| Some(mark) != self.own_mark)
+    pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
+        self.mark_of(council).is_some_and(|mark| Some(mark) != self.own_mark)
     }
 
     /// The [settled mark](Council::settled_mark) of this node, unless it has to leave the zeros in the entry.
-    fn mark_of(&self, now: Instant, council: &Council) -> Option<ClaimMark> {
-        council.settled_mark().filter(|_| !self.keeps_zeros(now, council))
+    fn mark_of(&self, council: &Council) -> Option<ClaimMark> {
+        council.settled_mark().filter(|_| !self.keeps_zeros(council))
     }
 
-    fn keeps_zeros(&self, now: Instant, council: &Council) -> bool {
-        ClaimMark::shows_removal(self.entry.founder) && council.keeps_zeros(now)
+    fn keeps_zeros(&self, council: &Council) -> bool {
+        ClaimMark::shows_removal(self.entry.founder) && !council.may_replace_zeros()
     }
 
     /// Whether the entry is a claim that the first release has made for this council, and this node has not found that
@@ -142,15 +142,12 @@ impl KnownClaim {
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
     /// replace. `None` if the node knows no council.
-    pub(super) fn restoration<const N: usize>(
-        &self,
-        now: Instant,
-        node: &Node<N>,
-    ) -> Option<(Entry, Entry)> {
-        let claimant = node.council().claimant()?;
-        // An entry without a mark tells the elected node that the claim was missing.
-        let mark =
-            node.mark_to_write().filter(|_| self.is_outdated() || !node.council().keeps_zeros(now));
+    pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
+        let council = node.council();
+        let claimant = council.claimant()?;
+        // Zeros instead of the mark show that the claim was missing. It was also missing when this node made its own.
+        let was_missing = !self.is_outdated() || self.is_unused_offer(self.entry.founder, council);
+        let mark = node.mark_to_write().filter(|_| !was_missing);
         let founder = mark.map_or(claimant, |mark| mark.written_into(claimant));
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
@@ -180,7 +177,7 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
-        self.own_mark = self.mark_of(now, council);
+        self.own_mark = self.mark_of(council);
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -255,8 +252,13 @@ impl KnownClaim {
     /// Whether this `founder` is known to have no council: that has ended, or the founder is this node, which has
     /// joined `council` instead of founding one.
     fn has_no_council(&self, founder: u64, council: &Council) -> bool {
-        self.has_offered_id && founder == council.me().id
+        self.is_unused_offer(founder, council)
             || self.predecessor.is_some_and(|it| it.is_founded_by(founder))
+    }
+
+    /// Whether `founder` is the id that this node has offered, and `council` has another founder.
+    fn is_unused_offer(&self, founder: u64, council: &Council) -> bool {
+        self.has_offered_id && founder == council.me().id && !council.has_claimant(founder)
     }
 
     /// Tells the node of the founder in the entry, and of the mark.
@@ -270,7 +272,7 @@ impl KnownClaim {
             node.handle_own_claim(now, founder);
         }
         // The node may have forgotten its council by now.
-        if node.council().has_claimant(founder) && !self.keeps_zeros(now, node.council()) {
+        if node.council().has_claimant(founder) && !self.keeps_zeros(node.council()) {
             self.standing_of_own(node)
         } else {
             Standing::Fitting

@@ -164,13 +164,10 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
         council.restart(&[0, 1, 2]);
         let token = council.leader_after(token).token;
         // The zeros stay if the command cannot replace them.
-        let (marked, zeros) = (marked_claim(&claim, token), format!("{}00000000", &claim[..8]));
-        let may_have_zeros = program != REPLACING_COMMAND;
-        assert!(
-            store.claim() == marked || may_have_zeros && store.claim() == zeros,
-            "{}",
-            store.claim()
-        );
+        let zeros = format!("{}00000000", &claim[..8]);
+        let expected =
+            if program == REPLACING_COMMAND { marked_claim(&claim, token) } else { zeros };
+        assert_eq!(store.claim(), expected);
         council.wait_for_three_live_voters();
         leave_all(&mut council);
         // Only a command that can replace the claim lets the last node give it back.

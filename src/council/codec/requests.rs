@@ -131,16 +131,8 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         [ASKING, SEEKING, READS_CLAIM, KNOWS_SEEKER, KNOWS_REMOVAL].map(|bit| flags & bit != 0);
     r.check(flags & !(ASKING | SEEKING | READS_CLAIM | KNOWS_SEEKER | KNOWS_REMOVAL) == 0);
     r.check(cluster != 0 || !is_asking);
-    Inquiry {
-        cluster,
-        from,
-        age_ms,
-        is_asking,
-        is_seeking,
-        reads_claim,
-        knows_seeker,
-        knows_removal,
-    }
+    let removal = knows_removal.then(|| read_term(r));
+    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker, removal }
 }
 
 fn read_ended(r: &mut Reader<'_>) -> (EndedCouncil, u32) {
@@ -216,8 +208,11 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
             | flag(inquiry.is_seeking, SEEKING)
             | flag(inquiry.reads_claim, READS_CLAIM)
             | flag(inquiry.knows_seeker, KNOWS_SEEKER)
-            | flag(inquiry.knows_removal, KNOWS_REMOVAL);
+            | flag(inquiry.removal.is_some(), KNOWS_REMOVAL);
         b.put(&[flags]);
+        if let Some(term) = inquiry.removal {
+            put_term(b, term);
+        }
         true
     })
 }

@@ -169,24 +169,13 @@ impl OpenInquiry {
         self.needs_claim = false;
     }
 
-    /// Only the first call counts. The clock goes on, so with each further one, the elected node would rise again.
-    pub(crate) fn note_removal(&mut self, least_term: Term) {
-        if !self.knows_removal() {
-            self.removal_term = least_term;
-        }
+    /// A node without a clock has the term zero. It still has to know of the removal.
+    pub(crate) fn set_removal_term(&mut self, term: Term) {
+        self.removal_term = term.max(Term::ZERO.next());
     }
 
-    /// Another node leads. It has risen, or still has to read the claim itself.
-    pub(crate) const fn forget_removal(&mut self) {
-        self.removal_term = Term::ZERO;
-    }
-
-    pub(crate) fn knows_removal(&self) -> bool {
-        self.removal_term != Term::ZERO
-    }
-
-    pub(crate) const fn removal_term(&self) -> Term {
-        self.removal_term
+    pub(crate) fn removal_term(&self) -> Option<Term> {
+        (self.removal_term != Term::ZERO).then_some(self.removal_term)
     }
 
     /// Since when the driver has to read the founding claim.

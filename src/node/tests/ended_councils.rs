@@ -487,21 +487,50 @@ fn elected_node_rises_if_only_another_member_reads_the_zeros() {
     }
 }
 
-/// A voter that wrote a mark earlier would hide the removal from the elected node.
+/// The elected node has booted with the time at which it was switched off. Another clock is years ahead.
 #[test]
-fn voters_that_return_keep_the_zeros_until_the_elected_node_has_risen() {
+fn elected_node_takes_the_time_of_the_removal_from_other_voters() {
     let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
-    let keepers = |cluster: &Cluster| {
-        cluster.hosts.iter().filter(|host| host.node.council().keeps_zeros(cluster.now)).count()
-    };
-    assert_eq!(keepers(&cluster), 0);
-    cluster.now += Duration::from_secs(14 * 86_400);
-    cluster.elect_after_a_restart();
-    cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
-    assert_eq!(keepers(&cluster), 3);
-    cluster.lead_with_a_removed_claim(&[0, 1, 2]);
-    cluster.run(3_000);
-    assert_eq!(keepers(&cluster), 0);
+    let elected = cluster.elect_after_a_restart();
+    let secs = |days: u64| cluster.now.as_micros() / 1_000_000 + days * 86_400;
+    let (right, wrong) = (secs(14), secs(3_000));
+    cluster.hosts[(elected + 1) % 3].node.handle_unix_time(cluster.now, right * 1_000);
+    cluster.hosts[(elected + 2) % 3].node.handle_unix_time(cluster.now, wrong * 1_000);
+    let term = cluster.lead_with_a_removed_claim(&[elected]);
+    assert!((right..right + 60).contains(&term.number()), "{term:?}");
+    assert_eq!(term.generation(), Term::at_unix_secs(right).generation());
+}
+
+/// The leader may have begun to lead without the claim. A member that wrote a mark would hide the removal from it.
+#[test]
+fn leader_rises_once_and_reads_the_claim_if_a_member_finds_zeros() {
+    for reader in 0..4 {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.run(10_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        let find_zeros = |cluster: &mut Cluster| {
+            let node = &mut cluster.hosts[reader].node;
+            node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+        };
+        let writers = |cluster: &Cluster| -> List<usize> {
+            (0..4).filter(|at| cluster.hosts[*at].node.council().may_replace_zeros()).collect()
+        };
+        let lost = cluster.term_of_the_clock();
+        find_zeros(&mut cluster);
+        assert_eq!(writers(&cluster), []);
+        cluster.run(100_000);
+        let leader = cluster.leader().expect("a leader");
+        let token = cluster.token(leader);
+        assert!(token > lost.token(), "{reader}");
+        assert_eq!(writers(&cluster), [leader]);
+        assert_eq!(cluster.hosts[leader].node.end_check_since().is_some(), reader != leader);
+
+        // A store that cannot replace the claim keeps the zeros.
+        find_zeros(&mut cluster);
+        cluster.run(10_000);
+        assert_eq!(cluster.token(leader), token, "{reader}");
+    }
 }
 
 #[test]

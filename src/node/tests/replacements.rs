@@ -208,6 +208,33 @@ fn replacing_stopping_voters_is_needed() {
     assert_needed(Rule::ReplaceStoppingVoters, council_survives_voters_that_stop_together);
 }
 
+/// The oldest members are gone first. Gossip still shows them as alive, whether they have stopped or were killed.
+#[test]
+fn voters_find_the_members_that_stay_among_many_that_are_gone() {
+    for are_killed in [false, true] {
+        let mut cluster = with_spares(3, 15, &[]);
+        if are_killed {
+            cluster.hosts.drain(3..12);
+        } else {
+            cluster.stop_together(&List::from_iter(4..=12), 10);
+        }
+        let ms = cluster.stop_together(&[3, 2, 1], 10);
+        assert!(are_killed || ms <= 1_000, "{ms} ms");
+        cluster.run(5_000);
+        assert!(cluster.leader().is_some(), "{are_killed}");
+    }
+}
+
+#[test]
+fn spare_member_gets_a_vote_although_its_disk_takes_10_seconds() {
+    for stopping in [[2, 3], [1, 2]] {
+        let mut cluster = with_spares(3, 4, &[]);
+        cluster.hosts[3].write_time = Duration::from_millis(10_100);
+        cluster.stop_together(&stopping, 0);
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    }
+}
+
 /// The other members may be the next to stop. Then the council has to be on the disks of a majority of its voters.
 #[test]
 fn voters_that_stop_keep_their_votes_unless_enough_members_with_disks_stay() {
