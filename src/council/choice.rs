@@ -33,7 +33,7 @@ pub(crate) struct PossibleVoter {
     pub(crate) has_locks: bool,
     /// Among the members that have been stable for long enough, those with a greater value are chosen first. Usually,
     /// all have 0. If many members have lately failed to become voters, the values are random, so that each member has
-    /// its turn.
+    /// its turn. While voters stop, members that may fail have lower values.
     pub(crate) turn: u64,
 }
 

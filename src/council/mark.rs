@@ -44,7 +44,7 @@ impl ClaimMark {
         Some(Self { generation, recovery: (half >> GENERATION_BITS & RECOVERY_MAX) as u16 })
     }
 
-    /// Whether the `founder` of a claim has zeros instead of a mark. A member has then written it again after a removal.
+    /// Whether the `founder` of a claim has zeros instead of a mark. A member writes these after a removal.
     #[must_use]
     pub const fn shows_removal(founder: u64) -> bool {
         founder != 0 && founder as u32 == 0

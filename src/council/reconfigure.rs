@@ -26,8 +26,9 @@ impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.
     ///
     /// Each of the first two steps of rule 7 may take 5 leases, or 10 s if that is longer. While a voter leaves or the
-    /// leader stops, each may take 10 s; but while a voter stops, the first one may take 15 s. If a step takes more time, the leader gives the change up. But if the disks of
-    /// the old voters are that slow, the second step may take 2 minutes.
+    /// leader stops, the longer lease does not count. While a voter stops, the first step has at least 15 s. If a step
+    /// takes more time, the leader gives the change up. But if the disks of the old voters are that slow, the second
+    /// step may take 2 minutes.
     ///
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.

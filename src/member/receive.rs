@@ -2,7 +2,7 @@
 
 use super::incarnation::State;
 use super::introduce::Sender;
-use super::row::{Flags, Slot};
+use super::row::{Arrival, Flags, Slot};
 use super::sealing::{self, Receiver};
 use super::state::introductions::Reply;
 use super::swim::Swim;
@@ -379,7 +379,7 @@ impl<const N: usize> Swim<N> {
         let incarnation = header.incarnation;
         self.note_epoch(incarnation.epoch);
         let row = self.row_mut(slot);
-        row.last_received = Some(now);
+        row.last_received = Some(Arrival::at(now));
         if row.holds(incarnation, state) {
             return;
         }

@@ -1,6 +1,6 @@
 //! One row of the member table.
 
-use core::num::NonZeroU16;
+use core::num::{NonZeroU16, NonZeroU64};
 
 use super::incarnation::{Incarnation, State};
 use crate::address::Address;
@@ -28,6 +28,20 @@ impl Slot {
 
     pub(crate) const fn index(self) -> usize {
         self.0.get() as usize - 1
+    }
+}
+
+/// When a datagram has arrived. An `Option` of it has 8 bytes, and not 16 like that of an [`Instant`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrival(NonZeroU64);
+
+impl Arrival {
+    pub(crate) const fn at(now: Instant) -> Self {
+        Self(NonZeroU64::MIN.saturating_add(now.as_micros()))
+    }
+
+    pub(crate) const fn instant(self) -> Instant {
+        Instant::from_micros(self.0.get() - 1)
     }
 }
 
@@ -150,7 +164,7 @@ pub(crate) struct Row {
     /// When this node checks whether a suspicion is over, or whether it can remove the row of a dead member.
     pub(crate) deadline: Instant,
     /// When the last datagram of the member arrived. `None` if it was a challenge, or if there was none.
-    pub(crate) last_received: Option<Instant>,
+    pub(crate) last_received: Option<Arrival>,
     /// Before this instant, this node starts no reconciliation with the member, even if their digests differ.
     pub(crate) pull_after: Instant,
     /// How many successive reconciliations have changed nothing.

@@ -8,8 +8,9 @@ use crate::time::Instant;
 use crate::wire::Condition;
 
 impl<const N: usize> Node<N> {
-    /// Sets whether the driver stores the [record](Self::poll_persist), and passes it to the node after a restart. Only
-    /// such a node gets the vote of a voter that [stops](Self::stop). [`init`](Self::init) sets this to `false`.
+    /// Sets whether the driver stores the [record](Self::poll_persist), and is expected to return with it after a
+    /// shutdown. Only such a node gets the vote of a voter that [stops](Self::stop). [`init`](Self::init) sets this to
+    /// `false`.
     pub fn set_keeps_record(&mut self, keeps: bool) {
         if self.is_started() {
             self.set_condition(keeps);
@@ -26,10 +27,16 @@ impl<const N: usize> Node<N> {
     fn set_condition(&mut self, keeps_record: bool) {
         let Protocols { council, swim, .. } = &mut self.protocols;
         let is_writing = council.poll_persist().is_some();
-        let has_written = swim.own_condition().is_writing() && !is_writing;
+        let was_writing = swim.own_condition().is_writing();
         swim.set_condition(Condition::new(self.tasks.shutdown.is_stop(), is_writing, keeps_record));
-        if has_written && council.has_vote() {
-            // Voters that stop wait for this news. Any datagram carries it.
+        // Any datagram carries the news of a change.
+        if is_writing && !was_writing && !council.has_vote() {
+            // A learner answers only when it has written. Meanwhile, the leader may want to try another one.
+            if let Some((leader, ..)) = council.last_leader() {
+                swim.request_details(leader.address);
+            }
+        } else if was_writing && !is_writing && council.has_vote() {
+            // Voters that stop wait for this write.
             for voter in council.record().state.configuration.voters() {
                 if swim.condition(voter.address).is_stopping() {
                     swim.request_details(voter.address);

@@ -9,7 +9,7 @@ use heapless::Vec;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, may_be_live};
 use super::voter_watch::VoterWatch;
-use super::voters::{possible_voter, target};
+use super::voters::{possible_voter_at_stop, target};
 use crate::address::Address;
 use crate::council::{NOBODY, Role, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
@@ -160,6 +160,12 @@ impl<const N: usize> Others<'_, N> {
     fn can_do_without_me(&self, answers: &dyn Fn(Address) -> bool) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
         let configuration = &council.record().state.configuration;
+        if [configuration.old_set(), configuration.new_set()].iter().any(|set| set.len() == 1)
+            && configuration.is_joint()
+        {
+            // When this change is complete or abandoned, this node may be the only voter.
+            return self.are_quorum(&|it| answers(it.address), true);
+        }
         let answering = || self.staying().filter(|member| answers(member.address));
         let is_durable = |member: &Voter| swim.condition(member.address).keeps_record();
         if council.is_only_voter() && answering().any(|member| is_durable(&member)) {
@@ -185,7 +191,7 @@ impl<const N: usize> Others<'_, N> {
         let rows = protocols.swim.members_with_last_change();
         rows.filter(|(member, _)| !member.own && member.is_live())
             .map(move |row| {
-                possible_voter(protocols, id_conflicts, &VoterWatch::NONE, false, now, row)
+                possible_voter_at_stop(protocols, id_conflicts, &VoterWatch::NONE, now, row)
             })
             .filter(|member| member.is_suitable && !self.stops(&member.voter))
             .map(|member| member.voter)

@@ -38,6 +38,49 @@ pub(super) fn possible_voter<const N: usize>(
     (member, since): (Member<'_>, Instant),
 ) -> PossibleVoter {
     let council = &protocols.council;
+    let mut possible = describe_member(protocols, id_conflicts, watch, now, (member, since));
+    // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
+    // to wait until the leader forgets that failure. A member that is not alive may still return.
+    let may_be_back = member.state != State::Alive
+        || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
+    let is_passed_over = !council.record().state.configuration.contains(member.id)
+        && !may_be_back
+        && council.has_failed_to_join(now, member.id);
+    possible.is_suitable &= !(member.own && is_leaving || is_passed_over);
+    possible
+}
+
+/// Like [`possible_voter`], while the quorum needs voters that stop. These have no time to wait until the leader has
+/// forgotten a failed learner, or has waited for one failed disk after another. So the leader only tries such members
+/// last, and in another order after each failure.
+pub(super) fn possible_voter_at_stop<const N: usize>(
+    protocols: &Protocols<N>,
+    id_conflicts: &IdConflicts,
+    watch: &VoterWatch,
+    now: Instant,
+    (member, since): (Member<'_>, Instant),
+) -> PossibleVoter {
+    let council = &protocols.council;
+    let turn = if protocols.swim.condition(member.address).is_writing() {
+        0
+    } else if council.has_failed_to_join(now, member.id) {
+        let seed = member.id ^ council.last_failed_learner_at().as_micros();
+        1 + u64::from(crc_32c(&seed.to_le_bytes()))
+    } else {
+        u64::MAX
+    };
+    PossibleVoter { turn, ..describe_member(protocols, id_conflicts, watch, now, (member, since)) }
+}
+
+/// Describes a member, whether or not it has lately failed to become a voter.
+fn describe_member<const N: usize>(
+    protocols: &Protocols<N>,
+    id_conflicts: &IdConflicts,
+    watch: &VoterWatch,
+    now: Instant,
+    (member, since): (Member<'_>, Instant),
+) -> PossibleVoter {
+    let council = &protocols.council;
     let voter = Voter { id: member.id, address: member.address };
     let is_alive = member.state == State::Alive;
     let peer = council.peers().find(|peer| peer.voter == voter);
@@ -50,16 +93,10 @@ pub(super) fn possible_voter<const N: usize>(
     } else {
         (is_alive || is_present(protocols, now, &voter)) && voter.id != NOBODY
     };
-    // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
-    // to wait until the leader forgets that failure. A member that is not alive may still return.
-    let may_be_back =
-        !is_alive || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
     let is_stopping = protocols.swim.condition(member.address).is_stopping();
-    let is_unfit = member.own && is_leaving
-        || !votes && is_stopping
+    let is_unfit = !votes && is_stopping
         || member.state == State::Left
         || id_conflicts.contains(voter.id)
-        || !votes && !may_be_back && council.has_failed_to_join(now, voter.id)
         || peer.is_some_and(|peer| peer.resigns);
     PossibleVoter {
         voter,
@@ -134,7 +171,16 @@ pub(super) fn update_voters<const N: usize>(
     let clocks = protocols.clocks(now);
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
-    let is_there = |it: &Voter| is_live(&protocols.swim, it) || is_present(protocols, now, it);
+    // A voter that leaves prefers a successor that only stops to none at all.
+    let is_stopping_learner = |it: &Voter| {
+        let council = &protocols.council;
+        protocols.swim.condition(it.address).is_stopping()
+            && !council.record().state.configuration.old_set().contains(it)
+            && !council.is_any_voter_leaving()
+    };
+    let is_there = |it: &Voter| {
+        (is_live(&protocols.swim, it) || is_present(protocols, now, it)) && !is_stopping_learner(it)
+    };
     let peers = protocols.council.peers().map(|peer| peer.voter);
     let gone: Vec<u64, COUNCIL_PEERS> = peers.filter(|it| !is_there(it)).map(|it| it.id).collect();
     let Protocols { council, swim, .. } = protocols;
@@ -167,6 +213,7 @@ pub(super) fn update_voters<const N: usize>(
         gives_up_vote,
         is_urgent,
         has_slow_learners,
+        is_at_stop: false,
         stopping_voter: None,
         now,
     };
@@ -219,6 +266,8 @@ struct Review<'a, const N: usize> {
     is_urgent: bool,
     /// A learner has taken too long since a voter began to give up its vote.
     has_slow_learners: bool,
+    /// Voters stop, and the others are no majority.
+    is_at_stop: bool,
     /// The id of a voter that stops, and that the leader replaces like a silent one.
     stopping_voter: Option<u64>,
     now: Instant,
@@ -238,7 +287,8 @@ impl<const N: usize> Review<'_, N> {
         {
             return;
         }
-        self.eligible = &Eligible::AT_ONCE;
+        // While a voter leaves, the leader has its own ways with failed learners.
+        (self.eligible, self.is_at_stop) = (&Eligible::AT_ONCE, !self.is_urgent);
         let members = swim.members_with_last_change().map(|row| self.describe(row));
         let spares = members.filter(|c| c.is_suitable && c.answers && self.is_durable_spare(c));
         // Silent voters, and those that leave, are replaced first.
@@ -388,7 +438,11 @@ impl<const N: usize> Review<'_, N> {
 
     fn describe(&self, row: (Member<'_>, Instant)) -> PossibleVoter {
         let Self { protocols, id_conflicts, watch, is_leaving, now, .. } = *self;
-        let mut member = possible_voter(protocols, id_conflicts, watch, is_leaving, now, row);
+        let mut member = if self.is_at_stop {
+            possible_voter_at_stop(protocols, id_conflicts, watch, now, row)
+        } else {
+            possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
+        };
         if let Some(id) = self.stopping_voter {
             member.answers &= member.voter.id != id;
             member.is_suitable &=
@@ -426,8 +480,9 @@ fn choose_successors(
             }
         });
     };
-    let rank =
-        |c: &PossibleVoter| (!c.is_stopping, current.contains(&c.voter), c.has_locks, c.stable);
+    let rank = |c: &PossibleVoter| {
+        (!c.is_stopping, current.contains(&c.voter), c.turn, c.has_locks, c.stable)
+    };
     let mut best: Option<PossibleVoter> = None;
     others(&mut |c| {
         if best.is_none_or(|best| rank(c) > rank(&best)) {

@@ -70,7 +70,7 @@ impl Condition {
         self.0 & flag::WRITING != 0
     }
 
-    /// Whether the sender has its record again after a restart.
+    /// Whether the sender is expected to return with its record after a shutdown.
     pub(crate) const fn keeps_record(self) -> bool {
         self.0 & flag::KEEPS_RECORD != 0
     }

@@ -235,6 +235,47 @@ fn spare_member_gets_a_vote_although_its_disk_takes_10_seconds() {
     }
 }
 
+#[test]
+fn leader_finds_a_spare_member_with_a_working_disk() {
+    for (voters, stopping) in [(3, &[2, 3][..]), (3, &[1, 2]), (1, &[1])] {
+        let mut cluster = with_spares(voters, 9, &[]);
+        cluster.hosts[voters.into()..8].iter_mut().for_each(|host| host.disk_hangs = true);
+        let ms = cluster.stop_together(stopping, 0);
+        assert!(ms <= 6_000, "the leader tries one member a second: {stopping:?}, {ms} ms");
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    }
+}
+
+#[test]
+fn member_that_has_failed_as_a_learner_gets_the_vote_of_a_voter_that_stops() {
+    let mut cluster = with_spares(3, 4, &[]);
+    (cluster.hosts[2].cut, cluster.hosts[3].disk_hangs) = (true, true);
+    let spare = cluster.hosts[3].node.council().me().id;
+    cluster.run_until("the learner fails", |cluster| {
+        cluster.hosts[0].node.council().has_failed_to_join(cluster.now, spare)
+    });
+    (cluster.hosts[2].cut, cluster.hosts[3].disk_hangs) = (false, false);
+    cluster.run(12_000);
+    let ms = cluster.stop_together(&[2, 3], 0);
+    assert!(ms <= 1_000, "{ms} ms");
+    cluster.run(5_000);
+    assert!(cluster.leader().is_some());
+}
+
+/// The successor gets its signal at any step of the change.
+#[test]
+fn only_voter_finds_another_successor_if_the_first_one_stops() {
+    for gap_ms in (10..8_000).step_by(330) {
+        let mut cluster = with_spares(1, 2, &[]);
+        cluster.add(3);
+        cluster.run(1_000);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+        cluster.stop_together(&[1, 2], gap_ms);
+        cluster.run(30_000);
+        assert!(cluster.leader().is_some(), "{gap_ms} ms");
+    }
+}
+
 /// The other members may be the next to stop. Then the council has to be on the disks of a majority of its voters.
 #[test]
 fn voters_that_stop_keep_their_votes_unless_enough_members_with_disks_stay() {
