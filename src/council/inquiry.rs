@@ -25,7 +25,7 @@ pub struct Inquiry {
     pub reads_claim: bool,
     /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
     pub knows_seeker: bool,
-    /// If the sender knows that the founding claim was removed: the term of the time at which that was found.
+    /// If the sender knows that the founding claim was removed: the term of a founding now, by its clock.
     pub removal: Option<Term>,
 }
 
@@ -77,6 +77,7 @@ impl Council {
 
     fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
+        self.forget_removal();
         self.peers.clear_touches();
         if self.participation.checks_end && self.has_vote() {
             self.inquiry.ask_for_claim(now);
@@ -155,9 +156,6 @@ impl Council {
             return;
         }
         self.note_touch(now.mono, told.from);
-        if let Some(term) = told.removal {
-            self.handle_removal(now, term);
-        }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
             self.inquiry.note_age(now.mono, age);
         }
@@ -182,7 +180,7 @@ impl Council {
             is_seeking,
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
             knows_seeker: knows_seeker && self.has_vote(),
-            removal: self.inquiry.removal_term(),
+            removal: self.removal_clock(),
         })
     }
 

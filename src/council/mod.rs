@@ -93,7 +93,7 @@ use crate::time::{Duration, Instant};
 use configuration::is_majority;
 use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
-    Participation, Peers, Replies, VoterChange,
+    Participation, Peers, Removal, Replies, VoterChange,
 };
 use recovery::OtherPromise;
 
@@ -178,6 +178,7 @@ pub struct Council {
     participation: Participation,
     attendance: Attendance,
     inquiry: OpenInquiry,
+    removal: Removal,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -211,6 +212,7 @@ impl Council {
         participation: Participation::FULL,
         attendance: Attendance::NONE,
         inquiry: OpenInquiry::NONE,
+        removal: Removal::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

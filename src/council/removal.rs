@@ -1,62 +1,54 @@
 //! An operator may have removed the founding claim of a lost council with greater fencing tokens. So a member that
-//! finds no claim writes zeros instead of a mark, and only an elected node replaces them, in a term of the present
-//! time. The section "Ending" of `docs/council.md` has the rules.
+//! finds no claim writes one that [shows the removal](super::ClaimMark::shows_removal). Only an elected node changes
+//! that, in a term of the present time. The section "Ending" of `docs/council.md` has the rules.
 
+use super::local::{NEWS_TIME, Removal, RemovalStage};
 use super::{Council, Inquiry, Now, Role, Rule, Term};
-
-/// The terms that two nodes take from their clocks count as the same if they differ by no more seconds than this.
-/// Otherwise each member that reads the claim a little later would cause another election.
-const CLOCK_TOLERANCE_SECS: u64 = 60;
-
-/// A node does not believe a term of another node that is more than a year ahead of its own clock.
-const AHEAD_MAX_SECS: u64 = 366 * 24 * 3_600;
+use crate::time::Instant;
 
 impl Council {
-    /// Whether this node may replace the [zeros](super::ClaimMark::shows_removal) in the founding claim by its mark: it
-    /// is elected, knows of the removal, and has a term that is no earlier.
+    /// Whether this node may replace a claim that [shows a removal](super::ClaimMark::shows_removal) by one that does
+    /// not: it is elected, and has taken a term of the present time since it learned of the removal.
     #[must_use]
-    pub fn may_replace_zeros(&self) -> bool {
-        let has_risen = self.inquiry.removal_term().is_some_and(|term| self.record.term >= term);
-        self.role == Role::Leader && (has_risen || !self.follows(Rule::RiseAfterRemoval))
+    pub fn may_clear_removal(&self) -> bool {
+        self.role == Role::Leader
+            && matches!(self.removal.stage, RemovalStage::Risen | RemovalStage::Settled)
     }
 
-    /// This node has found zeros in the claim.
-    pub(crate) fn note_removed_claim(&mut self) {
-        if self.inquiry.removal_term().is_none() {
-            self.set_removal_term(self.least_term);
-        }
+    /// This node has found the removal in the claim, or has been told of it. Returns whether that is news.
+    pub(crate) fn note_removed_claim(&mut self, now: Instant) -> bool {
+        self.removal.learn(now)
     }
 
-    /// Another member knows of a removal, and its clock showed the time of the term `told` then.
-    pub(super) fn handle_removal(&mut self, now: &Now, told: Term) {
-        let is_open = self.inquiry.is_open();
-        if !is_open && self.role != Role::Leader || !self.follows(Rule::ShareRemoval) {
-            return;
+    /// The member `from` knows of a removal, and its clock shows the term `told`. Returns whether this node has to send
+    /// its own [`removal_news`](Self::removal_news): a leader asks the voters for their clocks, and they answer it.
+    pub(crate) fn handle_removal(&mut self, now: Instant, from: u64, told: Term) -> bool {
+        if !self.has_vote() && self.role != Role::Leader || !self.follows(Rule::ShareRemoval) {
+            return false;
         }
-        let is_later = |term: Term, than: Term, secs| term.number() > than.number() + secs;
-        let own = self.least_term;
-        let told = if is_later(told, own, AHEAD_MAX_SECS) { own } else { told };
-        match self.inquiry.removal_term() {
-            None if is_later(own, told, CLOCK_TOLERANCE_SECS) => self.set_removal_term(own),
-            None => self.set_removal_term(told),
-            Some(known) if is_open && is_later(told, known, CLOCK_TOLERANCE_SECS) => {
-                self.set_removal_term(told);
-            }
-            Some(_) => {}
+        let is_news = self.note_removed_claim(now);
+        if self.record.state.configuration.contains(from) {
+            self.removal.note_clock(from, told, self.least_term);
         }
-        if !is_open && self.participation.checks_end {
-            // The sender leaves the zeros to this leader.
-            self.inquiry.ask_for_claim(now.mono);
+        if self.inquiry.is_open() {
+            return false;
         }
+        if self.role != Role::Leader {
+            return self.last_leader().is_some_and(|(leader, ..)| leader.id == from);
+        }
+        if self.participation.checks_end {
+            // The sender leaves the claim to this leader.
+            self.inquiry.ask_for_claim(now);
+        }
+        is_news
     }
 
-    fn set_removal_term(&mut self, term: Term) {
-        if self.follows(Rule::RiseAfterRemoval) {
-            self.inquiry.set_removal_term(term);
-        }
+    /// The term of this node's clock, if the node knows of a removal.
+    pub(super) fn removal_clock(&self) -> Option<Term> {
+        (self.removal.stage != RemovalStage::Unknown).then_some(self.least_term)
     }
 
-    /// What this node tells a leader of the removal, outside an inquiry.
+    /// What this node tells of the removal outside an inquiry.
     pub(crate) fn removal_news(&self) -> Inquiry {
         Inquiry {
             cluster: self.record.cluster,
@@ -66,21 +58,52 @@ impl Council {
             is_seeking: false,
             reads_claim: true,
             knows_seeker: false,
-            removal: self.inquiry.removal_term(),
+            removal: Some(self.least_term),
         }
     }
 
-    /// Whether this node must not lead in its present term, because the claim was removed.
+    /// Whether this elected node must not begin to lead in its present term. A node that already leads goes on.
     pub(super) fn has_to_rise(&self) -> bool {
-        self.inquiry.removal_term().is_some_and(|term| self.record.term < term)
+        self.removal.stage == RemovalStage::Known && self.inquiry.is_open()
+    }
+
+    /// Until when this elected node waits for the clocks of the other voters; zero if it does not wait.
+    pub(super) fn awaits_clocks_until(&self) -> Instant {
+        let mut voters = self.record.state.configuration.voters();
+        let lacks_clock = |id| id != self.settings.me.id && !self.removal.has_clock(id);
+        let waits =
+            self.removal.stage == RemovalStage::Known && voters.any(|it| lacks_clock(it.id));
+        if waits { self.removal.known_at + NEWS_TIME } else { Instant::ZERO }
     }
 
     /// Takes a term of the present time if this elected node has to, and would otherwise lead. Until then, it may hear
     /// of a recovered council that lives. It has to join that council, and must not become its successor.
     pub(super) fn rise_after_removal(&mut self, now: &Now) {
-        let is_due = self.has_to_rise() && !self.awaits_news(now.mono) && !self.is_checking_end();
-        if let Some(term) = self.inquiry.removal_term().filter(|_| is_due) {
-            self.start_election_from(now, term.greatest_parts(self.least_term));
+        let waits = self.awaits_news(now.mono)
+            || self.is_checking_end()
+            || now.mono < self.awaits_clocks_until();
+        if self.removal.stage != RemovalStage::Known || waits {
+            return;
+        }
+        self.removal.stage = RemovalStage::Risen;
+        let first = self.removal.median_term(self.least_term);
+        if self.record.term < first && self.follows(Rule::RiseAfterRemoval) {
+            self.start_election_from(now, first);
+        }
+    }
+
+    /// This node leads.
+    pub(super) fn settle_removal(&mut self) {
+        if self.removal.stage == RemovalStage::Risen {
+            self.removal.stage = RemovalStage::Settled;
+        }
+    }
+
+    /// An inquiry begins, and the claim may have changed since the last one. But if this node has not led since it
+    /// rose, a slow disk has made the last inquiry lapse. The node must not rise again and again.
+    pub(super) fn forget_removal(&mut self) {
+        if self.removal.stage != RemovalStage::Risen {
+            self.removal = Removal::NONE;
         }
     }
 }

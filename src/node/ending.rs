@@ -300,8 +300,10 @@ impl<const N: usize> Node<N> {
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
         if ClaimMark::shows_removal(founder) {
-            self.protocols.council.note_removed_claim();
-            self.inquiry_rounds.tell_leader_of_removal(now);
+            let council = &mut self.protocols.council;
+            if council.note_removed_claim(now) || !council.may_clear_removal() {
+                self.removal_news.begin(now);
+            }
             self.follow_council(now);
         }
         let announced = self.announcement().id.term.generation();

@@ -2,7 +2,6 @@
 //! other, and a member tells them when it is still asking its seeds. Section 2.16 of `docs/wire.md` has the rules.
 
 use super::Node;
-use super::announcements::Announcements;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{Council, Inquiry, Rule, Voter};
@@ -20,9 +19,6 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// A voter's request to read the founding claim holds for this long, so that it outlasts an election with slow disks.
 const REQUEST_TIME: Duration = Duration::from_secs(3);
-
-/// A member that has found zeros in the founding claim tells the leader this many times, a round apart.
-const REMOVAL_NEWS: u8 = 4;
 
 #[derive(Debug)]
 pub(super) struct InquiryRounds {
@@ -44,9 +40,6 @@ pub(super) struct InquiryRounds {
     has_sought: bool,
     /// The present round says that this node is still asking its seeds.
     is_seeking: bool,
-    /// How many more times this node tells the leader that the claim was removed, and when it does so next.
-    removal_news: u8,
-    removal_news_at: Instant,
 }
 
 impl InquiryRounds {
@@ -60,8 +53,6 @@ impl InquiryRounds {
         knows_seeker: false,
         has_sought: false,
         is_seeking: false,
-        removal_news: 0,
-        removal_news_at: Instant::ZERO,
     };
 
     /// Returns `false` if the section is refused.
@@ -104,38 +95,7 @@ impl InquiryRounds {
     }
 
     pub(super) fn poll_timeout<const N: usize>(&self, protocols: &Protocols<N>) -> Instant {
-        let news_at =
-            if self.removal_news > 0 { self.removal_news_at } else { Instant::FAR_FUTURE };
-        self.next_batch_at(protocols).min(news_at)
-    }
-
-    fn next_batch_at<const N: usize>(&self, protocols: &Protocols<N>) -> Instant {
         protocols.council.inquires_since().map_or(Instant::FAR_FUTURE, |at| self.next_at.max(at))
-    }
-
-    /// A node that leads takes part in no inquiry, so it would not hear of the removal in a round.
-    pub(super) const fn tell_leader_of_removal(&mut self, now: Instant) {
-        (self.removal_news, self.removal_news_at) = (REMOVAL_NEWS, now);
-    }
-
-    /// Encodes the news of a removal if it is due; returns `false` if there is none.
-    pub(super) fn encode_removal<const N: usize>(
-        &mut self,
-        protocols: &mut Protocols<N>,
-        announcements: &Announcements,
-        now: Instant,
-        out: &mut Outgoing<'_>,
-    ) -> bool {
-        if self.removal_news == 0 || now < self.removal_news_at {
-            return false;
-        }
-        (self.removal_news, self.removal_news_at) = (self.removal_news - 1, now + INTERVAL);
-        let known = announcements.known_leader(protocols, now);
-        let Some((to, _)) = known.filter(|(to, _)| *to != protocols.own_address()) else {
-            return false;
-        };
-        protocols.swim.start_datagram(&to, out)
-            && leader::encode_inquiry(&protocols.council.removal_news(), &mut out.builder)
     }
 
     /// Begins the next batch, if it is due.
@@ -144,7 +104,7 @@ impl InquiryRounds {
         protocols: &mut Protocols<N>,
         now: Instant,
     ) {
-        if now < self.next_batch_at(protocols) {
+        if now < self.poll_timeout(protocols) {
             return;
         }
         let clocks = protocols.clocks(now);

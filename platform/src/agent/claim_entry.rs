@@ -8,8 +8,8 @@
 //!
 //! `CLUSTER` and `TOKEN` describe the [`EndedCouncil`]: its cluster id, and its [`term`](EndedCouncil::term) as a
 //! fencing token. If somebody has removed `FOUNDER`, a member writes it again, but knows only the upper half of
-//! the id. The lower half is then zeros, until an elected node replaces them by the [`ClaimMark`] of its council.
-//! A forced recovery sets a mark, too.
+//! the id. The lower half is then the [`ClaimMark`] of its council, in a form that shows the removal, or zeros if the
+//! member knows no mark. A forced recovery sets a mark, too.
 
 use core::fmt;
 

@@ -395,7 +395,7 @@ impl FoundingClaim {
     ) -> bool {
         let is_unconfirmed = self.needs_confirmation(now, node, council_since);
         let was_unconfirmed = core::mem::replace(&mut self.is_unconfirmed, is_unconfirmed);
-        self.is_unread = node.end_check_since().is_some();
+        let was_unread = core::mem::replace(&mut self.is_unread, node.end_check_since().is_some());
         let is_awaited = self.is_unread && node.inquires_since().is_some();
         let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
         let leads = || node.leader(now, None).leader == Some(node.status().own.address);
@@ -411,10 +411,11 @@ impl FoundingClaim {
         doubts.lacks_leader && !before.lacks_leader
             || doubts.hears_other && !before.hears_other
             || is_awaited && !was_awaited
+            || self.is_unread && !was_unread
             || is_unconfirmed && !was_unconfirmed
     }
 
-    /// Whether this node has to read the claim, although its council has a leader.
+    /// Whether this node has to read the claim, although nothing suggests that its council has ended.
     fn needs_confirmation<const N: usize>(
         &self,
         now: Instant,
@@ -443,6 +444,7 @@ impl FoundingClaim {
         (is_unread || may_be_from_backup || may_have_changed || is_outdated)
             && node.council().claimant().is_some()
             && node.leader(now, None).leader.is_some()
+            || self.known.has_unused_offer(node.council())
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.

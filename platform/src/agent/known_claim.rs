@@ -15,8 +15,10 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
-    /// The [mark](Self::mark_of) of this node at its last reading.
+    /// The [settled mark](Council::settled_mark) of this node at its last reading.
     own_mark: Option<ClaimMark>,
+    /// The value of [`can_clear_removal`](Self::can_clear_removal) after that reading.
+    could_clear_removal: bool,
     /// The program has begun to write the id of this node since the agent's start.
     pub(super) has_offered_id: bool,
     /// The founder in the first claim that this node has read for a council.
@@ -59,6 +61,7 @@ impl KnownClaim {
         standing: Standing::Fitting,
         predecessor: None,
         own_mark: None,
+        could_clear_removal: false,
         has_offered_id: false,
         first_founder: 0,
         first_read_for: 0,
@@ -115,19 +118,23 @@ impl KnownClaim {
             && council.settled_mark().is_none()
     }
 
-    /// Whether this node has become a voter since its last reading, its generation has risen, or it may replace the
-    /// zeros now.
+    /// Whether this node has become a voter since its last reading, its generation has risen, or it may clear the
+    /// removal now.
     pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
-        self.mark_of(council).is_some_and(|mark| Some(mark) != self.own_mark)
+        council.settled_mark().is_some_and(|mark| Some(mark) != self.own_mark)
+            || self.can_clear_removal(council) && !self.could_clear_removal
     }
 
-    /// The [settled mark](Council::settled_mark) of this node, unless it has to leave the zeros in the entry.
-    fn mark_of(&self, council: &Council) -> Option<ClaimMark> {
-        council.settled_mark().filter(|_| !self.keeps_zeros(council))
+    fn can_clear_removal(&self, council: &Council) -> bool {
+        ClaimMark::shows_removal(self.entry.founder) && council.may_clear_removal()
     }
 
-    fn keeps_zeros(&self, council: &Council) -> bool {
-        ClaimMark::shows_removal(self.entry.founder) && !council.may_replace_zeros()
+    /// Whether the entry names this node, which has joined a council instead of founding one. Other members take this
+    /// node for a real founder, so it has to replace the entry even if that council has no leader.
+    pub(super) fn has_unused_offer(&self, council: &Council) -> bool {
+        self.standing != Standing::Unrepaired
+            && council.claimant().is_some()
+            && self.is_unused_offer(self.entry.founder, council)
     }
 
     /// Whether the entry is a claim that the first release has made for this council, and this node has not found that
@@ -145,10 +152,15 @@ impl KnownClaim {
     pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
         let council = node.council();
         let claimant = council.claimant()?;
-        // Zeros instead of the mark show that the claim was missing. It was also missing when this node made its own.
-        let was_missing = !self.is_outdated() || self.is_unused_offer(self.entry.founder, council);
-        let mark = node.mark_to_write().filter(|_| !was_missing);
-        let founder = mark.map_or(claimant, |mark| mark.written_into(claimant));
+        // The claim was also missing when this node made its own.
+        let shows_removal = !self.is_outdated()
+            || self.is_unused_offer(self.entry.founder, council)
+            || ClaimMark::shows_removal(self.entry.founder) && !council.may_clear_removal();
+        let founder = match node.mark_to_write() {
+            None => claimant,
+            Some(mark) if shows_removal => mark.written_after_removal(claimant),
+            Some(mark) => mark.written_into(claimant),
+        };
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
@@ -177,7 +189,8 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
-        self.own_mark = self.mark_of(council);
+        self.own_mark = council.settled_mark();
+        self.could_clear_removal = self.can_clear_removal(council);
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -272,7 +285,7 @@ impl KnownClaim {
             node.handle_own_claim(now, founder);
         }
         // The node may have forgotten its council by now.
-        if node.council().has_claimant(founder) && !self.keeps_zeros(node.council()) {
+        if node.council().has_claimant(founder) {
             self.standing_of_own(node)
         } else {
             Standing::Fitting
@@ -289,7 +302,9 @@ impl KnownClaim {
         let may_mark = council.has_vote() && council.has_council();
         if self.entry.replaces(council.mark()) {
             Standing::Replaced
-        } else if may_mark && generation < council.mark().generation() {
+        } else if may_mark
+            && (generation < council.mark().generation() || self.can_clear_removal(council))
+        {
             Standing::Outdated
         } else {
             Standing::Fitting

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use midge::council::ClaimMark;
+
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, run};
 use crate::marked_claim::{cluster_id, own_claim};
@@ -163,11 +165,16 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
         lose_all(&store, &mut council);
         council.restart(&[0, 1, 2]);
         let token = council.leader_after(token).token;
-        // The zeros stay if the command cannot replace them.
-        let zeros = format!("{}00000000", &claim[..8]);
-        let expected =
-            if program == REPLACING_COMMAND { marked_claim(&claim, token) } else { zeros };
-        assert_eq!(store.claim(), expected);
+        if program == REPLACING_COMMAND {
+            store.wait_for_claim(&marked_claim(&claim, token));
+        } else {
+            // The claim goes on showing the removal.
+            let founder = u64::from_str_radix(&store.claim(), 16).unwrap();
+            assert!(
+                store.claim()[..8] == claim[..8] && ClaimMark::shows_removal(founder),
+                "{founder:x}"
+            );
+        }
         council.wait_for_three_live_voters();
         leave_all(&mut council);
         // Only a command that can replace the claim lets the last node give it back.

@@ -2,7 +2,6 @@
 
 use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
 use crate::council::replicated::Constants;
-use crate::council::term::Term;
 use crate::time::{Duration, Instant};
 
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
@@ -36,9 +35,6 @@ pub(crate) struct OpenInquiry {
     /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
-    /// The term of the present time when this node learned that the claim was removed; zero = it has not. This outlasts
-    /// the inquiry, too.
-    removal_term: Term,
 }
 
 impl OpenInquiry {
@@ -51,7 +47,6 @@ impl OpenInquiry {
         waited_at: Instant::ZERO,
         needs_claim: false,
         claim_since: Instant::ZERO,
-        removal_term: Term::ZERO,
     };
 
     pub(crate) const fn new(now: Instant) -> Self {
@@ -167,15 +162,6 @@ impl OpenInquiry {
 
     pub(crate) const fn note_claim(&mut self) {
         self.needs_claim = false;
-    }
-
-    /// A node without a clock has the term zero. It still has to know of the removal.
-    pub(crate) fn set_removal_term(&mut self, term: Term) {
-        self.removal_term = term.max(Term::ZERO.next());
-    }
-
-    pub(crate) fn removal_term(&self) -> Option<Term> {
-        (self.removal_term != Term::ZERO).then_some(self.removal_term)
     }
 
     /// Since when the driver has to read the founding claim.

@@ -487,18 +487,43 @@ fn elected_node_rises_if_only_another_member_reads_the_zeros() {
     }
 }
 
-/// The elected node has booted with the time at which it was switched off. Another clock is years ahead.
+/// One clock is wrong, by seconds or by weeks. The voters find the removal in an inquiry, or when one of them leads.
 #[test]
-fn elected_node_takes_the_time_of_the_removal_from_other_voters() {
-    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
-    let elected = cluster.elect_after_a_restart();
-    let secs = |days: u64| cluster.now.as_micros() / 1_000_000 + days * 86_400;
-    let (right, wrong) = (secs(14), secs(3_000));
-    cluster.hosts[(elected + 1) % 3].node.handle_unix_time(cluster.now, right * 1_000);
-    cluster.hosts[(elected + 2) % 3].node.handle_unix_time(cluster.now, wrong * 1_000);
-    let term = cluster.lead_with_a_removed_claim(&[elected]);
-    assert!((right..right + 60).contains(&term.number()), "{term:?}");
-    assert_eq!(term.generation(), Term::at_unix_secs(right).generation());
+fn elected_node_takes_the_time_of_most_voters() {
+    for (wrong, error_secs) in [(0, -30), (0, -1_200_000), (1, -1_200_000), (1, 2_600_000)] {
+        for leads in [false, true] {
+            let mut cluster =
+                Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+            let elected =
+                if leads { cluster.leader().unwrap() } else { cluster.elect_after_a_restart() };
+            let right = cluster.now.as_micros() / 1_000_000 + 14 * 86_400;
+            for at in 0..3 {
+                let secs = right.saturating_add_signed(if at == wrong { error_secs } else { 0 });
+                cluster.hosts[(elected + at) % 3].node.handle_unix_time(cluster.now, secs * 1_000);
+            }
+            let node = &mut cluster.hosts[elected].node;
+            node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+            cluster.run(1_000);
+            let term = cluster.lead_with_a_removed_claim(&[elected]);
+            assert!((right..right + 10).contains(&term.number()), "{error_secs} {leads}: {term:?}");
+            assert_eq!(term.generation(), Term::at_unix_secs(right).generation());
+        }
+    }
+}
+
+/// The inquiry of an only voter lapses while its disk writes.
+#[test]
+fn only_voter_with_a_slow_disk_rises_only_once() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    cluster.run(60_000);
+    let disk = cluster.remove(0).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.hosts[0].node.set_checks_end(true);
+    cluster.hosts[0].write_time = Duration::from_secs(4);
+    let lost = cluster.term_of_the_clock();
+    assert!(cluster.lead_with_a_removed_claim(&[0]) > lost);
 }
 
 /// The leader may have begun to lead without the claim. A member that wrote a mark would hide the removal from it.
@@ -514,7 +539,7 @@ fn leader_rises_once_and_reads_the_claim_if_a_member_finds_zeros() {
             node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
         };
         let writers = |cluster: &Cluster| -> List<usize> {
-            (0..4).filter(|at| cluster.hosts[*at].node.council().may_replace_zeros()).collect()
+            (0..4).filter(|at| cluster.hosts[*at].node.council().may_clear_removal()).collect()
         };
         let lost = cluster.term_of_the_clock();
         find_zeros(&mut cluster);
@@ -524,7 +549,7 @@ fn leader_rises_once_and_reads_the_claim_if_a_member_finds_zeros() {
         let token = cluster.token(leader);
         assert!(token > lost.token(), "{reader}");
         assert_eq!(writers(&cluster), [leader]);
-        assert_eq!(cluster.hosts[leader].node.end_check_since().is_some(), reader != leader);
+        assert!(cluster.hosts[leader].node.end_check_since().is_some());
 
         // A store that cannot replace the claim keeps the zeros.
         find_zeros(&mut cluster);
