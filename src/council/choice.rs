@@ -25,7 +25,7 @@ pub(crate) struct PossibleVoter {
     /// It may vote, is not about to leave, and has not lately failed to become a voter.
     pub(crate) is_suitable: bool,
     /// For a voter: its answers arrive soon enough to extend the leader's lease again and again, and its disk works.
-    /// For other members: it is alive.
+    /// For other members: it is alive, and not about to stop.
     pub(crate) answers: bool,
     /// It is about to stop, and may never return.
     pub(crate) is_stopping: bool,

@@ -3,6 +3,7 @@
 
 use super::Node;
 use super::protocols::{Protocols, is_live};
+use super::shutdown::Shutdown;
 use crate::council::{Role, Rule};
 use crate::time::Instant;
 use crate::wire::Condition;
@@ -28,7 +29,9 @@ impl<const N: usize> Node<N> {
         let Protocols { council, swim, .. } = &mut self.protocols;
         let is_writing = council.poll_persist().is_some();
         let was_writing = swim.own_condition().is_writing();
-        swim.set_condition(Condition::new(self.tasks.shutdown.is_stop(), is_writing, keeps_record));
+        let shutdown = &self.tasks.shutdown;
+        let keeps_record = keeps_record && !matches!(shutdown, Shutdown::Leaving(_));
+        swim.set_condition(Condition::new(*shutdown != Shutdown::None, is_writing, keeps_record));
         // Any datagram carries the news of a change.
         if is_writing && !was_writing && !council.has_vote() {
             // A learner answers only when it has written. Meanwhile, the leader may want to try another one.
@@ -45,9 +48,9 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Tells the voters that this node stops. Gossip would show it as alive for seconds, and the leader could choose it
-    /// in place of a voter that stops, too.
-    pub(super) fn tell_voters_of_stop(&mut self, now: Instant) {
+    /// Tells the voters that this node is shutting down. Gossip would show it as alive for seconds, and a voter that
+    /// stops could count on it.
+    pub(super) fn tell_voters_of_shutdown(&mut self, now: Instant) {
         for voter in self.voters(now) {
             self.protocols.swim.request_details(voter.address);
         }

@@ -321,7 +321,6 @@ impl<const N: usize> Node<N> {
     pub fn stop(&mut self, now: Instant) {
         if self.tasks.shutdown == Shutdown::None {
             self.protocols.council.note_stop();
-            self.tell_voters_of_stop(now);
             self.start_shutdown(now, Shutdown::stopping(now));
         }
     }
@@ -329,6 +328,9 @@ impl<const N: usize> Node<N> {
     fn start_shutdown(&mut self, now: Instant, shutdown: Shutdown) {
         self.tasks.shutdown = shutdown;
         self.update_condition();
+        if self.protocols.council.has_vote() || !matches!(shutdown, Shutdown::Leaving(_)) {
+            self.tell_voters_of_shutdown(now);
+        }
         self.run_tasks(now);
     }
 

@@ -140,6 +140,7 @@ impl<const N: usize> Others<'_, N> {
         let Protocols { council, swim, .. } = self.protocols;
         swim.has_answered(voter.address)
             && !self.stops(voter)
+            && !swim.condition(voter.address).is_leaving()
             && !swim.condition(voter.address).is_writing()
             && (council.role() != Role::Leader || council.has_newest(voter.id))
     }
@@ -156,14 +157,12 @@ impl<const N: usize> Others<'_, N> {
         })
     }
 
-    /// Whether a leader can choose voters that are a quorum without those that stop, from the members that `answer`.
+    /// Whether a leader can choose voters that are a quorum without those that stop, from the members that `answer`. It
+    /// also counts if the leader can remove the voters that leave.
     fn can_do_without_me(&self, answers: &dyn Fn(Address) -> bool) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
         let configuration = &council.record().state.configuration;
-        if [configuration.old_set(), configuration.new_set()].iter().any(|set| set.len() == 1)
-            && configuration.is_joint()
-        {
-            // When this change is complete or abandoned, this node may be the only voter.
+        if self.may_become_only_voter() {
             return self.are_quorum(&|it| answers(it.address), true);
         }
         let answering = || self.staying().filter(|member| answers(member.address));
@@ -185,6 +184,19 @@ impl<const N: usize> Others<'_, N> {
         voters > 1 && others > voters / 2 && self.are_quorum(&|it| answers(it.address), true)
     }
 
+    /// Whether a change is under way that may leave the council on this node's disk alone. Then the node stays until
+    /// its disk has the result.
+    fn may_become_only_voter(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let configuration = &council.record().state.configuration;
+        let has_single_voter =
+            configuration.old_set().len() == 1 || configuration.new_set().len() == 1;
+        let is_storing = council.last_leader().is_some() && council.poll_persist().is_some();
+        let leaves = |it: &Voter| swim.condition(it.address).is_leaving() && may_be_live(swim, it);
+        has_single_voter && (configuration.is_joint() || is_storing)
+            || swim.own_condition().keeps_record() && configuration.voters().any(leaves)
+    }
+
     /// The other live members that may vote, and neither stop nor leave.
     fn staying(&self) -> impl Iterator<Item = Voter> {
         let Self { protocols, id_conflicts, now } = *self;
@@ -194,6 +206,7 @@ impl<const N: usize> Others<'_, N> {
                 possible_voter_at_stop(protocols, id_conflicts, &VoterWatch::NONE, now, row)
             })
             .filter(|member| member.is_suitable && !self.stops(&member.voter))
+            .filter(|member| !protocols.swim.condition(member.voter.address).is_leaving())
             .map(|member| member.voter)
     }
 

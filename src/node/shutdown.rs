@@ -105,11 +105,6 @@ impl Shutdown {
         Self::Checking(now + TIMEOUT, QuorumCheck::NEW)
     }
 
-    /// Whether the node stops, and stays a member.
-    pub(super) const fn is_stop(&self) -> bool {
-        matches!(self, Self::Checking(..) | Self::Stopping(_) | Self::Done)
-    }
-
     /// See [`QuorumCheck::take_wish_to_lead`].
     pub(super) fn take_wish_to_lead(&mut self) -> bool {
         if let Self::Checking(_, check) = self { check.take_wish_to_lead() } else { false }
@@ -300,7 +295,11 @@ impl<const N: usize> Departure<'_, N> {
             let may_answer_soon = match member.state {
                 // The id of a new member may still be unknown. A successor that has just returned has not answered for
                 // a while, and needs this node until it has the last version.
-                State::Alive => member.id == NOBODY || protocols.council.may_still_have_vote(),
+                State::Alive if member.id == NOBODY || protocols.council.may_still_have_vote() => {
+                    true
+                }
+                // A member that stops is expected to return.
+                State::Alive => is_leaving && other.is_stopping,
                 State::Suspect => true,
                 State::Failed | State::Left => is_leaving && self.may_return(&member, since),
             };

@@ -94,8 +94,7 @@ fn describe_member<const N: usize>(
         (is_alive || is_present(protocols, now, &voter)) && voter.id != NOBODY
     };
     let is_stopping = protocols.swim.condition(member.address).is_stopping();
-    let is_unfit = !votes && is_stopping
-        || member.state == State::Left
+    let is_unfit = member.state == State::Left
         || id_conflicts.contains(voter.id)
         || peer.is_some_and(|peer| peer.resigns);
     PossibleVoter {
@@ -103,7 +102,7 @@ fn describe_member<const N: usize>(
         stable: if is_alive { now.since(since) } else { Duration::ZERO },
         zone: tag(member.tags, "zone").map_or(0, |zone| crc_32c(zone.as_bytes()).max(1)),
         is_suitable: !is_unfit && !must_not_vote(&member),
-        answers: answers && !watch.is_useless(now, voter.id),
+        answers: answers && (votes || !is_stopping) && !watch.is_useless(now, voter.id),
         is_stopping,
         has_locks: !protocols.swim.lacks_locks(member.address),
         turn: council.learner_turn(now, voter.id),
@@ -171,7 +170,7 @@ pub(super) fn update_voters<const N: usize>(
     let clocks = protocols.clocks(now);
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
-    // A voter that leaves prefers a successor that only stops to none at all.
+    // If a voter leaves, its change goes on: a successor that only stops is better than none.
     let is_stopping_learner = |it: &Voter| {
         let council = &protocols.council;
         protocols.swim.condition(it.address).is_stopping()

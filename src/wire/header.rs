@@ -37,7 +37,7 @@ mod flag {
     pub(super) const PARTIAL: u8 = 4;
     pub(super) const WANTS_DETAILS: u8 = 8;
     pub(super) const LEAVING: u8 = 16;
-    pub(super) const STOPPING: u8 = 32;
+    pub(super) const SHUTTING_DOWN: u8 = 32;
     pub(super) const WRITING: u8 = 64;
     pub(super) const KEEPS_RECORD: u8 = 128;
 }
@@ -49,20 +49,25 @@ pub(crate) struct Condition(u8);
 impl Condition {
     pub(crate) const NONE: Self = Self(0);
 
-    pub(crate) const fn new(is_stopping: bool, is_writing: bool, keeps_record: bool) -> Self {
-        let stopping = if is_stopping { flag::STOPPING } else { 0 };
+    pub(crate) const fn new(is_shutting_down: bool, is_writing: bool, keeps_record: bool) -> Self {
+        let shutting_down = if is_shutting_down { flag::SHUTTING_DOWN } else { 0 };
         let writing = if is_writing { flag::WRITING } else { 0 };
-        Self(stopping | writing | if keeps_record { flag::KEEPS_RECORD } else { 0 })
+        Self(shutting_down | writing | if keeps_record { flag::KEEPS_RECORD } else { 0 })
     }
 
     /// The condition in the flags byte of a header.
     pub(crate) const fn in_flags(flags: u8) -> Self {
-        Self(flags & (flag::STOPPING | flag::WRITING | flag::KEEPS_RECORD))
+        Self(flags & (flag::SHUTTING_DOWN | flag::WRITING | flag::KEEPS_RECORD))
     }
 
-    /// Whether the sender is about to stop, and stays a member.
+    /// Whether the sender is shutting down, and is expected to return with its record.
     pub(crate) const fn is_stopping(self) -> bool {
-        self.0 & flag::STOPPING != 0
+        self.0 & flag::SHUTTING_DOWN != 0 && self.keeps_record()
+    }
+
+    /// Whether the sender is shutting down, and is not expected to return with its record.
+    pub(crate) const fn is_leaving(self) -> bool {
+        self.0 & flag::SHUTTING_DOWN != 0 && !self.keeps_record()
     }
 
     /// Whether the sender's disk has not stored its newest record yet.

@@ -276,6 +276,56 @@ fn only_voter_finds_another_successor_if_the_first_one_stops() {
     }
 }
 
+impl Cluster {
+    /// Runs for this time, and removes the nodes that may exit. Returns the last disk of a node that has stopped.
+    fn run_with_exits(&mut self, ms: u64) -> Option<Record> {
+        let mut disk = None;
+        for _ in 0..ms / 10 {
+            self.run(10);
+            self.hosts.retain(|host| !host.node.has_left());
+            disk = self
+                .hosts
+                .extract_if(.., |host| host.node.may_stop())
+                .fold(disk, |_, host| host.disk);
+        }
+        disk
+    }
+}
+
+#[test]
+fn last_voters_that_leave_wait_for_a_member_that_has_stopped() {
+    for (voters, nodes) in [(3, 3), (1, 2)] {
+        let mut cluster = with_spares(voters, nodes, &[]);
+        cluster.hosts[1].node.stop(cluster.now);
+        let disk = cluster.run_with_exits(1_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run_with_exits(12_000);
+        cluster.start(2, disk.as_ref());
+        cluster.run_with_exits(20_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{voters}");
+    }
+}
+
+#[test]
+fn voter_that_stops_takes_over_from_voters_that_are_leaving() {
+    for (gap_ms, write_ms) in [(10, 100), (100, 500), (1_000, 500), (2_000, 1_000), (3_000, 2_000)]
+    {
+        for host in [1, 2] {
+            let mut cluster = with_spares(3, 3, &[]);
+            cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_millis(write_ms));
+            let others = cluster.hosts.iter_mut().filter(|it| it.address != address(host));
+            others.for_each(|it| it.node.leave(cluster.now));
+            cluster.run_with_exits(gap_ms);
+            let at = cluster.position(host);
+            cluster.hosts[at].node.stop(cluster.now);
+            let disk = cluster.run_with_exits(60_000);
+            cluster.start(host, disk.as_ref());
+            cluster.run(10_000);
+            assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{gap_ms} {host}");
+        }
+    }
+}
+
 /// The other members may be the next to stop. Then the council has to be on the disks of a majority of its voters.
 #[test]
 fn voters_that_stop_keep_their_votes_unless_enough_members_with_disks_stay() {
