@@ -130,7 +130,7 @@ impl Council {
     }
 
     /// How this node's council is described if its end [is inferred](EndedCouncil::is_inferred).
-    pub(super) fn as_inferred_end(&self) -> EndedCouncil {
+    pub(crate) fn as_inferred_end(&self) -> EndedCouncil {
         EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
     }
 

@@ -28,7 +28,7 @@ impl Council {
         }
         let is_news = self.note_removed_claim(now);
         if self.record.state.configuration.contains(from) {
-            self.removal.note_clock(from, told, self.least_term);
+            self.removal.note_clock(now, from, told);
         }
         if self.inquiry.is_open() {
             return false;
@@ -86,10 +86,11 @@ impl Council {
             return;
         }
         self.removal.stage = RemovalStage::Risen;
-        let first = self.removal.median_term(self.least_term);
+        let first = self.removal.median_term(now.mono, self.least_term);
         if self.record.term < first && self.follows(Rule::RiseAfterRemoval) {
             self.start_election_from(now, first);
         }
+        self.removal.risen_in = self.record.term;
     }
 
     /// This node leads.
@@ -99,10 +100,10 @@ impl Council {
         }
     }
 
-    /// An inquiry begins, and the claim may have changed since the last one. But if this node has not led since it
-    /// rose, a slow disk has made the last inquiry lapse. The node must not rise again and again.
+    /// An inquiry begins, and the claim may have changed since the last one. But if this node has not led yet in the
+    /// term to which it has risen, a slow disk has made the last inquiry lapse. The node must not rise again and again.
     pub(super) fn forget_removal(&mut self) {
-        if self.removal.stage != RemovalStage::Risen {
+        if self.removal.stage != RemovalStage::Risen || self.removal.risen_in != self.record.term {
             self.removal = Removal::NONE;
         }
     }

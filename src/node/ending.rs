@@ -286,6 +286,16 @@ impl<const N: usize> Node<N> {
         false
     }
 
+    /// Call this when the founding claim names this node, but the node has joined another council, which has had no
+    /// leader for a while. Its voters cannot lead beside this claim, and may have forgotten their council because of it.
+    /// So this node forgets that council, too, and can [found](Self::found_by_claim) the next one.
+    pub fn give_up_council_for_own_claim(&mut self, now: Instant) {
+        let council = &self.protocols.council;
+        if council.claimant().is_some() && !council.has_claimant(council.me().id) {
+            self.note_ended_council(now, council.as_inferred_end(), council.me().id);
+        }
+    }
+
     /// Call this for each founding claim that names a `founder`. If it has a [mark](ClaimMark), a council that this
     /// node founds or recovers later does not begin in an earlier generation.
     pub fn note_mark(&mut self, founder: u64) {

@@ -246,6 +246,7 @@ impl FoundingClaim {
         if !self.is_used {
             return false;
         }
+        self.known.note_council(node.council());
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
@@ -361,6 +362,12 @@ impl FoundingClaim {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
         self.known.handle_entry(now, node, entry, occasion);
+        if occasion.is_some()
+            && self.doubts.lacks_leader
+            && self.known.has_unused_offer(node.council())
+        {
+            node.give_up_council_for_own_claim(now);
+        }
         let is_done = match self.known.standing {
             Standing::Fitting | Standing::Unrepaired => true,
             // Any new node could take this claim, so an elected node waits until it has replaced it.
@@ -415,7 +422,7 @@ impl FoundingClaim {
             || is_unconfirmed && !was_unconfirmed
     }
 
-    /// Whether this node has to read the claim, although nothing suggests that its council has ended.
+    /// Whether this node has to read the claim, although its council has a leader.
     fn needs_confirmation<const N: usize>(
         &self,
         now: Instant,
@@ -444,7 +451,6 @@ impl FoundingClaim {
         (is_unread || may_be_from_backup || may_have_changed || is_outdated)
             && node.council().claimant().is_some()
             && node.leader(now, None).leader.is_some()
-            || self.known.has_unused_offer(node.council())
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.

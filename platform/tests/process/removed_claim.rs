@@ -149,6 +149,28 @@ fn node_that_joins_instead_of_founding_replaces_its_claim() {
     store.wait_for_claim(&own);
 }
 
+/// As above, but the cluster is lost by then. Its members take the new node for a real founder.
+#[test]
+fn node_that_has_joined_a_lost_cluster_founds_the_next_one_with_its_claim() {
+    let store =
+        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    let seed = council.agents[0].addr().to_string();
+    fs::write(store.hanging_marker(), "").unwrap();
+    store.remove_claim();
+    council.join(store.options(&hosts(1)));
+    eventually("the new node has made a claim", || {
+        if store.claim().is_empty() { Err(council.agents[3].log()) } else { Ok(()) }
+    });
+    run(&council.agents[3], &["join", &seed]);
+    council.agents[3].wait_for_log(&["event=leader "]);
+    council.agents[..3].iter_mut().for_each(Agent::crash);
+    council.agents[3].wait_for_log(&["event=lost_leader"]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    assert_eq!(council.leader_after(token).agent, 3);
+}
+
 /// A command that never replaces a claim, and writes nothing without `MIDGE_EVENT_ID`.
 fn only_writing_an_id() -> String {
     format!("[ -n \"$MIDGE_EVENT_ID\" ] || exec cat \"$0.claim\"\n{KEEPING_COMMAND}")

@@ -319,9 +319,13 @@ fn voter_that_stops_takes_over_from_voters_that_are_leaving() {
             let at = cluster.position(host);
             cluster.hosts[at].node.stop(cluster.now);
             let disk = cluster.run_with_exits(60_000);
-            cluster.start(host, disk.as_ref());
+            let at = cluster.start(host, disk.as_ref());
             cluster.run(10_000);
-            assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{gap_ms} {host}");
+            assert_eq!(
+                (cluster.leader(), cluster.voters(at)),
+                (Some(at), [host].to_vec()),
+                "{gap_ms}"
+            );
         }
     }
 }

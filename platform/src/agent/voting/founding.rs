@@ -43,10 +43,10 @@ impl Voting {
 
     /// Call this when `--bootstrap-cmd` starts and may write the id of this node to its store. From now on, the node
     /// keeps this id if it moves. Otherwise, the founding claim would name a node that no longer exists.
-    pub(in crate::agent) const fn note_claim_begun(&mut self) {
+    pub(in crate::agent) const fn note_claim_begun(&mut self, id: u64) {
         self.provisional_id = 0;
         self.claim.has_begun = true;
-        self.claim.known.has_offered_id = true;
+        self.claim.known.note_offer(id);
     }
 
     pub(in crate::agent) fn awaits_founders(&self) -> bool {
