@@ -249,7 +249,11 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
+        // The founder may have joined this council, and may be about to give it the claim.
+        let members = || self.protocols.swim.members(0).map(|(_, member)| member);
+        let holder = members().find(|it| founder != NOBODY && it.id == founder && !it.own);
+        let receivers = voters.chain(holder.map(|it| it.address));
+        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, receivers);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);

@@ -215,8 +215,11 @@ impl KnownClaim {
         entry: Entry,
         occasion: Option<Occasion>,
     ) {
-        if occasion == Some(Occasion::Repair) && self.has_unused_offer(node.council()) {
-            self.given_away = Some(entry).filter(|it| ClaimMark::shows_removal(it.founder));
+        if self.entry.founder == self.offered_id
+            && self.offered_id != 0
+            && ClaimMark::shows_removal(entry.founder)
+        {
+            self.given_away = Some(entry);
         }
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
