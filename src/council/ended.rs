@@ -105,9 +105,12 @@ impl Council {
         is_other.then(|| self.as_inferred_end())
     }
 
-    /// Whether this node knows a council that the first release has founded.
-    pub(crate) fn is_of_first_release(&self) -> bool {
-        self.record.cluster != 0 && self.record.term.has_generation_from_0()
+    /// Whether the first release has founded this council, and the `founder` in the founding claim is one of its
+    /// voters. Nothing else shows that such a claim belongs to the council.
+    #[must_use]
+    pub fn has_first_release_founder(&self, founder: u64) -> bool {
+        let Record { term, state, .. } = self.record.get();
+        term.has_generation_from_0() && state.configuration.contains(founder)
     }
 
     /// Returns the council of this node if the node can end it: the node leads with a valid lease, is the only voter,
@@ -130,7 +133,7 @@ impl Council {
     }
 
     /// How this node's council is described if its end [is inferred](EndedCouncil::is_inferred).
-    pub(crate) fn as_inferred_end(&self) -> EndedCouncil {
+    pub(super) fn as_inferred_end(&self) -> EndedCouncil {
         EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
     }
 

@@ -33,10 +33,7 @@ impl Council {
     pub(super) fn note_own_leadership(&mut self, now: &Now) {
         let constants = &self.record.state.constants;
         match self.claim(now) {
-            Ok(_) => {
-                self.attendance.note_leader(now.mono, constants);
-                self.settle_removal();
-            }
+            Ok(_) => self.attendance.note_leader(now.mono, constants),
             Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
                 self.inquiry.note_waiting(now.mono);
             }

@@ -33,7 +33,6 @@ mod lease;
 mod local;
 mod record;
 mod relation;
-mod removal;
 mod request;
 mod rules;
 
@@ -93,7 +92,7 @@ use crate::time::{Duration, Instant};
 use configuration::is_majority;
 use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
-    Participation, Peers, Removal, Replies, VoterChange,
+    Participation, Peers, Replies, VoterChange,
 };
 use recovery::OtherPromise;
 
@@ -178,7 +177,6 @@ pub struct Council {
     participation: Participation,
     attendance: Attendance,
     inquiry: OpenInquiry,
-    removal: Removal,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -212,7 +210,6 @@ impl Council {
         participation: Participation::FULL,
         attendance: Attendance::NONE,
         inquiry: OpenInquiry::NONE,
-        removal: Removal::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,
@@ -316,12 +313,10 @@ impl Council {
         match self.role {
             Role::Leader => self.handle_leader_timeout(now),
             _ if now.mono >= self.election.timeout_at() => self.start_pre_vote(now),
+            Role::PreCandidate | Role::Candidate if now.mono >= self.election.resend_at() => {
+                self.repeat_vote_requests(now);
+            }
             _ => {}
-        }
-        // A node whose disk still writes starts no new round, so its requests may be due, too.
-        let is_asking = matches!(self.role, Role::PreCandidate | Role::Candidate);
-        if is_asking && now.mono >= self.election.resend_at() {
-            self.repeat_vote_requests(now);
         }
     }
 

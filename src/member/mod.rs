@@ -26,7 +26,6 @@
 //! - `transmit`: encodes datagrams
 //! - `notify`: events for the application
 
-mod conditions;
 mod heap;
 pub mod incarnation;
 mod introduce;
