@@ -235,6 +235,14 @@ fn next_locks(params: Params) -> Outcome {
             }
             End::Leave => world.leave(leader),
         }
+        let deadline = world.now + 20 * SECOND;
+        // A leader that stops goes on leading while it asks the voters, and would grant the new lock itself.
+        while world.leader_even_if_leaving() == Some(leader) {
+            world.run_for(MS)?;
+            if world.now > deadline {
+                return Err(world.council_violation("the leadership does not end"));
+            }
+        }
         let from = world.now;
         let name = format!("new {round}");
         let new = world.use_locks(taker, |locks, now| locks.acquire(now.mono, &name, 1));
@@ -246,7 +254,7 @@ fn next_locks(params: Params) -> Outcome {
         };
         while !holds(&mut world, taker, new) {
             world.run_for(MS)?;
-            if !holds(&mut world, keeper, kept) || world.now > from + 20 * SECOND {
+            if !holds(&mut world, keeper, kept) || world.now > deadline {
                 return Err(world.council_violation("a lock was lost, or no new one granted"));
             }
         }
