@@ -35,8 +35,8 @@
 //!     let mut buffer = [0; MTU_BYTES];
 //!     loop {
 //!         // Write the record to disk here, and flush it, before you call `handle_persisted`. After a restart, pass
-//!         // the record to the node in `Config::record`. This example stores nothing, so a voter loses its right to
-//!         // vote when it restarts.
+//!         // the record to the node in `Config::record`, and tell other nodes of that with `set_keeps_record`. This
+//!         // example stores nothing, so a voter loses its right to vote when it restarts.
 //!         while let Some((change, _record)) = node.poll_persist() {
 //!             node.handle_persisted(now(), change);
 //!         }

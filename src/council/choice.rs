@@ -25,13 +25,15 @@ pub(crate) struct PossibleVoter {
     /// It may vote, is not about to leave, and has not lately failed to become a voter.
     pub(crate) is_suitable: bool,
     /// For a voter: its answers arrive soon enough to extend the leader's lease again and again, and its disk works.
-    /// For other members: it is alive.
+    /// For other members: it is alive, and not about to stop.
     pub(crate) answers: bool,
+    /// It is about to stop, and may never return.
+    pub(crate) is_stopping: bool,
     /// Its program can grant locks, as far as this node knows.
     pub(crate) has_locks: bool,
     /// Among the members that have been stable for long enough, those with a greater value are chosen first. Usually,
     /// all have 0. If many members have lately failed to become voters, the values are random, so that each member has
-    /// its turn.
+    /// its turn. While voters stop, members that may fail have lower values.
     pub(crate) turn: u64,
 }
 
@@ -171,6 +173,7 @@ fn remaining_voters(
         zone: 0,
         is_suitable: true,
         answers: false,
+        is_stopping: false,
         has_locks: true,
         turn: 0,
     };
@@ -191,11 +194,12 @@ fn remaining_voters(
     (present, silent)
 }
 
-/// Removes a voter that does not answer. If all answer, removes the one that has been stable for the shortest time.
+/// Removes a voter that does not answer. If all answer, removes one that stops, or else the one that has been stable
+/// for the shortest time.
 #[inline(never)]
 fn drop_youngest(voters: &mut PossibleVoters, me: u64) {
     let others = voters.iter().enumerate().filter(|(_, c)| c.voter.id != me);
-    if let Some((at, _)) = others.min_by_key(|(_, c)| (c.answers, c.stable)) {
+    if let Some((at, _)) = others.min_by_key(|(_, c)| (c.answers, !c.is_stopping, c.stable)) {
         voters.remove(at);
     }
 }
@@ -247,6 +251,7 @@ mod tests {
             zone: 0,
             is_suitable: true,
             answers: true,
+            is_stopping: false,
             has_locks: true,
             turn: 0,
         }

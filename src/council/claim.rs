@@ -44,6 +44,7 @@ impl Council {
         let waits = self.claim(now) == Err(NoClaim::Waiting);
         let leases_end_at = self.leadership.lease.earlier_end_at(&self.usable(now));
         let checked_at = self.leadership.end_check().map_or(Instant::ZERO, |check| check.until);
+        let checked_at = checked_at.max(self.awaits_clocks_until());
         waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
     }
 

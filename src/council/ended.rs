@@ -105,12 +105,9 @@ impl Council {
         is_other.then(|| self.as_inferred_end())
     }
 
-    /// Whether the first release has founded this council, and the `founder` in the founding claim is one of its
-    /// voters. Nothing else shows that such a claim belongs to the council.
-    #[must_use]
-    pub fn has_first_release_founder(&self, founder: u64) -> bool {
-        let Record { term, state, .. } = self.record.get();
-        term.has_generation_from_0() && state.configuration.contains(founder)
+    /// Whether this node knows a council that the first release has founded.
+    pub(crate) fn is_of_first_release(&self) -> bool {
+        self.record.cluster != 0 && self.record.term.has_generation_from_0()
     }
 
     /// Returns the council of this node if the node can end it: the node leads with a valid lease, is the only voter,
@@ -133,7 +130,7 @@ impl Council {
     }
 
     /// How this node's council is described if its end [is inferred](EndedCouncil::is_inferred).
-    pub(super) fn as_inferred_end(&self) -> EndedCouncil {
+    pub(crate) fn as_inferred_end(&self) -> EndedCouncil {
         EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
     }
 

@@ -5,7 +5,7 @@
 //! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::local::{EndCheck, OpenInquiry};
-use super::{Council, Now, Role, Voter};
+use super::{Council, Now, Role, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -25,6 +25,8 @@ pub struct Inquiry {
     pub reads_claim: bool,
     /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
     pub knows_seeker: bool,
+    /// If the sender knows that the founding claim was removed: the term of a founding now, by its clock.
+    pub removal: Option<Term>,
 }
 
 impl Council {
@@ -75,6 +77,7 @@ impl Council {
 
     fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
+        self.forget_removal();
         self.peers.clear_touches();
         if self.participation.checks_end && self.has_vote() {
             self.inquiry.ask_for_claim(now);
@@ -177,6 +180,7 @@ impl Council {
             is_seeking,
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
             knows_seeker: knows_seeker && self.has_vote(),
+            removal: self.removal_clock(),
         })
     }
 

@@ -33,7 +33,10 @@ impl Council {
     pub(super) fn note_own_leadership(&mut self, now: &Now) {
         let constants = &self.record.state.constants;
         match self.claim(now) {
-            Ok(_) => self.attendance.note_leader(now.mono, constants),
+            Ok(_) => {
+                self.attendance.note_leader(now.mono, constants);
+                self.settle_removal();
+            }
             Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
                 self.inquiry.note_waiting(now.mono);
             }

@@ -5,13 +5,16 @@ use super::relation::is_recovered;
 use super::{Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant};
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
-const PREFIX: u32 = 0xff00_0000;
+const PREFIX: u32 = 0xfe00_0000;
 
-/// The generation has the lowest bits of a mark. The recovery has those between the generation and the [`PREFIX`].
+/// A mark lacks this bit while it shows a removal of the claim.
+const CLEARED: u32 = 1 << 24;
+
+/// The generation has the lowest bits of a mark. The recovery has those between the generation and [`CLEARED`].
 const GENERATION_BITS: u32 = 13;
 
 /// The greatest number of a recovery.
-const RECOVERY_MAX: u32 = !PREFIX >> GENERATION_BITS;
+const RECOVERY_MAX: u32 = (CLEARED - 1) >> GENERATION_BITS;
 
 /// The mark of an unrelated council counts only if it is at most this many generations ahead of the clock.
 const AHEAD_MAX: u16 = 4;
@@ -44,9 +47,22 @@ impl ClaimMark {
         Some(Self { generation, recovery: (half >> GENERATION_BITS & RECOVERY_MAX) as u16 })
     }
 
+    /// Whether the `founder` of a claim shows that a member has written it after a removal, and that no elected node
+    /// has cleared this. Zeros instead of a mark show that, too.
+    #[must_use]
+    pub const fn shows_removal(founder: u64) -> bool {
+        founder != 0 && Self::in_claim(founder).is_some() && founder as u32 & CLEARED == 0
+    }
+
     /// The `founder` of a claim, with this mark as its lower half.
     #[must_use]
     pub const fn written_into(self, founder: u64) -> u64 {
+        self.written_after_removal(founder) | CLEARED as u64
+    }
+
+    /// The same, but the result [shows a removal](Self::shows_removal).
+    #[must_use]
+    pub const fn written_after_removal(self, founder: u64) -> u64 {
         let half = PREFIX | (self.recovery as u32) << GENERATION_BITS | self.generation as u32;
         cluster_of_claimant(founder) | half as u64
     }
@@ -192,38 +208,8 @@ impl Council {
         MarkOutcome::None
     }
 
-    /// Whether this node needs the founding claim, and its council is in an earlier generation than the clock. If the
-    /// claim is missing then, it may have been that of a lost council with greater fencing tokens.
-    #[must_use]
-    pub fn is_behind_clock(&self) -> bool {
-        self.end_check_since().is_some()
-            && self.record.term.generation() < self.least_term.generation()
-    }
-
-    /// An operator has removed the claim, and the council has had no leader since then.
-    pub(crate) fn note_removed_claim(&mut self) {
-        if self.is_behind_clock() && self.follows(Rule::RiseAfterRemoval) {
-            self.participation.removal_generation = self.least_term.generation();
-        }
-    }
-
-    /// Whether this node must not lead in its present generation, because the claim was removed.
-    pub(super) fn has_to_rise(&self) -> bool {
-        self.record.term.generation() < self.participation.removal_generation
-    }
-
-    /// Takes the generation of the removal if this elected node has to, and would otherwise lead. Until then, it may
-    /// hear of a recovered council that lives. It has to join that council, and must not become its successor.
-    pub(super) fn rise_after_removal(&mut self, now: &Now) {
-        let is_due = self.has_to_rise() && !self.awaits_news(now.mono) && !self.is_checking_end();
-        let first = Term::of_generation(self.participation.removal_generation);
-        if let Some(first) = first.filter(|_| is_due) {
-            self.start_election_from(now, first.with_number_at_least(self.least_term));
-        }
-    }
-
     /// Starts an election in the generation of `first`, and with a greater number than its own and that of `first`.
-    fn start_election_from(&mut self, now: &Now, first: Term) {
+    pub(super) fn start_election_from(&mut self, now: &Now, first: Term) {
         self.enter_term(now, first.with_number_at_least(self.record.term));
         self.start_election(now);
     }
@@ -250,8 +236,13 @@ mod tests {
         ] {
             let founder = mark.written_into(FOUNDER);
             assert_eq!(founder, 0x8123_4567 << 32 | half);
-            assert_eq!(ClaimMark::in_claim(founder), Some(mark));
-            assert_eq!(ClaimMark::in_claim(unmarked(founder)), None);
+            for (founder, shows_removal) in
+                [(founder, false), (mark.written_after_removal(FOUNDER), true)]
+            {
+                assert_eq!(ClaimMark::in_claim(founder), Some(mark));
+                assert_eq!(ClaimMark::shows_removal(founder), shows_removal);
+                assert_eq!(ClaimMark::in_claim(unmarked(founder)), None);
+            }
         }
         assert_eq!((ClaimMark::in_claim(FOUNDER), unmarked(FOUNDER)), (None, FOUNDER));
     }

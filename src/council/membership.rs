@@ -1,6 +1,6 @@
 //! Which council a node belongs to, and what it does when it learns of another one.
 
-use super::local::OpenInquiry;
+use super::local::{OpenInquiry, Removal};
 use super::recovery::OtherPromise;
 use super::{
     Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
@@ -198,6 +198,7 @@ impl Council {
         self.participation.has_removed_itself = false;
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;
+        self.removal = Removal::NONE;
         self.election.set_earliest(Instant::ZERO);
         self.update_peers();
         self.restart_election_timeout(now);

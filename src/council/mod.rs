@@ -33,6 +33,7 @@ mod lease;
 mod local;
 mod record;
 mod relation;
+mod removal;
 mod request;
 mod rules;
 
@@ -92,7 +93,7 @@ use crate::time::{Duration, Instant};
 use configuration::is_majority;
 use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
-    Participation, Peers, Replies, VoterChange,
+    Participation, Peers, Removal, Replies, VoterChange,
 };
 use recovery::OtherPromise;
 
@@ -177,6 +178,7 @@ pub struct Council {
     participation: Participation,
     attendance: Attendance,
     inquiry: OpenInquiry,
+    removal: Removal,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -210,6 +212,7 @@ impl Council {
         participation: Participation::FULL,
         attendance: Attendance::NONE,
         inquiry: OpenInquiry::NONE,
+        removal: Removal::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,
@@ -313,10 +316,12 @@ impl Council {
         match self.role {
             Role::Leader => self.handle_leader_timeout(now),
             _ if now.mono >= self.election.timeout_at() => self.start_pre_vote(now),
-            Role::PreCandidate | Role::Candidate if now.mono >= self.election.resend_at() => {
-                self.repeat_vote_requests(now);
-            }
             _ => {}
+        }
+        // A node whose disk still writes starts no new round, so its requests may be due, too.
+        let is_asking = matches!(self.role, Role::PreCandidate | Role::Candidate);
+        if is_asking && now.mono >= self.election.resend_at() {
+            self.repeat_vote_requests(now);
         }
     }
 

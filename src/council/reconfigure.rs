@@ -14,6 +14,10 @@ const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 /// While a voter leaves, a learner that has the state but seems too distant has this long for a faster answer.
 const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
+/// stay until the leader tries that learner again.
+const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
+
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
 /// another election before the present one has ended.
 pub(super) const ROUND_TRIPS_A_LEASE: u32 = 4;
@@ -22,8 +26,9 @@ impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.
     ///
     /// Each of the first two steps of rule 7 may take 5 leases, or 10 s if that is longer. While a voter leaves or the
-    /// leader stops, each may take 10 s. If a step takes more time, the leader gives the change up. But if the disks of
-    /// the old voters are that slow, the second step may take 2 minutes.
+    /// leader stops, the longer lease does not count. While a voter stops, the first step has at least 15 s. If a step
+    /// takes more time, the leader gives the change up. But if the disks of the old voters are that slow, the second
+    /// step may take 2 minutes.
     ///
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
@@ -49,13 +54,24 @@ impl Council {
         let until = if keeps_learner && self.is_change_urgent() {
             self.change.poll_timeout()
         } else {
-            now.mono + self.record.state.constants.change_timeout()
+            now.mono + self.record.state.constants.change_timeout().max(self.least_learning_time())
         };
         self.change = VoterChange::learning(target.clone(), until);
         self.update_peers();
         self.repeat_heartbeat(now);
         self.advance_change(now);
         Ok(())
+    }
+
+    /// Learners have this long if the change is urgent, and no less otherwise.
+    fn least_learning_time(&self) -> Duration {
+        let stops = |it: &Voter| self.peers.get(it.id).is_some_and(|peer| peer.gossip.is_stopping);
+        let is_at_stop = self.is_stopping() || self.record.state.configuration.voters().any(stops);
+        if is_at_stop && !self.is_any_voter_leaving() {
+            LEARNER_TIMEOUT_AT_STOP
+        } else {
+            Constants::SHORTEST_CHANGE_TIMEOUT
+        }
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -202,7 +218,12 @@ impl Council {
     pub(super) fn advance_change(&mut self, now: &Now) {
         if self.is_change_urgent() {
             // A node that leaves or stops gives up after a while, however long the lease is.
-            self.change.limit_step(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
+            let limit = if self.awaits_learners() {
+                self.least_learning_time()
+            } else {
+                Constants::SHORTEST_CHANGE_TIMEOUT
+            };
+            self.change.limit_step(now.mono + limit);
             let is_distant = |it: &Voter| self.has_newest(it.id) && !self.is_near(now, it.id);
             if self.awaits_learners() && self.learners().any(is_distant) {
                 self.change.limit_step(now.mono + DISTANT_LEARNER_TIMEOUT);

@@ -1,7 +1,7 @@
 //! Forced recovery: an operator makes one node the only voter, because most voters are lost for good.
 
 use super::local::{
-    FAILURE_TIME, NEWS_MS, NEWS_TIME, OwnVote, shortest_recovery, time_for_old_voters,
+    FAILURE_TIME, NEWS_MS, NEWS_TIME, OwnVote, Removal, shortest_recovery, time_for_old_voters,
     usual_promise,
 };
 use super::promise::NO_TRUE_TIME;
@@ -220,6 +220,8 @@ impl Council {
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
         self.inquiry.close();
+        // The claim goes on showing a removal until a leader has risen.
+        self.removal = Removal::NONE;
         self.election.own_vote = OwnVote::NONE;
         self.peers.clear_turns();
         let constants = self.record.state.constants;

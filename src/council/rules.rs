@@ -86,12 +86,18 @@ pub enum Rule {
     AwaitPredecessor,
     /// A voter that stops stays while the quorum needs it, and the leader can change that.
     StayForQuorum,
+    /// Voters that stop together do not count each other, and the leader replaces them if the quorum needs that.
+    ReplaceStoppingVoters,
+    /// When a voter stops, the other voters check their disks.
+    CheckDisksAtStop,
     /// A node forgets a council that the mark in the founding claim replaces.
     GiveWayToMark,
     /// A council takes a later generation than a mark that is gone.
     RiseAboveMark,
-    /// Voters that return to a removed claim take the generation of the present time.
+    /// Voters that return to a removed claim take a term of the present time.
     RiseAfterRemoval,
+    /// They also do so if only another member can read the claim.
+    ShareRemoval,
 }
 
 impl From<Rule> for u32 {

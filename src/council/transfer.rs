@@ -121,7 +121,7 @@ impl Council {
 
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
     /// newest version of the replicated state. This node prefers a voter that is alive, then one that is not about to
-    /// leave, and then one that can grant locks.
+    /// stop or to leave, and then one that can grant locks.
     fn choose_successor(&self, now: &Now, to: u64) -> Option<u64> {
         let is_ready = |id: u64| {
             id != self.settings.me.id && self.has_newest(id) && self.is_answering(now.mono, id)
@@ -129,9 +129,10 @@ impl Council {
         let voters = self.record.state.configuration.old_set().iter().map(|v| v.id);
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
-            self.peers
-                .get(*id)
-                .map(|peer| (peer.gossip.seems_dead, peer.is_leaving, peer.gossip.lacks_locks))
+            self.peers.get(*id).map(|peer| {
+                let Gossip { seems_dead, is_stopping, lacks_locks } = peer.gossip;
+                (seems_dead, is_stopping, peer.is_leaving, lacks_locks)
+            })
         })
     }
 

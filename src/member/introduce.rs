@@ -189,7 +189,7 @@ impl<const N: usize> Swim<N> {
         let row = self.row(slot);
         let other_life = row.life.is_some_and(|life| life != hello.details.life);
         let begun = self.now - Duration::from_secs(u64::from(hello.uptime_s));
-        row.is_live() && other_life && row.last_received.is_some_and(|at| at > begun)
+        row.is_live() && other_life && row.last_received.is_some_and(|at| at.instant() > begun)
     }
 
     /// Adds a verified sender, or updates its row. `None` if there is no room, or if an unknown sender is leaving.

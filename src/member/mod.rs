@@ -26,6 +26,7 @@
 //! - `transmit`: encodes datagrams
 //! - `notify`: events for the application
 
+mod conditions;
 mod heap;
 pub mod incarnation;
 mod introduce;

@@ -1,7 +1,7 @@
 //! Methods that read the membership, for the application and for the other parts of the core.
 
 use super::incarnation::State;
-use super::row::{Flags, Row, Slot};
+use super::row::{Arrival, Flags, Row, Slot};
 use super::swim::{Phase, Swim};
 use super::view::{Member, Stats, Status};
 use crate::address::Address;
@@ -39,7 +39,7 @@ impl<const N: usize> Swim<N> {
     /// from the node with that id.
     pub(crate) fn last_received(&self, address: Address) -> Option<Instant> {
         let row = self.row(self.find(&address)?);
-        row.last_received.filter(|_| row.life.is_some())
+        row.last_received.filter(|_| row.life.is_some()).map(Arrival::instant)
     }
 
     /// The node id of a member. `None` until this node has the details of the member's present incarnation: the member
@@ -117,6 +117,11 @@ impl<const N: usize> Swim<N> {
     #[must_use]
     pub fn reads_short_details(&self, address: Address) -> bool {
         self.is_known_to_lack(address, LONG_DETAILS_PROTOCOL)
+    }
+
+    /// Whether a member speaks only the protocol of the first release.
+    pub(crate) fn runs_first_release(&self, address: Address) -> bool {
+        self.is_known_to_lack(address, LOCKS_PROTOCOL)
     }
 
     /// Whether the highest protocol of a member is known, and lower than `protocol`.

@@ -2,7 +2,7 @@
 
 use super::incarnation::State;
 use super::introduce::Sender;
-use super::row::{Flags, Slot};
+use super::row::{Arrival, Flags, Slot};
 use super::sealing::{self, Receiver};
 use super::state::introductions::Reply;
 use super::swim::Swim;
@@ -276,6 +276,7 @@ impl<const N: usize> Swim<N> {
         self.table.pin(Some(slot));
         self.record_session(slot, sender);
         self.receive_header(slot, header);
+        self.receive_condition(slot, datagram.condition);
         if !datagram.has(kind::CHALLENGE) {
             self.note_datagram(slot);
         }
@@ -378,7 +379,7 @@ impl<const N: usize> Swim<N> {
         let incarnation = header.incarnation;
         self.note_epoch(incarnation.epoch);
         let row = self.row_mut(slot);
-        row.last_received = Some(now);
+        row.last_received = Some(Arrival::at(now));
         if row.holds(incarnation, state) {
             return;
         }

@@ -1,13 +1,13 @@
 //! One row of the member table.
 
-use core::num::NonZeroU16;
+use core::num::{NonZeroU16, NonZeroU64};
 
 use super::incarnation::{Incarnation, State};
 use crate::address::Address;
 use crate::limits::CONFIRMATIONS;
 use crate::seal::Session;
 use crate::time::Instant;
-use crate::wire::Token;
+use crate::wire::{Condition, Token};
 
 /// The place of a row in the table. When the row is removed, another one may get this place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +28,20 @@ impl Slot {
 
     pub(crate) const fn index(self) -> usize {
         self.0.get() as usize - 1
+    }
+}
+
+/// When a datagram has arrived. An `Option` of it has 8 bytes, and not 16 like that of an [`Instant`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrival(NonZeroU64);
+
+impl Arrival {
+    pub(crate) const fn at(now: Instant) -> Self {
+        Self(NonZeroU64::MIN.saturating_add(now.as_micros()))
+    }
+
+    pub(crate) const fn instant(self) -> Instant {
+        Instant::from_micros(self.0.get() - 1)
     }
 }
 
@@ -142,13 +156,15 @@ pub(crate) struct Row {
     pub(crate) address: Address,
     pub(crate) state: State,
     pub(crate) flags: Flags,
+    /// What the last datagram of the member has said.
+    pub(crate) condition: Condition,
     pub(crate) incarnation: Incarnation,
     /// The last change of state. For a suspect, the start of its time to refute.
     pub(crate) since: Instant,
     /// When this node checks whether a suspicion is over, or whether it can remove the row of a dead member.
     pub(crate) deadline: Instant,
     /// When the last datagram of the member arrived. `None` if it was a challenge, or if there was none.
-    pub(crate) last_received: Option<Instant>,
+    pub(crate) last_received: Option<Arrival>,
     /// Before this instant, this node starts no reconciliation with the member, even if their digests differ.
     pub(crate) pull_after: Instant,
     /// How many successive reconciliations have changed nothing.
@@ -206,6 +222,7 @@ impl Row {
         address: Address::NONE,
         state: State::Alive,
         flags: Flags(0),
+        condition: Condition::NONE,
         incarnation: Incarnation::ZERO,
         since: Instant::ZERO,
         deadline: Instant::ZERO,

@@ -127,7 +127,7 @@ impl<const N: usize> Swim<N> {
             incarnation: own.incarnation,
             digest: self.table.digest(),
         };
-        out.start(to, &header);
+        out.start(to, &header, own.condition);
     }
 
     /// Whether a datagram to this member should ask for the member's details. Use this only for datagrams that a timer

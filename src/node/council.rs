@@ -307,7 +307,7 @@ impl<const N: usize> Node<N> {
     pub fn leave(&mut self, now: Instant) {
         if matches!(
             self.tasks.shutdown,
-            Shutdown::None | Shutdown::Checking(_) | Shutdown::Stopping(_)
+            Shutdown::None | Shutdown::Checking(..) | Shutdown::Stopping(_)
         ) {
             self.protocols.council.request_replacement();
             self.start_shutdown(now, Shutdown::leaving(now));
@@ -315,8 +315,9 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
-    /// Transfers the leadership before a restart: this node stays a member and a voter. [`may_stop`](Self::may_stop)
-    /// says when the process may exit.
+    /// Transfers the leadership before a restart. This node stays a member. It also stays a voter, unless the other
+    /// voters are no quorum without it, and a member that [keeps its record](Self::set_keeps_record) can take its
+    /// place. [`may_stop`](Self::may_stop) says when the process may exit.
     pub fn stop(&mut self, now: Instant) {
         if self.tasks.shutdown == Shutdown::None {
             self.protocols.council.note_stop();
@@ -326,6 +327,10 @@ impl<const N: usize> Node<N> {
 
     fn start_shutdown(&mut self, now: Instant, shutdown: Shutdown) {
         self.tasks.shutdown = shutdown;
+        self.update_condition();
+        if self.protocols.council.has_vote() || !matches!(shutdown, Shutdown::Leaving(_)) {
+            self.tell_voters_of_shutdown(now);
+        }
         self.run_tasks(now);
     }
 
@@ -333,9 +338,9 @@ impl<const N: usize> Node<N> {
     /// node can take over, or after 5 s. A leader that has not committed its newest replicated state, or can still
     /// transfer its leadership, waits for up to 30 s, or for a lease and 25 s if that is longer.
     ///
-    /// Before all that, a voter asks the other voters, for up to 2 s. If they are no quorum without it, and other
-    /// members can take the places of the missing ones, it waits for that change: as long as a leader, and up to 150 s
-    /// while there is progress.
+    /// Before all that, a voter asks the other voters, for up to 2 s. If those that stay, and have working
+    /// disks, are no quorum, and other members can replace enough voters, it waits for that change: as long as a
+    /// leader, and up to 150 s while there is progress.
     #[must_use]
     pub fn may_stop(&self) -> bool {
         self.tasks.shutdown == Shutdown::Done

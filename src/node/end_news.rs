@@ -78,17 +78,17 @@ impl EndNews {
         self.behind = leader.into_iter().collect();
     }
 
-    /// This node forgets its `own` council, and tells these voters at once. `claimed` is the term in the claim.
+    /// This node forgets its `own` council, and tells these nodes at once. `claimed` is the term in the claim.
     pub(super) fn begin(
         &mut self,
         now: Instant,
         own: EndedCouncil,
         claimed: Term,
-        voters: impl Iterator<Item = Address>,
+        nodes: impl Iterator<Item = Address>,
     ) {
         self.ended = EndedCouncil { term: claimed, ..own };
         (self.last_term, self.until) = (own.term, now + TELLING_TIME);
-        voters.for_each(|voter| self.tell(voter));
+        nodes.for_each(|node| self.tell(node));
     }
 
     pub(super) fn note_leases(&mut self, until: Instant) {

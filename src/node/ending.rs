@@ -249,7 +249,11 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
+        // The founder may have joined this council, and may be about to give it the claim.
+        let members = || self.protocols.swim.members(0).map(|(_, member)| member);
+        let holder = members().find(|it| founder != NOBODY && it.id == founder && !it.own);
+        let receivers = voters.chain(holder.map(|it| it.address));
+        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, receivers);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);
@@ -286,6 +290,16 @@ impl<const N: usize> Node<N> {
         false
     }
 
+    /// Call this when the founding claim names this node, but the node has joined another council, which has had no
+    /// leader for a while. Its voters cannot lead beside this claim, and may have forgotten their council because of
+    /// it. So this node forgets that council, too, and can [found](Self::found_by_claim) the next one.
+    pub fn give_up_council_for_own_claim(&mut self, now: Instant) {
+        let council = &self.protocols.council;
+        if council.claimant().is_some() && !council.has_claimant(council.me().id) {
+            self.note_ended_council(now, council.as_inferred_end(), council.me().id);
+        }
+    }
+
     /// Call this for each founding claim that names a `founder`. If it has a [mark](ClaimMark), a council that this
     /// node founds or recovers later does not begin in an earlier generation.
     pub fn note_mark(&mut self, founder: u64) {
@@ -296,8 +310,16 @@ impl<const N: usize> Node<N> {
     ///
     /// If the [mark](ClaimMark) says that a forced recovery has replaced the council, the node may forget it. The
     /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
+    /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
+        if ClaimMark::shows_removal(founder) {
+            let council = &mut self.protocols.council;
+            if council.note_removed_claim(now) || !council.may_clear_removal() {
+                self.removal_news.begin(now);
+            }
+            self.follow_council(now);
+        }
         let announced = self.announcement().id.term.generation();
         let Self { protocols, announcements, .. } = self;
         let clocks = protocols.clocks(now);
@@ -313,11 +335,18 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Call this when the founding claim names the founder of this node's council, but has zeros instead of a
-    /// [mark](ClaimMark). Somebody has removed it then. If the council [is behind the
-    /// clock](crate::council::Council::is_behind_clock), this node leads only in the generation of the present time.
-    pub fn note_removed_claim(&mut self) {
-        self.protocols.council.note_removed_claim();
+    /// Whether the first release has founded this node's council, and the `founder` in the founding claim is one of its
+    /// voters. Nothing else shows that such a claim belongs to the council.
+    #[must_use]
+    pub fn has_first_release_founder(&self, now: Instant, founder: u64) -> bool {
+        let council = &self.protocols.council;
+        // Without a leader, a new founder may have the address of a lost voter that the announcement names.
+        let is_announced = || {
+            self.leader(now, None).leader.is_some()
+                && self.voters(now).iter().any(|voter| voter.id == founder && voter.is_live)
+        };
+        council.is_of_first_release()
+            && (council.record().state.configuration.contains(founder) || is_announced())
     }
 
     /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes

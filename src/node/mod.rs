@@ -10,17 +10,21 @@
 //! - [`requests`]: requests to the leader
 //! - `parts`: what a driver can add to a node: `locks` and `messages`
 //! - `tasks`: periodic work for the council, in `founding`, `seed_wait`, `voters` and `shutdown`
+//! - `quorum_check`, `condition`: how voters that stop keep the quorum
 //! - `moved_voters`: voters that have other addresses than before
 //! - `ending`, `end_news`: how the last node ends the council, and how voters that return learn of that
+//! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
 //! - `leadership`: the leader and the voters, as this node sees them
 //! - `recovery`: what to do when too few voters remain
 //! - `reports`, `id_conflicts`: events about the council
 //!
-//! The other methods of [`Node`] are in `membership`, `council`, `ending`, `inquiry`, `keys`, `locks` and `messages`.
+//! The other methods of [`Node`] are in `membership`, `council`, `condition`, `ending`, `inquiry`, `keys`, `locks` and
+//! `messages`.
 
 mod announcements;
 mod clock;
+mod condition;
 mod council;
 mod deprecated;
 mod end_news;
@@ -38,6 +42,7 @@ mod parts;
 mod protocols;
 mod quorum_check;
 mod recovery;
+mod removal_news;
 mod reports;
 pub mod requests;
 mod seed_wait;
@@ -52,7 +57,7 @@ use crate::address::Address;
 use crate::config::{Config, ConfigError};
 pub use crate::council::Announcement;
 use crate::council::{
-    Answered, Answers, Body, Eligible, Now, Record, Refused, Role, SentRequest, Term,
+    Answered, Answers, Body, Eligible, Inquiry, Now, Record, Refused, Role, SentRequest, Term,
 };
 use crate::event::Event;
 use crate::id::NodeId;
@@ -76,6 +81,7 @@ pub use messages::WithMessages;
 pub use parts::WithParts;
 use protocols::Protocols;
 pub use recovery::{RecoverError, RecoveryObstacle, VoterCounts};
+use removal_news::RemovalNews;
 use reports::Reports;
 use requests::Requests;
 use tasks::Tasks;
@@ -105,6 +111,7 @@ pub struct Node<const N: usize> {
     announcements: Announcements,
     inquiry_rounds: InquiryRounds,
     end_news: EndNews,
+    removal_news: RemovalNews,
     requests: Requests,
     answers: Answers,
     tasks: Tasks,
@@ -133,6 +140,7 @@ impl<const N: usize> Node<N> {
         announcements: Announcements::NONE,
         inquiry_rounds: InquiryRounds::NONE,
         end_news: EndNews::NONE,
+        removal_news: RemovalNews::NONE,
         requests: Requests::NONE,
         answers: Answers::NONE,
         tasks: Tasks::EMPTY,
@@ -169,6 +177,7 @@ impl<const N: usize> Node<N> {
         }
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.inquiry_rounds = InquiryRounds::NONE;
+        self.removal_news = RemovalNews::NONE;
         self.end_news = EndNews::after_start(&self.protocols.council);
         self.first_term = self.protocols.council.record().state.id.term;
         self.requests = Requests::NONE;
@@ -249,6 +258,7 @@ impl<const N: usize> Node<N> {
         buffer: &mut [u8; MTU_BYTES],
     ) -> Option<Transmit> {
         self.now = now;
+        self.update_condition();
         let mut out = self.protocols.swim.start_transmit(buffer);
         if self.encode_for_council(now, &mut out) {
             return Some(self.protocols.swim.close(out));
@@ -279,6 +289,7 @@ impl<const N: usize> Node<N> {
         let parts = self.tasks.poll_timeout().min(self.requests.poll_timeout());
         let parts = parts.min(self.announcements.poll_timeout()).min(self.lease_check_at);
         let parts = parts.min(self.inquiry_rounds.poll_timeout(&self.protocols));
+        let parts = parts.min(self.removal_news.poll_timeout());
         Some(membership.min(council).min(parts))
     }
 
@@ -372,6 +383,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         let received = self.protocols.swim.receive_datagram(now, from, received)?;
         self.handle_introduction(now);
+        self.handle_stop(now);
         let Some(received) = received else { return Ok(None) };
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {
@@ -423,16 +435,28 @@ impl<const N: usize> Node<N> {
                 self.handle_answer(now, from, token, answer);
                 true
             }
-            kind::INQUIRY => section.inquiry().is_some_and(|told| {
-                self.end_news.note_voter(now, from, told.cluster);
-                self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, &told)
-            }),
+            kind::INQUIRY => {
+                section.inquiry().is_some_and(|told| self.handle_inquiry(now, from, &told))
+            }
             kind::ENDED => section
                 .ended()
                 .map(|(ended, leases_ms)| self.handle_ended(now, ended, leases_ms))
                 .is_some(),
             _ => self.handle_message(now, from, section),
         }
+    }
+
+    /// Returns `false` if the section is refused.
+    fn handle_inquiry(&mut self, now: Instant, from: Address, told: &Inquiry) -> bool {
+        self.end_news.note_voter(now, from, told.cluster);
+        let is_accepted = self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, told);
+        if let Some(term) = told.removal.filter(|_| is_accepted) {
+            self.protocols.update_least_term(now);
+            if self.protocols.council.handle_removal(now, told.from, term) {
+                self.removal_news.begin(now);
+            }
+        }
+        is_accepted
     }
 
     fn handle_announcement(&mut self, now: Instant, from: Address, announcement: Announcement) {
@@ -456,7 +480,8 @@ impl<const N: usize> Node<N> {
         let council = &self.protocols.council;
         let is_heartbeat =
             matches!(message.body, Body::Append(_)) && message.to.id == council.me().id;
-        if is_heartbeat && !council.has_vote() && self.protocols.swim.status().leaving {
+        let is_exiting = || self.may_stop() || self.protocols.swim.status().leaving;
+        if is_heartbeat && !council.has_vote() && is_exiting() {
             // The process is about to exit, and waits for no successor any more. So it must not get a vote now.
             return true;
         }
@@ -550,6 +575,11 @@ impl<const N: usize> Node<N> {
     fn run_tasks(&mut self, now: Instant) {
         let Self { protocols, announcements, id_conflicts, tasks, .. } = self;
         tasks.handle_timeout(protocols, announcements, id_conflicts, now);
+        if tasks.shutdown.take_wish_to_lead() {
+            let to = protocols.council.me().id;
+            // If this request fails, the next round of the check makes another one.
+            let _ = self.ask(now, requests::LeaderRequest::Transfer { to });
+        }
     }
 
     /// Encodes the next datagram for the council; returns `false` if there is none.
@@ -566,6 +596,7 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
+            || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

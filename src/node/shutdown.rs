@@ -50,8 +50,6 @@ pub(super) struct Progress {
     writing_since: Option<Instant>,
     /// How long the last write has taken.
     write_time: Duration,
-    /// Whether a node that stops still waits for these steps.
-    quorum_check: QuorumCheck,
 }
 
 impl Progress {
@@ -60,7 +58,6 @@ impl Progress {
         stepped_at: Instant::ZERO,
         writing_since: None,
         write_time: Duration::ZERO,
-        quorum_check: QuorumCheck::NONE,
     };
 
     fn observe(&mut self, council: &Council, now: Instant) {
@@ -84,13 +81,15 @@ impl Progress {
 
 /// How far this node has got with its shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+// Otherwise, the compiler may store the variant in a `bool`, and `Node::EMPTY` would have a byte that is not zero.
+#[repr(u8)]
 pub(super) enum Shutdown {
     /// The node is not shutting down, or only has to tell the members that it leaves.
     None,
     /// The node leaves for good. [`TIMEOUT`] ends at this instant.
     Leaving(Instant),
     /// The node is about to stop, and stays while the quorum needs it. [`TIMEOUT`] ends at this instant.
-    Checking(Instant),
+    Checking(Instant, QuorumCheck),
     /// The node stops for a while, and stays a voter. [`TIMEOUT`] begins again, and ends at this instant.
     Stopping(Instant),
     /// The process may exit.
@@ -103,7 +102,12 @@ impl Shutdown {
     }
 
     pub(super) fn stopping(now: Instant) -> Self {
-        Self::Checking(now + TIMEOUT)
+        Self::Checking(now + TIMEOUT, QuorumCheck::NEW)
+    }
+
+    /// See [`QuorumCheck::take_wish_to_lead`].
+    pub(super) fn take_wish_to_lead(&mut self) -> bool {
+        if let Self::Checking(_, check) = self { check.take_wish_to_lead() } else { false }
     }
 
     /// Goes on with the shutdown; returns whether this node still has to wait.
@@ -119,7 +123,7 @@ impl Shutdown {
         let (until, is_leaving) = match *self {
             Self::None | Self::Done => return false,
             Self::Leaving(until) => (until, true),
-            Self::Checking(until) | Self::Stopping(until) => (until, false),
+            Self::Checking(until, _) | Self::Stopping(until) => (until, false),
         };
         let council = &protocols.council;
         progress.observe(council, now);
@@ -128,9 +132,9 @@ impl Shutdown {
         let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
-        if matches!(self, Self::Checking(_)) {
+        if let Self::Checking(_, check) = self {
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
-            if now < while_needed && progress.quorum_check.run(protocols, now) {
+            if now < while_needed && check.run(protocols, id_conflicts, now) {
                 return true;
             }
             *self = Self::Stopping(now + TIMEOUT);
@@ -291,7 +295,11 @@ impl<const N: usize> Departure<'_, N> {
             let may_answer_soon = match member.state {
                 // The id of a new member may still be unknown. A successor that has just returned has not answered for
                 // a while, and needs this node until it has the last version.
-                State::Alive => member.id == NOBODY || protocols.council.may_still_have_vote(),
+                State::Alive if member.id == NOBODY || protocols.council.may_still_have_vote() => {
+                    true
+                }
+                // A member that stops is expected to return.
+                State::Alive => is_leaving && other.is_stopping,
                 State::Suspect => true,
                 State::Failed | State::Left => is_leaving && self.may_return(&member, since),
             };

@@ -111,6 +111,8 @@ struct Cluster {
     travelling: List<(Instant, Address, Address, List<u8>)>,
     /// The hosts whose nodes speak only the protocol of the first release.
     first_release: List<u8>,
+    /// The hosts whose nodes do not say that they keep their records.
+    diskless: List<u8>,
     /// The id of each node that starts without a record. With `Some(0)`, each node draws a random id. With `None`, its
     /// id is made from `nodes_started`.
     id: Option<u64>,
@@ -130,6 +132,7 @@ impl Cluster {
             distant: List::new(),
             travelling: List::new(),
             first_release: List::new(),
+            diskless: List::new(),
             id: None,
         }
     }
@@ -151,6 +154,7 @@ impl Cluster {
         }
         node.init(&config, [self.nodes_started as u8; 32], self.nodes_started, self.now).unwrap();
         node.protocols.council.set_rules(mutation::rules());
+        node.set_keeps_record(!self.diskless.contains(&host));
         if let Some(first) = self.hosts.first() {
             node.join(self.now, first.address).unwrap();
         }

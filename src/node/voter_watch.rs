@@ -7,9 +7,10 @@
 
 use heapless::Vec;
 
-use crate::council::{Council, Now, Record, Term, Version};
+use crate::council::{Council, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
+use crate::wire::Condition;
 
 /// A voter whose answers are late for this long is useless. So is a voter that lacks the newest version, and stores
 /// nothing for this long: its disk would delay the next election by minutes, or prevent it.
@@ -17,6 +18,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
 pub(super) const DISK_STALL: Duration = Duration::from_secs(5);
+
+/// While a voter stops, the leader waits this long for a disk. That voter waits longer, and disks that stall for 10 s
+/// are ordinary.
+const DISK_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
 /// The timeout is at least this many heartbeat intervals long. If a new version is lost on its way to a voter, the
 /// leader sends it again only with the next heartbeat.
@@ -35,7 +40,7 @@ struct Seen {
     id: u64,
     /// The version that the voter has stored.
     version: Version,
-    /// When the voter last had the newest version, or last stored an older one.
+    /// When the voter last had the newest version and nothing to write, or last stored another version.
     stored_at: Instant,
     /// When the leader last found that the voter acknowledges heartbeats soon enough to extend the lease again and
     /// again.
@@ -52,7 +57,7 @@ pub(super) struct VoterWatch {
     /// call of `note_check` also begins one.
     checked_at: Instant,
     timeout: Duration,
-    /// `timeout`, or [`DISK_STALL`] while a voter leaves.
+    /// `timeout`, or less while a voter leaves or stops.
     disk_timeout: Duration,
     /// When `take_second_chance` last returned `true` in this term.
     second_chance_at: Option<Instant>,
@@ -80,7 +85,12 @@ impl VoterWatch {
     };
 
     /// Notes which version each voter has stored, and whether the voter answers in time.
-    pub(super) fn observe(&mut self, council: &Council, clocks: &Now) {
+    pub(super) fn observe(
+        &mut self,
+        council: &Council,
+        clocks: &Now,
+        condition: &dyn Fn(&Voter) -> Condition,
+    ) {
         let now = clocks.mono;
         let Record { term, state, .. } = council.record();
         if *term != self.term {
@@ -90,8 +100,15 @@ impl VoterWatch {
         if state.id != self.newest {
             (self.newest, self.checked_at) = (state.id, now);
         }
-        self.timeout = TIMEOUT.max(state.constants.heartbeat().times(HEARTBEATS));
-        self.disk_timeout = if council.is_any_voter_leaving() { DISK_STALL } else { self.timeout };
+        let heartbeats = state.constants.heartbeat().times(HEARTBEATS);
+        self.timeout = TIMEOUT.max(heartbeats);
+        self.disk_timeout = if council.is_any_voter_leaving() {
+            DISK_STALL
+        } else if state.configuration.voters().any(|voter| condition(voter).is_stopping()) {
+            DISK_TIMEOUT_AT_STOP.max(heartbeats)
+        } else {
+            self.timeout
+        };
         let accepted = |id| {
             let peer = council.peers().find(|peer| peer.voter.id == id);
             // This node's own disk has the newest version when nothing is left to write.
@@ -102,7 +119,8 @@ impl VoterWatch {
         for voter in state.configuration.voters() {
             let (id, version) = (voter.id, accepted(voter.id));
             let known = before.iter().find(|known| known.id == id);
-            let stands_still = |known: &&Seen| version != state.id && version == known.version;
+            let is_behind = version != state.id || condition(voter).is_writing();
+            let stands_still = |known: &&Seen| is_behind && version == known.version;
             let stored_at = known.filter(stands_still).map_or(now, |known| known.stored_at);
             let in_time_at = known
                 .filter(|_| council.answers_late(clocks, id))

@@ -7,8 +7,8 @@ use super::protocols::{Protocols, is_live};
 use super::voter_watch::VoterWatch;
 use crate::config::tag;
 use crate::council::{
-    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
-    voter_target,
+    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Rule, ShowMembers, Voter, Voters,
+    choose_voters, voter_target,
 };
 use crate::limits::COUNCIL_PEERS;
 use crate::member::{Member, State};
@@ -38,6 +38,49 @@ pub(super) fn possible_voter<const N: usize>(
     (member, since): (Member<'_>, Instant),
 ) -> PossibleVoter {
     let council = &protocols.council;
+    let mut possible = describe_member(protocols, id_conflicts, watch, now, (member, since));
+    // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
+    // to wait until the leader forgets that failure. A member that is not alive may still return.
+    let may_be_back = member.state != State::Alive
+        || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
+    let is_passed_over = !council.record().state.configuration.contains(member.id)
+        && !may_be_back
+        && council.has_failed_to_join(now, member.id);
+    possible.is_suitable &= !(member.own && is_leaving || is_passed_over);
+    possible
+}
+
+/// Like [`possible_voter`], while the quorum needs voters that stop. These have no time to wait until the leader has
+/// forgotten a failed learner, or has waited for one failed disk after another. So the leader only tries such members
+/// last, and in another order after each failure.
+pub(super) fn possible_voter_at_stop<const N: usize>(
+    protocols: &Protocols<N>,
+    id_conflicts: &IdConflicts,
+    watch: &VoterWatch,
+    now: Instant,
+    (member, since): (Member<'_>, Instant),
+) -> PossibleVoter {
+    let council = &protocols.council;
+    let turn = if protocols.swim.condition(member.address).is_writing() {
+        0
+    } else if council.has_failed_to_join(now, member.id) {
+        let seed = member.id ^ council.last_failed_learner_at().as_micros();
+        1 + u64::from(crc_32c(&seed.to_le_bytes()))
+    } else {
+        u64::MAX
+    };
+    PossibleVoter { turn, ..describe_member(protocols, id_conflicts, watch, now, (member, since)) }
+}
+
+/// Describes a member, whether or not it has lately failed to become a voter.
+fn describe_member<const N: usize>(
+    protocols: &Protocols<N>,
+    id_conflicts: &IdConflicts,
+    watch: &VoterWatch,
+    now: Instant,
+    (member, since): (Member<'_>, Instant),
+) -> PossibleVoter {
+    let council = &protocols.council;
     let voter = Voter { id: member.id, address: member.address };
     let is_alive = member.state == State::Alive;
     let peer = council.peers().find(|peer| peer.voter == voter);
@@ -50,21 +93,17 @@ pub(super) fn possible_voter<const N: usize>(
     } else {
         (is_alive || is_present(protocols, now, &voter)) && voter.id != NOBODY
     };
-    // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
-    // to wait until the leader forgets that failure. A member that is not alive may still return.
-    let may_be_back =
-        !is_alive || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
-    let is_unfit = member.own && is_leaving
-        || member.state == State::Left
+    let is_stopping = protocols.swim.condition(member.address).is_stopping();
+    let is_unfit = member.state == State::Left
         || id_conflicts.contains(voter.id)
-        || !votes && !may_be_back && council.has_failed_to_join(now, voter.id)
         || peer.is_some_and(|peer| peer.resigns);
     PossibleVoter {
         voter,
         stable: if is_alive { now.since(since) } else { Duration::ZERO },
         zone: tag(member.tags, "zone").map_or(0, |zone| crc_32c(zone.as_bytes()).max(1)),
         is_suitable: !is_unfit && !must_not_vote(&member),
-        answers: answers && !watch.is_useless(now, voter.id),
+        answers: answers && (votes || !is_stopping) && !watch.is_useless(now, voter.id),
+        is_stopping,
         has_locks: !protocols.swim.lacks_locks(member.address),
         turn: council.learner_turn(now, voter.id),
     }
@@ -80,7 +119,7 @@ fn is_present<const N: usize>(protocols: &Protocols<N>, now: Instant, voter: &Vo
         && swim.member(voter.address).is_some_and(|member| member.state != State::Left)
 }
 
-pub(super) fn must_not_vote(member: &Member<'_>) -> bool {
+fn must_not_vote(member: &Member<'_>) -> bool {
     tag(member.tags, "voter") == Some("never")
 }
 
@@ -131,15 +170,25 @@ pub(super) fn update_voters<const N: usize>(
     let clocks = protocols.clocks(now);
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
-    let is_there = |it: &Voter| is_live(&protocols.swim, it) || is_present(protocols, now, it);
+    // If a voter leaves, its change goes on: a successor that only stops is better than none.
+    let is_stopping_learner = |it: &Voter| {
+        let council = &protocols.council;
+        protocols.swim.condition(it.address).is_stopping()
+            && !council.record().state.configuration.old_set().contains(it)
+            && !council.is_any_voter_leaving()
+    };
+    let is_there = |it: &Voter| {
+        (is_live(&protocols.swim, it) || is_present(protocols, now, it)) && !is_stopping_learner(it)
+    };
     let peers = protocols.council.peers().map(|peer| peer.voter);
     let gone: Vec<u64, COUNCIL_PEERS> = peers.filter(|it| !is_there(it)).map(|it| it.id).collect();
     let Protocols { council, swim, .. } = protocols;
     council.note_gossip(|voter| Gossip {
         seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
+        is_stopping: swim.condition(voter.address).is_stopping(),
         lacks_locks: swim.lacks_locks(voter.address),
     });
-    watch.observe(council, &clocks);
+    watch.observe(council, &clocks, &|voter| swim.condition(voter.address));
     council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
@@ -154,7 +203,7 @@ pub(super) fn update_voters<const N: usize>(
     let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
     let has_slow_learners = council.has_slow_learners(now, leaving_since);
-    let review = Review {
+    let mut review = Review {
         protocols,
         id_conflicts,
         watch,
@@ -163,8 +212,11 @@ pub(super) fn update_voters<const N: usize>(
         gives_up_vote,
         is_urgent,
         has_slow_learners,
+        is_at_stop: false,
+        stopping_voter: None,
         now,
     };
+    review.plan_for_stops();
     let Some(step) = review.next_step() else { return };
     let council = &mut protocols.council;
     // If the council refuses the step, the next call tries again.
@@ -213,10 +265,47 @@ struct Review<'a, const N: usize> {
     is_urgent: bool,
     /// A learner has taken too long since a voter began to give up its vote.
     has_slow_learners: bool,
+    /// Voters stop, and the others are no majority.
+    is_at_stop: bool,
+    /// The id of a voter that stops, and that the leader replaces like a silent one.
+    stopping_voter: Option<u64>,
     now: Instant,
 }
 
 impl<const N: usize> Review<'_, N> {
+    /// Voters that stop may never return. If the others are no majority, the leader replaces them one by one, but only
+    /// by members that keep their records: these may be the next to stop. The number of voters stays the same.
+    fn plan_for_stops(&mut self) {
+        let Protocols { council, swim, .. } = self.protocols;
+        let stops = |voter: &&Voter| swim.condition(voter.address).is_stopping();
+        let majority = self.voters().len() / 2 + 1;
+        let staying = self.voters().iter().filter(|it| !stops(it) && self.is_well(it)).count();
+        if staying >= majority
+            || !self.voters().iter().any(|it| stops(&it))
+            || !council.follows(Rule::ReplaceStoppingVoters)
+        {
+            return;
+        }
+        // While a voter leaves, the leader has its own ways with failed learners.
+        (self.eligible, self.is_at_stop) = (&Eligible::AT_ONCE, !self.is_urgent);
+        let members = swim.members_with_last_change().map(|row| self.describe(row));
+        let spares = members.filter(|c| c.is_suitable && c.answers && self.is_durable_spare(c));
+        // Silent voters, and those that leave, are replaced first.
+        if staying + spares.count() >= majority && self.voters().iter().all(|it| self.is_well(it)) {
+            // A voter that has already stopped goes first, because the others have to store the change.
+            let timeout = council.record().state.constants.election_timeout();
+            let rank =
+                |it: &&Voter| (it.id == self.me(), council.has_answered(self.now, it.id, timeout));
+            self.stopping_voter =
+                self.voters().iter().filter(stops).min_by_key(rank).map(|it| it.id);
+        }
+    }
+
+    fn is_durable_spare(&self, member: &PossibleVoter) -> bool {
+        !self.voters().contains(&member.voter)
+            && self.protocols.swim.condition(member.voter.address).keeps_record()
+    }
+
     fn next_step(&self) -> Option<Step> {
         let are_well = self.voters().iter().all(|voter| self.is_well(voter));
         if are_well && self.watch.is_check_due(self.now) {
@@ -324,6 +413,7 @@ impl<const N: usize> Review<'_, N> {
             // The machine of a leader that leaves or stops may be switched off at any time. So the council must not
             // depend on this node alone if another member stays.
             Some(alone) if is_going && alone.len() == 1 => successors(1).or(Some(alone)),
+            None if self.stopping_voter == Some(me) => successors(1),
             chosen => chosen,
         }
     }
@@ -347,7 +437,17 @@ impl<const N: usize> Review<'_, N> {
 
     fn describe(&self, row: (Member<'_>, Instant)) -> PossibleVoter {
         let Self { protocols, id_conflicts, watch, is_leaving, now, .. } = *self;
-        possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
+        let mut member = if self.is_at_stop {
+            possible_voter_at_stop(protocols, id_conflicts, watch, now, row)
+        } else {
+            possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
+        };
+        if let Some(id) = self.stopping_voter {
+            member.answers &= member.voter.id != id;
+            member.is_suitable &=
+                self.voters().contains(&member.voter) || self.is_durable_spare(&member);
+        }
+        member
     }
 
     fn voters(&self) -> &Voters {
@@ -379,7 +479,9 @@ fn choose_successors(
             }
         });
     };
-    let rank = |c: &PossibleVoter| (current.contains(&c.voter), c.has_locks, c.stable);
+    let rank = |c: &PossibleVoter| {
+        (!c.is_stopping, current.contains(&c.voter), c.turn, c.has_locks, c.stable)
+    };
     let mut best: Option<PossibleVoter> = None;
     others(&mut |c| {
         if best.is_none_or(|best| rank(c) > rank(&best)) {

@@ -6,7 +6,7 @@
 use heapless::String;
 
 use super::codec::{Builder, Flaw, Reader};
-use super::header::{self, ClusterCrc, Header};
+use super::header::{self, ClusterCrc, Condition, Header};
 use super::kind::{
     APPEND_ACK, CHALLENGE, HELLO, LOCK_REQUEST, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
 };
@@ -201,10 +201,10 @@ impl<'a> Outgoing<'a> {
     }
 
     /// Starts the datagram anew: removes all content, and writes this header.
-    pub(crate) fn start(&mut self, to: &Address, header: &Header) {
+    pub(crate) fn start(&mut self, to: &Address, header: &Header, condition: Condition) {
         self.to = *to;
         self.builder.clear();
-        header.encode(&mut self.builder);
+        header.encode_with(condition, &mut self.builder);
     }
 }
 
@@ -223,6 +223,7 @@ pub struct Transmit {
 pub struct Datagram<'a> {
     /// The description of the sender.
     pub header: Header,
+    pub(crate) condition: Condition,
     sections: Sections<'a>,
     /// The types of its sections, as bits; only types below 64.
     kinds: u64,
@@ -232,6 +233,7 @@ impl<'a> Datagram<'a> {
     /// Decodes a datagram of any cluster. The checksum, which includes the cluster name, is not checked here.
     pub(super) fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes.get(header::FRONT_BYTES..).unwrap_or_default());
+        let condition = Condition::in_flags(reader.peek().unwrap_or(0));
         let header = Header::read(&mut reader);
         let sections = Sections::new(reader);
         // A datagram has at most one section of each type below 64. This limits the work that a datagram can cause.
@@ -247,7 +249,7 @@ impl<'a> Datagram<'a> {
             Section::read(&mut reader, checked);
         }
         match reader.failure() {
-            None => Ok(Datagram { header, sections, kinds }),
+            None => Ok(Datagram { header, condition, sections, kinds }),
             Some((left, flaw)) => Err(Malformed { offset: bytes.len() - left, section, flaw }),
         }
     }

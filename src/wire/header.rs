@@ -30,13 +30,55 @@ const CHECKSUM_BYTES: usize = 4;
 
 pub(super) const FRONT_BYTES: usize = VERSION_BYTES + CHECKSUM_BYTES;
 
-/// The bits of the flags byte: see [`Header`]. Senders set all other bits to 0, and receivers ignore them.
+/// The bits of the flags byte: see [`Header`] and [`Condition`].
 mod flag {
     pub(super) const ADVERTISED_V4: u8 = 1;
     pub(super) const ADVERTISED_V6: u8 = 2;
     pub(super) const PARTIAL: u8 = 4;
     pub(super) const WANTS_DETAILS: u8 = 8;
     pub(super) const LEAVING: u8 = 16;
+    pub(super) const SHUTTING_DOWN: u8 = 32;
+    pub(super) const WRITING: u8 = 64;
+    pub(super) const KEEPS_RECORD: u8 = 128;
+}
+
+/// The flags of a header that concern the council. The first release sets none of them, and ignores them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Condition(u8);
+
+impl Condition {
+    pub(crate) const NONE: Self = Self(0);
+
+    pub(crate) const fn new(is_shutting_down: bool, is_writing: bool, keeps_record: bool) -> Self {
+        let shutting_down = if is_shutting_down { flag::SHUTTING_DOWN } else { 0 };
+        let writing = if is_writing { flag::WRITING } else { 0 };
+        Self(shutting_down | writing | if keeps_record { flag::KEEPS_RECORD } else { 0 })
+    }
+
+    /// The condition in the flags byte of a header.
+    pub(crate) const fn in_flags(flags: u8) -> Self {
+        Self(flags & (flag::SHUTTING_DOWN | flag::WRITING | flag::KEEPS_RECORD))
+    }
+
+    /// Whether the sender is shutting down, and is expected to return with its record.
+    pub(crate) const fn is_stopping(self) -> bool {
+        self.0 & flag::SHUTTING_DOWN != 0 && self.keeps_record()
+    }
+
+    /// Whether the sender is shutting down, and is not expected to return with its record.
+    pub(crate) const fn is_leaving(self) -> bool {
+        self.0 & flag::SHUTTING_DOWN != 0 && !self.keeps_record()
+    }
+
+    /// Whether the sender's disk has not stored its newest record yet.
+    pub(crate) const fn is_writing(self) -> bool {
+        self.0 & flag::WRITING != 0
+    }
+
+    /// Whether the sender is expected to return with its record after a shutdown.
+    pub(crate) const fn keeps_record(self) -> bool {
+        self.0 & flag::KEEPS_RECORD != 0
+    }
 }
 
 /// The part of each datagram that describes its sender.
@@ -77,7 +119,12 @@ impl Header {
     /// Appends the header, with zeros in place of the checksum. Returns `false` and appends nothing if there is no
     /// room.
     pub fn encode(&self, builder: &mut Builder<'_>) -> bool {
-        let mut flags = match &self.advertised {
+        self.encode_with(Condition::NONE, builder)
+    }
+
+    pub(super) fn encode_with(&self, condition: Condition, builder: &mut Builder<'_>) -> bool {
+        let mut flags = condition.0;
+        flags |= match &self.advertised {
             None => 0,
             Some(address) if is_v6(address) => flag::ADVERTISED_V6,
             Some(_) => flag::ADVERTISED_V4,

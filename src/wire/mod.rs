@@ -26,6 +26,7 @@ pub use codec::{Builder, Flaw, Token};
 pub use crc_32c::crc_32c;
 pub use envelope::{Datagram, Malformed, Transmit};
 pub(crate) use envelope::{Envelope, Form, Outgoing, Received, is_sealed};
+pub(crate) use header::Condition;
 pub use header::{Header, VERSION};
 pub use introduction::{
     Challenge, Details, Hello, LOCKS_PROTOCOL, LONG_DETAILS_PROTOCOL, LongDetails, PROTOCOL,

@@ -22,6 +22,7 @@ const INQUIRY: Inquiry = Inquiry {
     is_seeking: false,
     reads_claim: true,
     knows_seeker: true,
+    removal: None,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -91,6 +92,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 ..INQUIRY
             }),
         ),
+        ("inquiry_removal", OwnedSection::Inquiry(Inquiry { removal: Some(term(7)), ..INQUIRY })),
         ("ended", OwnedSection::Ended(EndedCouncil { cluster: 7 << 32, term: term(7) }, 100)),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
@@ -161,8 +163,15 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX).prop_map(|(cluster, term, ms)| {
             OwnedSection::Ended(EndedCouncil { cluster, term }, ms)
         }),
-        (1..=u64::MAX, 1..=u64::MAX, any::<(u32, bool, bool, bool, bool)>()).prop_map(
-            |(cluster, from, (age_ms, is_asking, is_seeking, reads_claim, knows_seeker))| {
+        (
+            1..=u64::MAX,
+            1..=u64::MAX,
+            any::<u32>(),
+            any::<[bool; 4]>(),
+            prop::option::of(any_term())
+        )
+            .prop_map(|(cluster, from, age_ms, flags, removal)| {
+                let [is_asking, is_seeking, reads_claim, knows_seeker] = flags;
                 OwnedSection::Inquiry(Inquiry {
                     cluster,
                     from,
@@ -171,8 +180,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     is_seeking,
                     reads_claim,
                     knows_seeker,
+                    removal,
                 })
-            }
-        ),
+            }),
     ]
 }

@@ -8,8 +8,8 @@
 //!
 //! `CLUSTER` and `TOKEN` describe the [`EndedCouncil`]: its cluster id, and its [`term`](EndedCouncil::term) as a
 //! fencing token. If somebody has removed `FOUNDER`, a member writes it again, but knows only the upper half of
-//! the id. The lower half is then the [`ClaimMark`] of its council, or zeros if the member does not know that, or if
-//! the council may have to take a later generation. A forced recovery sets a mark, too.
+//! the id. The lower half is then the [`ClaimMark`] of its council, in a form that shows the removal, or zeros if the
+//! member knows no mark. A forced recovery sets a mark, too.
 
 use core::fmt;
 
@@ -35,11 +35,6 @@ impl Entry {
     /// `None` if the founder has written the entry itself.
     pub(super) const fn mark(&self) -> Option<ClaimMark> {
         ClaimMark::in_claim(self.founder)
-    }
-
-    /// Whether a member has written the founder again after a removal, and no voter has set a mark since then.
-    pub(super) const fn shows_removal(&self) -> bool {
-        self.founder != 0 && self.founder as u32 == 0
     }
 
     /// Whether the entry has a mark that replaces the council with the mark `own`.

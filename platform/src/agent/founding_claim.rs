@@ -246,6 +246,7 @@ impl FoundingClaim {
         if !self.is_used {
             return false;
         }
+        self.known.note_council(node.council());
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
@@ -361,6 +362,12 @@ impl FoundingClaim {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
         self.known.handle_entry(now, node, entry, occasion);
+        if occasion.is_some()
+            && self.doubts.lacks_leader
+            && self.known.has_unused_offer(node.council())
+        {
+            node.give_up_council_for_own_claim(now);
+        }
         let is_done = match self.known.standing {
             Standing::Fitting | Standing::Unrepaired => true,
             // Any new node could take this claim, so an elected node waits until it has replaced it.
@@ -395,7 +402,7 @@ impl FoundingClaim {
     ) -> bool {
         let is_unconfirmed = self.needs_confirmation(now, node, council_since);
         let was_unconfirmed = core::mem::replace(&mut self.is_unconfirmed, is_unconfirmed);
-        self.is_unread = node.end_check_since().is_some();
+        let was_unread = core::mem::replace(&mut self.is_unread, node.end_check_since().is_some());
         let is_awaited = self.is_unread && node.inquires_since().is_some();
         let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
         let leads = || node.leader(now, None).leader == Some(node.status().own.address);
@@ -411,6 +418,7 @@ impl FoundingClaim {
         doubts.lacks_leader && !before.lacks_leader
             || doubts.hears_other && !before.hears_other
             || is_awaited && !was_awaited
+            || self.is_unread && !was_unread
             || is_unconfirmed && !was_unconfirmed
     }
 
@@ -422,8 +430,9 @@ impl FoundingClaim {
         council_since: Instant,
     ) -> bool {
         // An earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
-        let is_unread =
-            self.read_at < council_since || self.known.may_have_new_mark(node.council());
+        let is_unread = self.read_at < council_since
+            || self.known.may_have_new_mark(node.council())
+            || self.known.may_be_renewed(now, node);
         let may_be_from_backup = match self.known.predecessor {
             // A member that has joined after the store was restored does not know the last end. It could take the
             // founder of that council for a new one. So the voters repair the claim, ...

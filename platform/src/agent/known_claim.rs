@@ -2,7 +2,7 @@
 //! has ended, or may be from a backup of the store. The section "Ending" of `docs/council.md` has the rules.
 
 use log::Level;
-use midge::council::{ClaimMark, Council, EndedCouncil, is_recovered};
+use midge::council::{ClaimMark, Council, EndedCouncil, Role, Version, is_recovered};
 use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
@@ -17,8 +17,15 @@ pub(super) struct KnownClaim {
     pub(super) predecessor: Option<EndedCouncil>,
     /// The [settled mark](Council::settled_mark) of this node at its last reading.
     own_mark: Option<ClaimMark>,
-    /// The program has begun to write the id of this node since the agent's start.
-    pub(super) has_offered_id: bool,
+    /// The value of [`part_in_removal`](Self::part_in_removal) after that reading.
+    part_in_removal: PartInRemoval,
+    /// The id of this node that the program has last begun to write. 0 = it has written none since the agent's start,
+    /// or the node has founded a council with it.
+    offered_id: u64,
+    /// The one before that. The node may have got another id before the program has answered.
+    former_offered_id: u64,
+    /// The entry by which this node has replaced that id, because it had joined a council.
+    given_away: Option<Entry>,
     /// The founder in the first claim that this node has read for a council.
     first_founder: u64,
     /// The cluster id of that council, or the id of its founder.
@@ -42,6 +49,14 @@ pub(super) enum Standing {
     Replaced,
 }
 
+/// What this node has to do about an entry that shows a removal. Only an elected node has to do anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum PartInRemoval {
+    None,
+    Rises,
+    Clears,
+}
+
 /// What a reading of the claim was for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Occasion {
@@ -59,7 +74,10 @@ impl KnownClaim {
         standing: Standing::Fitting,
         predecessor: None,
         own_mark: None,
-        has_offered_id: false,
+        part_in_removal: PartInRemoval::None,
+        offered_id: 0,
+        former_offered_id: 0,
+        given_away: None,
         first_founder: 0,
         first_read_for: 0,
     };
@@ -76,6 +94,22 @@ impl KnownClaim {
 
     pub(super) const fn restore_first_founder(&mut self, cluster: u64, founder: u64) {
         (self.first_read_for, self.first_founder) = (cluster, founder);
+    }
+
+    /// The program begins to write this id of this node.
+    pub(super) const fn note_offer(&mut self, id: u64) {
+        if id != self.offered_id {
+            (self.former_offered_id, self.offered_id) = (self.offered_id, id);
+        }
+    }
+
+    /// Call this in each round of the loop. An id that has founded a council is no unused offer, whatever happens
+    /// later.
+    pub(super) fn note_council(&mut self, council: &Council) {
+        // Until its first commit, a founder may give its council up.
+        if council.has_claimant(self.offered_id) && council.committed() != Version::ZERO {
+            self.offered_id = 0;
+        }
     }
 
     /// Whether the entry names another founder than the first one that this node has read for this council.
@@ -100,10 +134,15 @@ impl KnownClaim {
     }
 
     /// Whether a new founder may replace the entry. The entry must name the founder of the `ended` council, or no
-    /// founder.
+    /// founder. This node may also take back its own claim: it has got another id since, or has given the claim to a
+    /// council that has ended because of it.
     pub(super) fn may_be_replaced(&self, ended: Option<EndedCouncil>) -> bool {
         let is_free = ended.is_some() && self.entry.founder == 0 && self.entry != NO_ENTRY;
-        is_free || self.names_founder_of(ended)
+        let is_own = self.entry.founder != 0
+            && [self.offered_id, self.former_offered_id].contains(&self.entry.founder)
+            || self.given_away == Some(self.entry)
+                && ended.is_some_and(|it| it.is_founded_by(self.entry.founder));
+        is_free || ended.is_some() && is_own || self.names_founder_of(ended)
     }
 
     /// Whether the entry lacks the mark of this council, and the council cannot write that yet.
@@ -115,20 +154,52 @@ impl KnownClaim {
             && council.settled_mark().is_none()
     }
 
-    /// Whether this node has become a voter since its last reading, or its generation has risen.
+    /// Whether this node has become a voter since its last reading, its generation has risen, or it has to do more
+    /// about a removal now.
     pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
         council.settled_mark().is_some_and(|mark| Some(mark) != self.own_mark)
+            || self.part_in_removal(council) > self.part_in_removal
+    }
+
+    fn part_in_removal(&self, council: &Council) -> PartInRemoval {
+        if !ClaimMark::shows_removal(self.entry.founder) || council.role() != Role::Leader {
+            PartInRemoval::None
+        } else if council.may_clear_removal() {
+            PartInRemoval::Clears
+        } else {
+            PartInRemoval::Rises
+        }
+    }
+
+    /// Whether the entry names this node, which has joined a council instead of founding one.
+    pub(super) fn has_unused_offer(&self, council: &Council) -> bool {
+        council.claimant().is_some() && self.is_unused_offer(self.entry.founder, council)
+    }
+
+    /// Whether the entry is a claim that the first release has made for this council, and this node has not found that
+    /// at its last reading. A new member learns the ids of the voters only after a while.
+    pub(super) fn may_be_renewed<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+        let founder = self.entry.founder;
+        !self.is_outdated()
+            && founder != 0
+            && !node.council().has_claimant(founder)
+            && node.has_first_release_founder(now, founder)
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
     /// replace. `None` if the node knows no council.
     pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
-        let claimant = node.council().claimant()?;
-        // An entry without a mark tells the elected node that the claim was missing.
-        let mark = node
-            .mark_to_write()
-            .filter(|_| self.is_outdated() || !node.council().is_behind_clock());
-        let founder = mark.map_or(claimant, |mark| mark.written_into(claimant));
+        let council = node.council();
+        let claimant = council.claimant()?;
+        // The claim was also missing when this node made its own.
+        let shows_removal = !self.is_outdated()
+            || self.is_unused_offer(self.entry.founder, council)
+            || ClaimMark::shows_removal(self.entry.founder) && !council.may_clear_removal();
+        let founder = match node.mark_to_write() {
+            None => claimant,
+            Some(mark) if shows_removal => mark.written_after_removal(claimant),
+            Some(mark) => mark.written_into(claimant),
+        };
         let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
@@ -145,6 +216,12 @@ impl KnownClaim {
         entry: Entry,
         occasion: Option<Occasion>,
     ) {
+        if self.entry.founder == self.offered_id
+            && self.offered_id != 0
+            && ClaimMark::shows_removal(entry.founder)
+        {
+            self.given_away = Some(entry);
+        }
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -158,6 +235,7 @@ impl KnownClaim {
         }
         let council = node.council();
         self.own_mark = council.settled_mark();
+        self.part_in_removal = self.part_in_removal(council);
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
@@ -211,7 +289,8 @@ impl KnownClaim {
         let Entry { founder, ended } = self.entry;
         let council = node.council();
         if founder != 0 && council.claimant().is_some() && !council.has_claimant(founder) {
-            if self.has_no_council(founder, council) || council.has_first_release_founder(founder) {
+            if self.has_no_council(founder, council) || node.has_first_release_founder(now, founder)
+            {
                 return Standing::Outdated;
             } else if occasion == Occasion::Precaution {
                 return Standing::Foreign;
@@ -231,8 +310,13 @@ impl KnownClaim {
     /// Whether this `founder` is known to have no council: that has ended, or the founder is this node, which has
     /// joined `council` instead of founding one.
     fn has_no_council(&self, founder: u64, council: &Council) -> bool {
-        self.has_offered_id && founder == council.me().id
+        self.is_unused_offer(founder, council)
             || self.predecessor.is_some_and(|it| it.is_founded_by(founder))
+    }
+
+    /// Whether `founder` is the id that this node has offered, and `council` has another founder.
+    fn is_unused_offer(&self, founder: u64, council: &Council) -> bool {
+        founder != 0 && founder == self.offered_id && !council.has_claimant(founder)
     }
 
     /// Tells the node of the founder in the entry, and of the mark.
@@ -244,10 +328,6 @@ impl KnownClaim {
         }
         if node.council().has_claimant(founder) {
             node.handle_own_claim(now, founder);
-            if self.entry.shows_removal() && node.council().is_behind_clock() {
-                node.note_removed_claim();
-                return Standing::Fitting;
-            }
         }
         // The node may have forgotten its council by now.
         if node.council().has_claimant(founder) {
@@ -267,7 +347,10 @@ impl KnownClaim {
         let may_mark = council.has_vote() && council.has_council();
         if self.entry.replaces(council.mark()) {
             Standing::Replaced
-        } else if may_mark && generation < council.mark().generation() {
+        } else if may_mark
+            && (generation < council.mark().generation()
+                || self.part_in_removal(council) == PartInRemoval::Clears)
+        {
             Standing::Outdated
         } else {
             Standing::Fitting

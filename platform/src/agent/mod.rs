@@ -257,6 +257,8 @@ fn start_node<const N: usize>(
     let has_claim = settings.council.bootstrap == Bootstrap::FoundingClaim;
     node.set_ends_council(has_claim);
     node.set_checks_end(has_claim);
+    // A node that leaves at SIGTERM is not expected to return. So it must not get the votes of those that are.
+    node.set_keeps_record(settings.state_dir.is_some() && settings.leaves_on_sigterm != Some(true));
     Ok(())
 }
 

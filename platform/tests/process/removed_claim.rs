@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use midge::council::ClaimMark;
+
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, run};
 use crate::marked_claim::{cluster_id, own_claim};
@@ -83,6 +85,17 @@ fn upgraded_cluster_renews_its_claim_and_gives_it_back() {
     council.leader_after(token);
 }
 
+/// An upgrade may replace the founder before any new node votes. Then nothing would show whose claim this is.
+#[test]
+fn new_member_without_a_vote_renews_the_claim_of_the_first_release() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = found_with_the_first_release(&store);
+    let token = council.leader_after(0).token;
+    council.join(new_node(&store, council.agents[0].addr()));
+    council.agents[3].wait_for_log(&["event=leader "]);
+    store.wait_for_claim(&own_claim(&council.agents[3], &cluster_id(&council.agents[3]), token));
+}
+
 /// The first release begins in generation 0. So this cluster is far behind the clock, like one that is weeks old.
 #[test]
 fn voters_that_return_to_a_removed_claim_lead_above_any_cluster_that_may_have_had_it() {
@@ -136,6 +149,28 @@ fn node_that_joins_instead_of_founding_replaces_its_claim() {
     store.wait_for_claim(&own);
 }
 
+/// As above, but the cluster is lost by then. Its members take the new node for a real founder.
+#[test]
+fn node_that_has_joined_a_lost_cluster_founds_the_next_one_with_its_claim() {
+    let store =
+        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    let seed = council.agents[0].addr().to_string();
+    fs::write(store.hanging_marker(), "").unwrap();
+    store.remove_claim();
+    council.join(store.options(&hosts(1)));
+    eventually("the new node has made a claim", || {
+        if store.claim().is_empty() { Err(council.agents[3].log()) } else { Ok(()) }
+    });
+    run(&council.agents[3], &["join", &seed]);
+    council.agents[3].wait_for_log(&["event=leader "]);
+    council.agents[..3].iter_mut().for_each(Agent::crash);
+    council.agents[3].wait_for_log(&["event=lost_leader"]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    assert_eq!(council.leader_after(token).agent, 3);
+}
+
 /// A command that never replaces a claim, and writes nothing without `MIDGE_EVENT_ID`.
 fn only_writing_an_id() -> String {
     format!("[ -n \"$MIDGE_EVENT_ID\" ] || exec cat \"$0.claim\"\n{KEEPING_COMMAND}")
@@ -152,7 +187,16 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
         lose_all(&store, &mut council);
         council.restart(&[0, 1, 2]);
         let token = council.leader_after(token).token;
-        assert_eq!(store.claim(), marked_claim(&claim, token));
+        if program == REPLACING_COMMAND {
+            store.wait_for_claim(&marked_claim(&claim, token));
+        } else {
+            // The claim goes on showing the removal.
+            let founder = u64::from_str_radix(&store.claim(), 16).unwrap();
+            assert!(
+                store.claim()[..8] == claim[..8] && ClaimMark::shows_removal(founder),
+                "{founder:x}"
+            );
+        }
         council.wait_for_three_live_voters();
         leave_all(&mut council);
         // Only a command that can replace the claim lets the last node give it back.

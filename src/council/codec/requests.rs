@@ -25,6 +25,7 @@ const ASKING: u8 = 1;
 const SEEKING: u8 = 2;
 const READS_CLAIM: u8 = 4;
 const KNOWS_SEEKER: u8 = 8;
+const KNOWS_REMOVAL: u8 = 16;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -126,11 +127,12 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let (cluster, from) = (r.u64(), r.u64());
     r.check(from != NOBODY);
     let (age_ms, flags) = (r.varint(), r.byte());
-    let [is_asking, is_seeking, reads_claim, knows_seeker] =
-        [ASKING, SEEKING, READS_CLAIM, KNOWS_SEEKER].map(|bit| flags & bit != 0);
-    r.check(flags & !(ASKING | SEEKING | READS_CLAIM | KNOWS_SEEKER) == 0);
+    let [is_asking, is_seeking, reads_claim, knows_seeker, knows_removal] =
+        [ASKING, SEEKING, READS_CLAIM, KNOWS_SEEKER, KNOWS_REMOVAL].map(|bit| flags & bit != 0);
+    r.check(flags & !(ASKING | SEEKING | READS_CLAIM | KNOWS_SEEKER | KNOWS_REMOVAL) == 0);
     r.check(cluster != 0 || !is_asking);
-    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker }
+    let removal = knows_removal.then(|| read_term(r));
+    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker, removal }
 }
 
 fn read_ended(r: &mut Reader<'_>) -> (EndedCouncil, u32) {
@@ -205,8 +207,12 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         let flags = flag(inquiry.is_asking, ASKING)
             | flag(inquiry.is_seeking, SEEKING)
             | flag(inquiry.reads_claim, READS_CLAIM)
-            | flag(inquiry.knows_seeker, KNOWS_SEEKER);
+            | flag(inquiry.knows_seeker, KNOWS_SEEKER)
+            | flag(inquiry.removal.is_some(), KNOWS_REMOVAL);
         b.put(&[flags]);
+        if let Some(term) = inquiry.removal {
+            put_term(b, term);
+        }
         true
     })
 }

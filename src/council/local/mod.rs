@@ -9,6 +9,7 @@ mod own_vote;
 mod participation;
 mod peers;
 mod promises;
+mod removal;
 mod replies;
 mod voter_change;
 
@@ -26,5 +27,6 @@ pub(crate) use peers::Gossip;
 pub use peers::PeerStatus;
 pub(super) use peers::{Peer, Peers};
 pub(super) use promises::KeptPromises;
+pub(super) use removal::{Removal, RemovalStage};
 pub(super) use replies::{Answer, Replies, Reply};
 pub(super) use voter_change::{FailedLearners, Stage, VoterChange};

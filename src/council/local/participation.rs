@@ -31,8 +31,6 @@ pub(crate) struct Participation {
     pub(crate) unreplaced_mark: Option<ClaimMark>,
     /// The latest generation in the marks that the node has read.
     pub(crate) marked_generation: u16,
-    /// The generation of the clock when the node learned in an inquiry that the claim was removed; 0 = it has not.
-    pub(crate) removal_generation: u16,
 }
 
 impl Participation {
@@ -49,6 +47,5 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
-        removal_generation: 0,
     };
 }

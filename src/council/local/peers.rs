@@ -46,11 +46,13 @@ pub(crate) struct Peer {
     pub(crate) heard_at: Instant,
 }
 
-/// What gossip says about a peer. A transfer of the leadership prefers voters for which neither holds.
+/// What gossip says about a peer. A transfer of the leadership prefers voters for which none of this holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Gossip {
     /// The peer is not alive. With a long lease, the leader would miss its answers much later.
     pub(crate) seems_dead: bool,
+    /// The peer is about to stop.
+    pub(crate) is_stopping: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
     pub(crate) lacks_locks: bool,
 }
@@ -80,7 +82,7 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             is_leaving: false,
-            gossip: Gossip { seems_dead: false, lacks_locks: false },
+            gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,

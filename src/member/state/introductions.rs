@@ -19,6 +19,8 @@ pub(crate) struct Introductions {
     pub(crate) sends_advertised: bool,
     /// The member that has sent new details most recently.
     pub(crate) last_with_new_details: Option<Slot>,
+    /// The member that has most recently begun to stop.
+    pub(crate) last_to_stop: Option<Slot>,
     /// Two nodes that use the same address refute each other. To limit this traffic, this node does not refute the
     /// other one before this instant.
     pub(crate) refute_other_node_after: Instant,
@@ -37,6 +39,7 @@ impl Introductions {
         hellos: 0,
         sends_advertised: false,
         last_with_new_details: None,
+        last_to_stop: None,
         refute_other_node_after: Instant::ZERO,
         has_other_council_until: Instant::ZERO,
         other_council_source: Address::NONE,

@@ -401,8 +401,8 @@ impl Announcements {
         let council = &protocols.council;
         let lease = council.record().state.constants.lease();
         let is_due = !self.is_leadership_over && now.since(self.led_at) >= lease;
-        if self.names_own_leadership(council) && is_due && council.follows(Rule::RetractLeadership)
-        {
+        // After a pause, a leader may send a datagram before it has checked its lease, and may then go on in its term.
+        if self.is_former_leader(council) && is_due && council.follows(Rule::RetractLeadership) {
             self.retract_leader(
                 now,
                 Announcement::of_record(council.record(), protocols.own_address()),

@@ -409,31 +409,152 @@ fn council_rises_above_a_mark_that_was_removed() {
     }
 }
 
-/// The council is two weeks old when its voters return, or a minute. They find that the claim was removed. A lost
-/// council may have been recovered or founded up to now.
-#[test]
-fn council_takes_the_generation_of_the_clock_if_its_claim_was_removed() {
-    for days in [14, 0] {
-        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
-        cluster.now += Duration::from_secs(days * 86_400);
-        let lost = Term::at_unix_secs(cluster.now.as_micros() / 1_000_000 - 1);
-        let elected = cluster.elect_after_a_restart();
-        cluster.hosts[elected].node.note_removed_claim();
-        cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
-        // The elected node may still hear of a recovered council that lives.
-        cluster.run(100);
-        let council = cluster.hosts[elected].node.council();
-        assert_eq!(council.mark().generation() < lost.generation(), days != 0);
+impl Cluster {
+    /// Runs until a node leads, and returns its term. Meanwhile, each of the `readers` finds zeros whenever it needs
+    /// the claim. The other hosts do not reach the store.
+    fn lead_with_a_removed_claim(&mut self, readers: &[usize]) -> Term {
+        for _ in 0..30_000 {
+            for at in readers {
+                let node = &mut self.hosts[*at].node;
+                if node.end_check_since().is_some() {
+                    node.handle_own_claim(self.now, node.council().claimant().unwrap());
+                    node.pass_end_check(self.now);
+                }
+            }
+            self.run(1);
+            if let Some(leader) = self.leader() {
+                return Term::from_token(self.token(leader)).unwrap();
+            }
+        }
+        panic!("no leader");
+    }
 
-        // After each election, the drivers read the claim again.
-        let leader = (0..5_000).find_map(|_| {
-            let readers = cluster.hosts.iter_mut().filter(|it| it.node.end_check_since().is_some());
-            readers.for_each(|host| host.node.pass_end_check(cluster.now));
-            cluster.run(1);
-            cluster.leader()
-        });
-        let term = Term::from_token(cluster.token(leader.expect("a leader in 5 s"))).unwrap();
+    /// The term of a council that was founded a second ago.
+    fn term_of_the_clock(&self) -> Term {
+        Term::at_unix_secs(self.now.as_micros() / 1_000_000 - 1)
+    }
+}
+
+/// The council is two weeks old when its voters return, or a minute. They have restarted, or were only cut off. They
+/// find that the claim was removed. A lost council may have been recovered or founded up to now.
+#[test]
+fn council_takes_a_term_of_the_clock_if_its_claim_was_removed() {
+    for (days, restarts) in [(14, true), (0, true), (0, false)] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+        cluster.run(20_000);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.now += Duration::from_secs(days * 86_400);
+        let lost = cluster.term_of_the_clock();
+        if restarts {
+            cluster.elect_after_a_restart();
+        }
+        let began_at = cluster.now;
+        let term = cluster.lead_with_a_removed_claim(&[0, 1, 2]);
         assert!(term > lost && term.generation() == lost.generation(), "{term:?} {lost:?}");
+        assert!(cluster.now.since(began_at) < Duration::from_secs(10), "{days} {restarts}");
+    }
+}
+
+/// Until then, the elected node may hear of a recovered council that lives.
+#[test]
+fn elected_node_does_not_rise_while_it_waits_for_news() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.now += Duration::from_secs(14 * 86_400);
+    let elected = cluster.elect_after_a_restart();
+    let node = &mut cluster.hosts[elected].node;
+    let term = node.council().record().term;
+    node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+    node.pass_end_check(cluster.now);
+    cluster.run(1_000);
+    assert_eq!(cluster.hosts[elected].node.council().record().term, term);
+}
+
+#[test]
+fn elected_node_rises_if_only_another_member_reads_the_zeros() {
+    for is_voter in [true, false] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.hosts[3].node.set_checks_end(true);
+        cluster.run(10_000);
+        cluster.now += Duration::from_secs(14 * 86_400);
+        let lost = cluster.term_of_the_clock();
+        let elected = cluster.elect_after_a_restart();
+        let reader = if is_voter { elected % 3 + 1 } else { cluster.position(4) };
+        let term = cluster.lead_with_a_removed_claim(&[reader]);
+        assert!(term > lost, "{is_voter}: {term:?} {lost:?}");
+    }
+}
+
+/// One clock is wrong, by seconds or by weeks. The voters find the removal in an inquiry, or when one of them leads.
+#[test]
+fn elected_node_takes_the_time_of_most_voters() {
+    for (wrong, error_secs) in [(0, -30), (0, -1_200_000), (1, -1_200_000), (1, 2_600_000)] {
+        for leads in [false, true] {
+            let mut cluster =
+                Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+            let elected =
+                if leads { cluster.leader().unwrap() } else { cluster.elect_after_a_restart() };
+            let right = cluster.now.as_micros() / 1_000_000 + 14 * 86_400;
+            for at in 0..3 {
+                let secs = right.saturating_add_signed(if at == wrong { error_secs } else { 0 });
+                cluster.hosts[(elected + at) % 3].node.handle_unix_time(cluster.now, secs * 1_000);
+            }
+            let node = &mut cluster.hosts[elected].node;
+            node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+            cluster.run(1_000);
+            let term = cluster.lead_with_a_removed_claim(&[elected]);
+            assert!((right..right + 10).contains(&term.number()), "{error_secs} {leads}: {term:?}");
+            assert_eq!(term.generation(), Term::at_unix_secs(right).generation());
+        }
+    }
+}
+
+/// The inquiry of an only voter lapses while its disk writes.
+#[test]
+fn only_voter_with_a_slow_disk_rises_only_once() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    cluster.run(60_000);
+    let disk = cluster.remove(0).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.hosts[0].node.set_checks_end(true);
+    cluster.hosts[0].write_time = Duration::from_secs(4);
+    let lost = cluster.term_of_the_clock();
+    assert!(cluster.lead_with_a_removed_claim(&[0]) > lost);
+}
+
+/// The leader may have begun to lead without the claim. A member that wrote a mark would hide the removal from it.
+#[test]
+fn leader_rises_once_and_reads_the_claim_if_a_member_finds_zeros() {
+    for reader in 0..4 {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.run(10_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        let find_zeros = |cluster: &mut Cluster| {
+            let node = &mut cluster.hosts[reader].node;
+            node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+        };
+        let writers = |cluster: &Cluster| -> List<usize> {
+            (0..4).filter(|at| cluster.hosts[*at].node.council().may_clear_removal()).collect()
+        };
+        let lost = cluster.term_of_the_clock();
+        find_zeros(&mut cluster);
+        assert_eq!(writers(&cluster), []);
+        cluster.run(100_000);
+        let leader = cluster.leader().expect("a leader");
+        let token = cluster.token(leader);
+        assert!(token > lost.token(), "{reader}");
+        assert_eq!(writers(&cluster), [leader]);
+        assert!(cluster.hosts[leader].node.end_check_since().is_some());
+
+        // A store that cannot replace the claim keeps the zeros.
+        find_zeros(&mut cluster);
+        cluster.run(10_000);
+        assert_eq!(cluster.token(leader), token, "{reader}");
     }
 }
 
@@ -446,6 +567,7 @@ fn rules_of_the_mark_are_needed() {
     assert_needed(Rule::RiseAboveMark, council_rises_above_a_mark_that_was_removed);
     assert_needed(
         Rule::RiseAfterRemoval,
-        council_takes_the_generation_of_the_clock_if_its_claim_was_removed,
+        council_takes_a_term_of_the_clock_if_its_claim_was_removed,
     );
+    assert_needed(Rule::ShareRemoval, elected_node_rises_if_only_another_member_reads_the_zeros);
 }

@@ -419,8 +419,9 @@ fn node_that_is_told_to_leave_while_it_stops_leaves() {
 }
 
 #[test]
-fn only_voter_stops_at_once() {
+fn only_voter_stops_at_once_if_no_other_member_keeps_its_record() {
     let mut cluster = Cluster::founded(1);
+    cluster.hosts[1].node.set_keeps_record(false);
     cluster.run(10_000);
     // The second node does not vote, because two voters tolerate no more failures than one voter.
     assert_eq!(cluster.voters(0), [1]);

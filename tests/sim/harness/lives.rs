@@ -128,6 +128,9 @@ impl World {
         }
         node.init(&config, entropy, node_seed, Instant::from_micros(clock_start))
             .expect("the simulator's configuration is valid");
+        if self.hosts[host].disk.kept.is_some() && !matches!(start.build, Build::Last) {
+            node.seat_mut().set_keeps_record(true);
+        }
         self.processes.push(Process {
             host,
             address: config.advertise,

@@ -31,6 +31,7 @@ pub(crate) trait CouncilNode {
     ) -> Result<(), FoundError>;
     fn recover(&mut self, now: Instant) -> Result<(), RecoverError>;
     fn stop(&mut self, now: Instant);
+    fn set_keeps_record(&mut self, keeps: bool);
     fn ask(&mut self, now: Instant, request: LeaderRequest) -> Option<Token>;
     fn reply(&mut self, now: Instant, token: Token) -> Reply;
 }
@@ -91,6 +92,10 @@ impl<const N: usize> CouncilNode for Node<N> {
 
     fn stop(&mut self, now: Instant) {
         Self::stop(self, now);
+    }
+
+    fn set_keeps_record(&mut self, keeps: bool) {
+        Self::set_keeps_record(self, keeps);
     }
 
     fn ask(&mut self, now: Instant, request: LeaderRequest) -> Option<Token> {

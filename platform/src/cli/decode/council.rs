@@ -36,6 +36,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.flag("seeking", inquiry.is_seeking);
         output.flag("reads_claim", inquiry.reads_claim);
         output.flag("knows_seeker", inquiry.knows_seeker);
+        if let Some(term) = inquiry.removal {
+            output.number("removal_clock", term.token());
+        }
     } else if let Some((ended, leases_ms)) = section.ended() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());

@@ -78,6 +78,7 @@ fn all() -> Vec<Content> {
             is_seeking,
             reads_claim,
             knows_seeker: is_asking,
+            removal: is_seeking.then(|| term(300)),
         })
     }));
     all.push(Content::Ended(EndedCouncil { cluster: 7 << 32, term: term(300) }, 1_500));

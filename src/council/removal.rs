@@ -1,0 +1,110 @@
+//! An operator may have removed the founding claim of a lost council with greater fencing tokens. So a member that
+//! finds no claim writes one that [shows the removal](super::ClaimMark::shows_removal). Only an elected node changes
+//! that, in a term of the present time. The section "Ending" of `docs/council.md` has the rules.
+
+use super::local::{NEWS_TIME, Removal, RemovalStage};
+use super::{Council, Inquiry, Now, Role, Rule, Term};
+use crate::time::Instant;
+
+impl Council {
+    /// Whether this node may replace a claim that [shows a removal](super::ClaimMark::shows_removal) by one that does
+    /// not: it is elected, and has taken a term of the present time since it learned of the removal.
+    #[must_use]
+    pub fn may_clear_removal(&self) -> bool {
+        self.role == Role::Leader
+            && matches!(self.removal.stage, RemovalStage::Risen | RemovalStage::Settled)
+    }
+
+    /// This node has found the removal in the claim, or has been told of it. Returns whether that is news.
+    pub(crate) fn note_removed_claim(&mut self, now: Instant) -> bool {
+        self.removal.learn(now)
+    }
+
+    /// The member `from` knows of a removal, and its clock shows the term `told`. Returns whether this node has to send
+    /// its own [`removal_news`](Self::removal_news): a leader asks the voters for their clocks, and they answer it.
+    pub(crate) fn handle_removal(&mut self, now: Instant, from: u64, told: Term) -> bool {
+        if !self.has_vote() && self.role != Role::Leader || !self.follows(Rule::ShareRemoval) {
+            return false;
+        }
+        let is_news = self.note_removed_claim(now);
+        if self.record.state.configuration.contains(from) {
+            self.removal.note_clock(now, from, told);
+        }
+        if self.inquiry.is_open() {
+            return false;
+        }
+        if self.role != Role::Leader {
+            return self.last_leader().is_some_and(|(leader, ..)| leader.id == from);
+        }
+        if self.participation.checks_end {
+            // The sender leaves the claim to this leader.
+            self.inquiry.ask_for_claim(now);
+        }
+        is_news
+    }
+
+    /// The term of this node's clock, if the node knows of a removal.
+    pub(super) fn removal_clock(&self) -> Option<Term> {
+        (self.removal.stage != RemovalStage::Unknown).then_some(self.least_term)
+    }
+
+    /// What this node tells of the removal outside an inquiry.
+    pub(crate) fn removal_news(&self) -> Inquiry {
+        Inquiry {
+            cluster: self.record.cluster,
+            from: self.settings.me.id,
+            age_ms: 0,
+            is_asking: false,
+            is_seeking: false,
+            reads_claim: true,
+            knows_seeker: false,
+            removal: Some(self.least_term),
+        }
+    }
+
+    /// Whether this elected node must not begin to lead in its present term. A node that already leads goes on.
+    pub(super) fn has_to_rise(&self) -> bool {
+        self.removal.stage == RemovalStage::Known && self.inquiry.is_open()
+    }
+
+    /// Until when this elected node waits for the clocks of the other voters; zero if it does not wait.
+    pub(super) fn awaits_clocks_until(&self) -> Instant {
+        let mut voters = self.record.state.configuration.voters();
+        let lacks_clock = |id| id != self.settings.me.id && !self.removal.has_clock(id);
+        let waits =
+            self.removal.stage == RemovalStage::Known && voters.any(|it| lacks_clock(it.id));
+        if waits { self.removal.known_at + NEWS_TIME } else { Instant::ZERO }
+    }
+
+    /// Takes a term of the present time if this elected node has to, and would otherwise lead. Until then, it may hear
+    /// of a recovered council that lives. It has to join that council, and must not become its successor.
+    pub(super) fn rise_after_removal(&mut self, now: &Now) {
+        let waits = self.awaits_news(now.mono)
+            || self.is_checking_end()
+            || now.mono < self.awaits_clocks_until();
+        if self.removal.stage != RemovalStage::Known || waits {
+            return;
+        }
+        self.removal.stage = RemovalStage::Risen;
+        let first = self.removal.median_term(now.mono, self.least_term);
+        if self.record.term < first && self.follows(Rule::RiseAfterRemoval) {
+            self.start_election_from(now, first);
+        }
+        self.removal.risen_in = self.record.term;
+    }
+
+    /// This node leads.
+    pub(super) fn settle_removal(&mut self) {
+        if self.removal.stage == RemovalStage::Risen {
+            self.removal.stage = RemovalStage::Settled;
+        }
+    }
+
+    /// An inquiry begins, and the claim may have changed since the last one. But if this node has not led yet in the
+    /// term to which it has risen, a slow disk has made the last inquiry lapse. The node must not rise again and again.
+    pub(super) fn forget_removal(&mut self) {
+        if self.removal.stage != RemovalStage::Risen || self.removal.risen_in != self.record.term {
+            self.removal = Removal::NONE;
+        }
+    }
+}
