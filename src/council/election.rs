@@ -124,6 +124,11 @@ impl Council {
         until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
     }
 
+    /// This node was paused until `now`. If it was storing a vote, the pause does not count as a slow write.
+    pub(crate) fn note_pause(&mut self, now: Instant) {
+        self.election.own_vote.note_pause(now);
+    }
+
     /// Whether this node refuses a pre-vote because its disk is slow. A node that has had its vote has to wait until
     /// the other voters have had a turn. That node may fail again and again, and yet be the first to ask, because its
     /// disk is fast.

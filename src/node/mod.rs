@@ -220,6 +220,7 @@ impl<const N: usize> Node<N> {
     /// costs log N steps. Some tasks for the council look at all N rows.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.now = now;
+        self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
         self.handle_council_timeout(now);
         if self.tasks.poll_timeout() <= now {
@@ -313,6 +314,7 @@ impl<const N: usize> Node<N> {
         if self.tasks.was_paused(now) {
             self.run_tasks(now);
         }
+        self.protocols.notice_pause(now);
         let clocks = self.protocols.clocks(now);
         self.protocols.council.handle_persisted(&clocks, change);
         self.reports.note_persisted();

@@ -13,6 +13,9 @@ use crate::wire::Token;
 /// datagram is lost.
 pub(super) const INTRODUCTION_TIME: Duration = Duration::from_secs(1);
 
+/// A node whose timers run this much later than planned was paused. It may have missed datagrams.
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(super) struct Protocols<const N: usize> {
     pub(super) clock: Clock,
@@ -61,6 +64,13 @@ impl<const N: usize> Protocols<N> {
     /// Sets the council's [least term](Council::set_least_term) from the present time.
     pub(super) fn update_least_term(&mut self, now: Instant) {
         self.council.set_least_term(Term::at_unix_secs(self.unix_secs(now)));
+    }
+
+    /// Tells the council if this node was paused. The membership shows that, because it always has a timer.
+    pub(super) fn notice_pause(&mut self, now: Instant) {
+        if self.swim.poll_timeout().is_some_and(|due| now.since(due) >= PAUSE) {
+            self.council.note_pause(now);
+        }
     }
 
     /// If this node is a voter, it uses the other voters as seeds.

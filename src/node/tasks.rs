@@ -4,7 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::{DISCOVERY_TIME, Founders};
 use super::id_conflicts::IdConflicts;
-use super::protocols::Protocols;
+use super::protocols::{PAUSE, Protocols};
 use super::shutdown::{Progress, Shutdown};
 use super::voter_watch::VoterWatch;
 use super::voters::{probe_writing_voters, update_voters};
@@ -23,8 +23,6 @@ const NEWS_INTERVAL: Duration = Duration::from_millis(100);
 const STALLED_NEWS_INTERVAL: Duration = Duration::from_millis(500);
 /// A node that founds a council or shuts down checks this often whether it can go on.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// A node whose tasks run this much later than planned was paused. It may have missed datagrams.
-const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Tasks {

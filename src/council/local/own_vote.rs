@@ -21,6 +21,13 @@ impl OwnVote {
         Self { writes_since: now, ..Self::NONE }
     }
 
+    /// This node has stood still until `now`. That time says nothing about its disk.
+    pub(crate) fn note_pause(&mut self, now: Instant) {
+        if self.writes_since != Instant::ZERO {
+            self.writes_since = now;
+        }
+    }
+
     /// A write has ended. `is_durable` = it was the last one. Returns `true` if it has stored the vote, and took `slow`
     /// or longer.
     pub(crate) fn note_write(&mut self, now: Instant, is_durable: bool, slow: Duration) -> bool {

@@ -1,6 +1,7 @@
 //! How many writes an election takes on slow disks: see "Slow disks" in `docs/council.md`.
 
 use super::*;
+use crate::council::NOBODY;
 
 /// The time for election timeouts, and for the waits after an absence.
 const WAITS_MS: u64 = 3_500;
@@ -86,6 +87,36 @@ fn voters_with_faster_disks_leave_the_others_time_to_vote() {
 #[test]
 fn waiting_for_the_votes_of_others_is_needed() {
     assert_needed(Rule::AwaitVotes, voters_with_faster_disks_leave_the_others_time_to_vote);
+}
+
+/// The candidate restarts during the pause, so the vote cannot elect it any more.
+#[test]
+fn voter_does_not_take_its_pause_for_a_slow_write() {
+    for wakes_by_disk in [false, true] {
+        let mut cluster = Cluster::with_unequal_disks(0, 3, 0);
+        cluster.remove(cluster.leader().unwrap());
+        let term = cluster.hosts[0].node.council().record().term;
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(20));
+        let has_voted = |host: &Host| {
+            let council = host.node.council();
+            let Record { term: own_term, voted_for, .. } = *council.record();
+            own_term > term && voted_for != NOBODY && voted_for != council.me().id
+        };
+        let voter = (0..3_000).find_map(|_| {
+            cluster.run(1);
+            cluster.hosts.iter().position(has_voted)
+        });
+        let mut paused = cluster.remove(voter.unwrap());
+        cluster.run(1_000);
+        cluster.restart_host(cluster.hosts[0].address.octets()[15]);
+        cluster.run(14_000);
+        if !wakes_by_disk {
+            paused.node.handle_timeout(cluster.now);
+        }
+        paused.run_disk(cluster.now);
+        cluster.hosts.push(paused);
+        cluster.assert_leader_within(WAITS_MS, |_, _| {});
+    }
 }
 
 /// The voters that restart have fast disks, so they are the first ones to ask. None runs for a whole election, so
