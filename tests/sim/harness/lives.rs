@@ -15,9 +15,13 @@ use super::process::{HostId, Meter, Process, ProcessId, Slow};
 use super::sealing::keyring;
 use super::truth::BoundedClock;
 use super::world::{CLUSTERS, World};
+use super::{Micros, SECOND};
 
 /// The Unix time when virtual time is 0, in milliseconds.
 pub(crate) const UNIX_START_MS: u64 = 1_750_000_000_000;
+
+/// A node that is told to leave has left after this time: see "Leaving" in `docs/council.md`.
+const LONGEST_LEAVE: Micros = 180 * SECOND;
 
 /// The source of a node's epoch.
 #[derive(Clone, Copy, Debug)]
@@ -205,7 +209,7 @@ impl World {
         let now = self.read_clocks(process);
         let Process { host, incarnations: ref own, .. } = self.processes[process];
         let epoch = own.last().map_or(0, |own| own.epoch);
-        self.hosts[host].left.push((epoch, self.now));
+        self.hosts[host].left.push((epoch, self.now + LONGEST_LEAVE));
         self.processes[process].leaving = true;
         self.changed = true;
         self.trace.line(self.now, [host; 2], |out| {
@@ -233,6 +237,10 @@ impl World {
         self.running -= 1;
         self.judge.forget(process);
         self.hosts[host].stopped = Some(self.now);
+        let epoch = self.processes[process].incarnations.last().map_or(0, |own| own.epoch);
+        for (_, at) in self.hosts[host].left.iter_mut().filter(|(life, _)| *life == epoch) {
+            *at = self.now.min(*at);
+        }
         self.hosts[host].disk.cut_power(&mut self.rng);
         self.forget_view(process);
         self.totals.add(&node.stats());

@@ -44,8 +44,7 @@ const DATAGRAMS_PER_HOST: u64 = 8;
 /// A page has room for at least this many rows of a member table, even if all have IPv6 addresses.
 const ROWS_PER_PAGE: u64 = 37;
 
-/// For this long after a node has begun to leave, other nodes may still mark it as live, unless they have marked it as
-/// left.
+/// For this long after a node has left, other nodes may still mark it as live, unless they have marked it as left.
 const LEFT_IS_FINAL_AFTER: u64 = 60 * SECOND;
 
 /// A [wall](Net::block) between two hosts can cause a suspicion. This is how long the suspicion may last after the wall
