@@ -238,19 +238,19 @@ impl Council {
             // A learner that wants to leave waits until the leader gives up the change. So the leader does this at
             // once.
             Stage::Learning if self.has_leaving_learner() => {
-                // The learner is soon gone, however long the lease is.
-                let timeout = Constants::SHORTEST_CHANGE_TIMEOUT;
-                self.end_learning(now, timeout, &|council, id| council.is_leaving(id));
+                // The learner is soon gone, however long the lease is. A member with the same hash may be needed then.
+                let until = now.mono + Constants::SHORTEST_CHANGE_TIMEOUT;
+                self.end_learning(now, until, &|council, id| council.is_leaving(id));
             }
             Stage::Learning if is_overdue => {
-                let timeout = self.record.state.constants.change_timeout();
+                let until = passed_over_until(now, self.record.state.constants.change_timeout());
                 // A learner that has declined is among the failed ones already.
                 let is_silent = |learner: &Voter| {
                     !self.is_answering(now.mono, learner.id)
                         && !self.has_failed_to_join(now.mono, learner.id)
                 };
                 let has_silent = self.learners().any(is_silent);
-                self.end_learning(now, timeout, &|council, id| !council.can_join(now, id));
+                self.end_learning(now, until, &|council, id| !council.can_join(now, id));
                 self.failed_learners.note_timeout(now.mono);
                 if has_silent {
                     self.failed_learners.note_silent();
@@ -333,17 +333,12 @@ impl Council {
         self.peers.get(id).is_some_and(|peer| peer.is_leaving)
     }
 
-    /// Gives up a change that is not proposed yet, and remembers the learners for which `has_failed` holds.
-    /// `timeout` is the time that the step could take.
-    fn end_learning(
-        &mut self,
-        now: &Now,
-        timeout: Duration,
-        has_failed: &dyn Fn(&Self, u64) -> bool,
-    ) {
+    /// Gives up a change that is not proposed yet, and remembers the learners for which `has_failed` holds. The
+    /// leader passes them over `until` this instant.
+    fn end_learning(&mut self, now: &Now, until: Instant, has_failed: &dyn Fn(&Self, u64) -> bool) {
         let ids = self.learners().map(|learner| learner.id).filter(|id| has_failed(self, *id));
         let mut failed = self.failed_learners.clone();
-        failed.add(now.mono, ids, passed_over_until(now, timeout));
+        failed.add(now.mono, ids, until);
         self.failed_learners = failed;
         self.end_change();
     }

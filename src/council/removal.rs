@@ -86,7 +86,9 @@ impl Council {
             return;
         }
         self.removal.stage = RemovalStage::Risen;
-        let first = self.removal.median_term(now.mono, self.least_term);
+        // The generation of this council may be ahead of the clocks, and a founder may have taken it from the mark.
+        let present = self.removal.median_term(now.mono, self.least_term);
+        let first = present.max(self.record.term.with_number_at_least(present));
         if self.record.term < first && self.follows(Rule::RiseAfterRemoval) {
             self.start_election_from(now, first);
         }

@@ -187,3 +187,17 @@ fn rule_7_departing_voter_receives_the_new_configuration_although_it_is_committe
     cluster.run(1_000);
     assert_eq!(cluster.version_of(3), cluster.version_of(1));
 }
+
+/// Members that share its hash are passed over, too, and the council may have a single voter without them.
+#[test]
+fn rule_7_learner_that_leaves_is_passed_over_for_10_seconds() {
+    let mut cluster = Cluster::founded(3);
+    cluster.node(3).request_replacement();
+    let now = cluster.now();
+    cluster.node(1).change_voters(&now, &voters(&[1, 2, 3])).unwrap();
+    for (ms, is_passed_over) in [(9_000, true), (2_000, false)] {
+        cluster.run(ms);
+        let now = cluster.now().mono;
+        assert_eq!(cluster.node(1).has_failed_to_join(now, 3), is_passed_over);
+    }
+}
