@@ -161,7 +161,7 @@ impl Council {
 
     /// Whether the newest acknowledgement of this voter came early enough for a lease without gaps. `width` is that of
     /// the time window.
-    fn can_sustain_lease(&self, id: u64, width: Duration) -> bool {
+    pub(super) fn can_sustain_lease(&self, id: u64, width: Duration) -> bool {
         let constants = &self.record.state.constants;
         id == self.settings.me.id
             || self

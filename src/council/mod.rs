@@ -422,6 +422,11 @@ impl Council {
         now.since(last.max(self.leadership.elected_at())) < span
     }
 
+    /// Whether a voter has just answered this leader, and soon enough to extend the lease.
+    pub(crate) fn answers_in_time(&self, now: &Now, id: u64) -> bool {
+        self.is_answering(now.mono, id) && self.can_sustain_lease(id, self.window_width(now))
+    }
+
     /// Whether a voter [answers late](local::Peer::answers_late). If this goes on, the leader replaces that voter (rule
     /// 7, "Distant voters").
     pub(crate) fn answers_late(&self, now: &Now, id: u64) -> bool {

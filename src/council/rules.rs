@@ -88,6 +88,12 @@ pub enum Rule {
     StayForQuorum,
     /// Voters that stop together do not count each other, and the leader replaces them if the quorum needs that.
     ReplaceStoppingVoters,
+    /// A voter that stops waits for the silent members that its replacement needs.
+    AwaitSilentMembers,
+    /// A voter that stops does not count voters that lack their clocks, or do not answer the leader in time.
+    CountUsefulVoters,
+    /// A node that has forgotten its council tells the holder of the founding claim again and again.
+    RemindHolder,
     /// When a voter stops, the other voters check their disks.
     CheckDisksAtStop,
     /// A node forgets a council that the mark in the founding claim replaces.

@@ -160,11 +160,12 @@ impl<const N: usize> Swim<N> {
         self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::MUST_ANSWER))
     }
 
+    /// Also forgets the answers of failed members, because gossip may show these as alive again.
     pub(crate) fn forget_answers(&mut self) {
-        for at in 0..self.table.order.len() {
-            if let Some(slot) = self.table.row_in_probe_order(at) {
-                self.row_mut(slot).flags.clear(Flags::ANSWERED);
-            }
+        let mut first = 0;
+        while let Some(slot) = { self.table.rows_from(first).next().map(|(slot, _)| slot) } {
+            self.row_mut(slot).flags.clear(Flags::ANSWERED);
+            first = slot.index() + 1;
         }
     }
 

@@ -1,12 +1,18 @@
-//! What a node tells the members of its stop and of its disk, and what a voter does when another one stops. The section
+//! What a node tells the members of its stop and of its readiness to vote, and what a voter does when another one stops. The section
 //! "Stopping" of `docs/council.md` has the rules.
+
+use heapless::Vec;
 
 use super::Node;
 use super::protocols::{Protocols, is_live};
 use super::shutdown::Shutdown;
+use crate::address::Address;
 use crate::council::{Role, Rule};
 use crate::time::Instant;
 use crate::wire::Condition;
+
+/// A node tells at most this many members of its shutdown, apart from the voters. The whole fleet may stop at once.
+const TOLD_MEMBERS: usize = 64;
 
 impl<const N: usize> Node<N> {
     /// Sets whether the driver stores the [record](Self::poll_persist), and is expected to return with it after a
@@ -25,21 +31,40 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Whether this node cannot vote now, or leads and would lose its lease without the voters that stop. These do not
+    /// see whether the other voters reach the leader.
+    fn is_unready(&self) -> bool {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let clocks = self.protocols.clocks(self.now);
+        let configuration = &council.record().state.configuration;
+        let stopping =
+            || configuration.voters().filter(|it| swim.condition(it.address).is_stopping());
+        let needs_stopping_voters = || {
+            let helps =
+                |id| stopping().all(|it| it.id != id) && council.answers_in_time(&clocks, id);
+            stopping().next().is_some() && !configuration.has_quorum(&helps)
+        };
+        council.poll_persist().is_some()
+            || council.follows(Rule::CountUsefulVoters)
+                && (council.lacks_clock(&clocks)
+                    || council.role() == Role::Leader && needs_stopping_voters())
+    }
+
     fn set_condition(&mut self, keeps_record: bool) {
+        let is_unready = self.is_unready();
         let Protocols { council, swim, .. } = &mut self.protocols;
-        let is_writing = council.poll_persist().is_some();
-        let was_writing = swim.own_condition().is_writing();
+        let was_unready = swim.own_condition().is_unready();
         let shutdown = &self.tasks.shutdown;
         let keeps_record = keeps_record && !matches!(shutdown, Shutdown::Leaving(_));
-        swim.set_condition(Condition::new(*shutdown != Shutdown::None, is_writing, keeps_record));
+        swim.set_condition(Condition::new(*shutdown != Shutdown::None, is_unready, keeps_record));
         // Any datagram carries the news of a change.
-        if is_writing && !was_writing && !council.has_vote() {
+        if is_unready && !was_unready && !council.has_vote() {
             // A learner answers only when it has written. Meanwhile, the leader may want to try another one.
             if let Some((leader, ..)) = council.last_leader() {
                 swim.request_details(leader.address);
             }
-        } else if was_writing && !is_writing && council.has_vote() {
-            // Voters that stop wait for this write.
+        } else if was_unready && !is_unready && council.has_vote() {
+            // Voters that stop wait for this.
             for voter in council.record().state.configuration.voters() {
                 if swim.condition(voter.address).is_stopping() {
                     swim.request_details(voter.address);
@@ -48,12 +73,16 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Tells the voters that this node is shutting down. Gossip would show it as alive for seconds, and a voter that
-    /// stops could count on it.
-    pub(super) fn tell_voters_of_shutdown(&mut self, now: Instant) {
-        for voter in self.voters(now) {
-            self.protocols.swim.request_details(voter.address);
-        }
+    /// Tells the voters that this node is shutting down, and members that may get their votes. Otherwise a voter that
+    /// stops would count on this node, and wait for it.
+    pub(super) fn tell_of_shutdown(&mut self, now: Instant) {
+        let voters = self.voters(now);
+        let swim = &mut self.protocols.swim;
+        let live = swim.members(0).filter(|(_, member)| member.is_live());
+        let members: Vec<Address, TOLD_MEMBERS> =
+            live.map(|(_, member)| member.address).take(TOLD_MEMBERS).collect();
+        let told = voters.iter().map(|voter| voter.address).chain(members);
+        told.for_each(|address| swim.request_details(address));
     }
 
     /// Call this after each datagram, whose sender may have begun to stop.

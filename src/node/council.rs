@@ -329,7 +329,7 @@ impl<const N: usize> Node<N> {
         self.tasks.shutdown = shutdown;
         self.update_condition();
         if self.protocols.council.has_vote() || !matches!(shutdown, Shutdown::Leaving(_)) {
-            self.tell_voters_of_shutdown(now);
+            self.tell_of_shutdown(now);
         }
         self.run_tasks(now);
     }
@@ -340,7 +340,8 @@ impl<const N: usize> Node<N> {
     ///
     /// Before all that, a voter asks the other voters, for up to 2 s. If those that stay, and have working
     /// disks, are no quorum, and other members can replace enough voters, it waits for that change: as long as a
-    /// leader, and up to 150 s while there is progress.
+    /// leader, and up to 150 s while there is progress. Silent members count here until they have been failed for 5
+    /// minutes. A member without a vote that has stopped counts for 5 s.
     #[must_use]
     pub fn may_stop(&self) -> bool {
         self.tasks.shutdown == Shutdown::Done

@@ -224,7 +224,10 @@ impl<const N: usize> Node<N> {
         let Record { cluster, term, .. } = *self.protocols.council.record();
         // In a later generation, this council has overtaken the one that has ended.
         if cluster == ended.cluster && term.generation() <= ended.term.generation() {
-            self.learn_of_end(now, ended, NOBODY);
+            // An inferred end comes from the claim of another founder, and that may be this node.
+            let own = self.protocols.council.me().id;
+            let may_be_founder = ended.is_inferred() && !ended.is_founded_by(own);
+            self.learn_of_end(now, ended, if may_be_founder { own } else { NOBODY });
             self.announcements.note_claimed_end(&ended);
         } else if cluster != ended.cluster {
             // The members of that council join this one, so its fencing tokens have to be greater.
@@ -254,6 +257,7 @@ impl<const N: usize> Node<N> {
         let holder = members().find(|it| founder != NOBODY && it.id == founder && !it.own);
         let receivers = voters.chain(holder.map(|it| it.address));
         self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, receivers);
+        self.end_news.note_holder(founder);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);
@@ -293,9 +297,14 @@ impl<const N: usize> Node<N> {
     /// Call this when the founding claim names this node, but the node has joined another council, which has had no
     /// leader for a while. Its voters cannot lead beside this claim, and may have forgotten their council because of
     /// it. So this node forgets that council, too, and can [found](Self::found_by_claim) the next one.
+    ///
+    /// It does not if it knows that a voter runs the first release. Such voters never read the claim, so they may have a
+    /// leader where this node cannot reach them.
     pub fn give_up_council_for_own_claim(&mut self, now: Instant) {
-        let council = &self.protocols.council;
-        if council.claimant().is_some() && !council.has_claimant(council.me().id) {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let ignores_claim = self.voters(now).iter().any(|it| swim.runs_first_release(it.address));
+        if council.claimant().is_some() && !council.has_claimant(council.me().id) && !ignores_claim
+        {
             self.note_ended_council(now, council.as_inferred_end(), council.me().id);
         }
     }
@@ -304,6 +313,9 @@ impl<const N: usize> Node<N> {
     /// node founds or recovers later does not begin in an earlier generation.
     pub fn note_mark(&mut self, founder: u64) {
         self.protocols.council.note_mark(founder);
+        if self.protocols.council.ended().is_some() {
+            self.end_news.note_holder(founder);
+        }
     }
 
     /// Call this when the `founder` in the founding claim is that of this node's council.

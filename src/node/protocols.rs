@@ -176,3 +176,7 @@ pub(super) fn may_be_live<const N: usize>(swim: &Swim<N>, voter: &Voter) -> bool
     swim.member(voter.address).is_some_and(|member| member.is_live())
         && swim.present_id(voter.address).is_none_or(|id| id == voter.id)
 }
+
+/// A member that has failed less than this long ago may be restarting, together with its machine, or be cut off for a
+/// moment.
+pub(super) const RESTART_TIME: Duration = Duration::from_secs(300);

@@ -2,20 +2,21 @@
 //! be replacing one machine after the other. If the quorum needs it, it stays while the leader can change that.
 //!
 //! Gossip takes seconds to show that a member has stopped. So the voter asks the members for their details. The answers
-//! also show who is stopping, and whose disk is still writing.
+//! also show who is stopping, and who is not ready to vote.
 
 use heapless::Vec;
 
 use super::id_conflicts::IdConflicts;
-use super::protocols::{Protocols, may_be_live};
+use super::protocols::{Protocols, RESTART_TIME, may_be_live};
 use super::voter_watch::VoterWatch;
 use super::voters::{possible_voter_at_stop, target};
 use crate::address::Address;
 use crate::council::{NOBODY, Role, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
+use crate::member::State;
 use crate::time::{Duration, Instant};
 
-/// A member that does not answer for this long counts as missing.
+/// After this time, the voter asks all members again, and decides whether it stays.
 const ROUND: Duration = Duration::from_secs(2);
 
 /// The voter repeats an unanswered request this often.
@@ -24,6 +25,10 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 /// Members that were killed seem alive for seconds. So with each request, the voter asks this many further members,
 /// until enough of them have answered. In one round, it can ask 640.
 const SPARES_A_REQUEST: usize = 64;
+
+/// A member without a vote that has stopped is expected back for this long. The time is short, because the last voters
+/// wait for it whenever the whole fleet stops.
+const AGENT_RESTART_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct QuorumCheck {
@@ -62,8 +67,8 @@ impl QuorumCheck {
                 return false;
             }
             // A new leader forgets the answers, too. So they count as soon as they arrive.
-            self.has_hope |= others.can_do_without_me(&|at| protocols.swim.has_answered(at));
-            if now >= self.round_ends_at && !self.has_hope {
+            self.has_hope |= others.can_do_without_me(Count::Answering);
+            if now >= self.round_ends_at && !self.has_hope && !others.may_answer_later() {
                 return false;
             }
         }
@@ -86,6 +91,17 @@ impl QuorumCheck {
     }
 }
 
+/// Which members a voter that stops counts on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Count {
+    /// Those that have answered in the present round.
+    Answering,
+    /// Those that gossip shows as live.
+    Live,
+    /// Also those that may be paused, restarting, or cut off for a moment.
+    Expected,
+}
+
 /// What a voter that stops knows of the other members.
 struct Others<'a, const N: usize> {
     protocols: &'a Protocols<N>,
@@ -97,7 +113,7 @@ impl<const N: usize> Others<'_, N> {
     /// The voters that have not answered, and the next spare members. Advances `next_spare`.
     fn to_ask(&self, next_spare: &mut usize) -> Vec<Address, { COUNCIL_PEERS + SPARES_A_REQUEST }> {
         let Protocols { council, swim, .. } = self.protocols;
-        let spares = || self.staying().filter(|it| !self.votes(it)).map(|it| it.address);
+        let spares = || self.staying(Count::Live).filter(|it| !self.votes(it)).map(|it| it.address);
         let is_useful = |at: &Address| swim.has_answered(*at) && swim.condition(*at).keeps_record();
         let wanted = if spares().filter(is_useful).count() < VOTERS { SPARES_A_REQUEST } else { 0 };
         let first = *next_spare;
@@ -126,62 +142,108 @@ impl<const N: usize> Others<'_, N> {
     /// Whether it is worth asking, as far as gossip shows. A follower asks even without a spare member: the leader may
     /// know one that has just joined.
     fn may_need_me(&self) -> bool {
-        let council = &self.protocols.council;
+        let Protocols { council, swim, .. } = self.protocols;
         let is_follower = council.role() != Role::Leader && !council.is_only_voter();
         council.has_vote()
             && council.follows(Rule::StayForQuorum)
-            && self.are_quorum(&|_| true, true)
-            && (is_follower || self.can_do_without_me(&|_| true))
+            && (is_follower && self.are_quorum(&|it| may_be_live(swim, it), true)
+                || self.can_do_without_me(Count::Live)
+                || self.may_answer_later())
     }
 
-    /// Whether this voter has answered, stays, and has stored its record. A voter of the first release does not tell of
-    /// its disk, but its leader sees which version it has stored.
+    /// Whether the leader could do without this node if the silent members answered.
+    fn may_answer_later(&self) -> bool {
+        // If the voters stay the same, those that return do not need this node.
+        let may_change = self.spares(Count::Expected, false) > 0 || self.may_become_only_voter();
+        may_change
+            && self.protocols.council.follows(Rule::AwaitSilentMembers)
+            && self.can_do_without_me(Count::Expected)
+    }
+
+    /// Whether this voter has answered, stays, and is ready. A voter of the first release does not say whether it is,
+    /// but its leader sees which version it has stored.
     fn can_vote(&self, voter: &Voter) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
-        swim.has_answered(voter.address)
+        let helps_leader = || {
+            council.has_newest(voter.id)
+                && (council.answers_in_time(&self.protocols.clocks(self.now), voter.id)
+                    || !council.follows(Rule::CountUsefulVoters))
+        };
+        self.is_present(voter, Count::Answering)
             && !self.stops(voter)
             && !swim.condition(voter.address).is_leaving()
-            && !swim.condition(voter.address).is_writing()
-            && (council.role() != Role::Leader || council.has_newest(voter.id))
+            && !swim.condition(voter.address).is_unready()
+            && (council.role() != Role::Leader || helps_leader())
     }
 
-    /// Whether the live voters that `count` are a quorum, with or without this node.
+    /// Whether the voters that `count` are a quorum, with or without this node.
     fn are_quorum(&self, counts: &dyn Fn(&Voter) -> bool, counts_me: bool) -> bool {
-        let Protocols { council, swim, .. } = self.protocols;
+        let council = &self.protocols.council;
         let configuration = &council.record().state.configuration;
         configuration.has_quorum(&|id| {
             if id == council.me().id {
                 return counts_me;
             }
-            configuration.voters().any(|it| it.id == id && counts(it) && may_be_live(swim, it))
+            configuration.voters().any(|it| it.id == id && counts(it))
         })
     }
 
-    /// Whether a leader can choose voters that are a quorum without those that stop, from the members that `answer`. It
-    /// also counts if the leader can remove the voters that leave.
-    fn can_do_without_me(&self, answers: &dyn Fn(Address) -> bool) -> bool {
+    /// Whether a leader can choose voters that are a quorum without those that stop. It also counts if the leader can
+    /// remove the voters that leave.
+    fn can_do_without_me(&self, count: Count) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
         let configuration = &council.record().state.configuration;
+        let has_quorum = || self.are_quorum(&|it| self.is_present(it, count), true);
         if self.may_become_only_voter() {
-            return self.are_quorum(&|it| answers(it.address), true);
+            return has_quorum();
         }
-        let answering = || self.staying().filter(|member| answers(member.address));
-        let is_durable = |member: &Voter| swim.condition(member.address).keeps_record();
-        if council.is_only_voter() && answering().any(|member| is_durable(&member)) {
+        if council.is_only_voter() && self.spares(count, true) > 0 {
             return council.follows(Rule::ReplaceStoppingVoters);
         }
         // Any member may replace a silent voter, but not one that stops and still answers.
-        let needs_durable = self.is_other_voter_stopping();
-        let is_spare = |it: &Voter| !self.votes(it) && (is_durable(it) || !needs_durable);
-        let spares = answering().filter(is_spare).count();
-        // A disk that is still writing may have failed. It is worth waiting for only if the voters can change.
+        let spares = self.spares(count, self.is_other_voter_stopping());
+        // A voter that is not ready is worth waiting for only if the voters can change.
         let may_change = spares > 0 || configuration.is_joint();
-        let counts = |it: &Voter| may_change || !swim.condition(it.address).is_writing();
-        let others = spares + answering().filter(|it| self.votes(it) && counts(it)).count();
+        let counts = |it: &Voter| may_change || !swim.condition(it.address).is_unready();
+        let staying = self.staying(count).filter(|it| self.votes(it) && counts(it)).count();
+        let others =
+            spares + staying + self.unfound(count, configuration.voters().map(|it| &it.address));
         // The leader chooses an odd number of voters, and keeps a silent one that it cannot replace.
         let present = configuration.old_set().len();
         let voters = target(self.protocols).min(present.max(others / 2 * 2 + 1));
-        voters > 1 && others > voters / 2 && self.are_quorum(&|it| answers(it.address), true)
+        voters > 1 && others > voters / 2 && has_quorum()
+    }
+
+    /// How many members could get a vote. `needs_record` = only those count that keep their records.
+    fn spares(&self, count: Count, needs_record: bool) -> usize {
+        let Protocols { council, swim, .. } = self.protocols;
+        let voters = || council.record().state.configuration.voters();
+        let seeds = swim.seeds().iter().filter(|seed| voters().all(|it| it.address != **seed));
+        let is_durable = |it: &Voter| !needs_record || swim.condition(it.address).keeps_record();
+        let known = self.staying(count).filter(|it| !self.votes(it) && is_durable(it)).count();
+        known + self.unfound(count, seeds)
+    }
+
+    /// At how many of these addresses this node expects a member that it has not found since its start.
+    fn unfound<'a>(&self, count: Count, addresses: impl Iterator<Item = &'a Address>) -> usize {
+        let Protocols { swim, clock, .. } = self.protocols;
+        let expects = count == Count::Expected && self.now.since(clock.awake_since) < RESTART_TIME;
+        addresses.filter(|at| expects && swim.member(**at).is_none()).count()
+    }
+
+    /// Whether this member is among those that `count`. Another node may have its address.
+    fn is_present(&self, member: &Voter, count: Count) -> bool {
+        let swim = &self.protocols.swim;
+        let Some((row, since)) = swim.member_with_last_change(member.address) else {
+            return self.unfound(count, [&member.address].into_iter()) > 0;
+        };
+        let has_just_failed = row.state == State::Failed && self.now.since(since) < RESTART_TIME;
+        swim.present_id(member.address).is_none_or(|id| id == member.id)
+            && match count {
+                Count::Answering => row.is_live() && swim.has_answered(member.address),
+                Count::Live => row.is_live(),
+                Count::Expected => row.is_live() || has_just_failed,
+            }
     }
 
     /// Whether a change is under way that may leave the council on this node's disk alone. Then the node stays until
@@ -197,17 +259,25 @@ impl<const N: usize> Others<'_, N> {
             || swim.own_condition().keeps_record() && configuration.voters().any(leaves)
     }
 
-    /// The other live members that may vote, and neither stop nor leave.
-    fn staying(&self) -> impl Iterator<Item = Voter> {
+    /// The other members that `count`, may vote, and neither stop nor leave.
+    fn staying(&self, count: Count) -> impl Iterator<Item = Voter> {
         let Self { protocols, id_conflicts, now } = *self;
+        let may_be_restarting = move |it: &Voter| {
+            let is_recent = |at| now.since(at) < AGENT_RESTART_TIME;
+            count == Count::Expected
+                && !self.votes(it)
+                && protocols.swim.last_received(it.address).is_some_and(is_recent)
+        };
         let rows = protocols.swim.members_with_last_change();
-        rows.filter(|(member, _)| !member.own && member.is_live())
+        rows.filter(|(member, _)| !member.own)
             .map(move |row| {
                 possible_voter_at_stop(protocols, id_conflicts, &VoterWatch::NONE, now, row)
             })
-            .filter(|member| member.is_suitable && !self.stops(&member.voter))
-            .filter(|member| !protocols.swim.condition(member.voter.address).is_leaving())
+            .filter(|member| member.is_suitable)
             .map(|member| member.voter)
+            .filter(move |it| self.is_present(it, count))
+            .filter(move |it| !self.stops(it) || may_be_restarting(it))
+            .filter(|it| !protocols.swim.condition(it.address).is_leaving())
     }
 
     fn votes(&self, member: &Voter) -> bool {

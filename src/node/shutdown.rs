@@ -4,7 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
-use super::protocols::Protocols;
+use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::possible_voter;
@@ -33,9 +33,6 @@ const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
 const LONGEST_CHECK: Duration = Duration::from_secs(150);
-
-/// A member that has failed less than this long ago may be restarting, together with its machine.
-const RESTART_TIME: Duration = Duration::from_secs(300);
 
 /// A node without a vote leaves when the leader's last heartbeat is this long ago. Until then, the leader may be about
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.

@@ -19,9 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
 pub(super) const DISK_STALL: Duration = Duration::from_secs(5);
 
-/// While a voter stops, the leader waits this long for a disk. That voter waits longer, and disks that stall for 10 s
-/// are ordinary.
-const DISK_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
+/// While a voter stops, this replaces [`TIMEOUT`]. That voter waits longer, and disks that stall for 10 s are ordinary.
+const TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
 /// The timeout is at least this many heartbeat intervals long. If a new version is lost on its way to a voter, the
 /// leader sends it again only with the next heartbeat.
@@ -57,7 +56,7 @@ pub(super) struct VoterWatch {
     /// call of `note_check` also begins one.
     checked_at: Instant,
     timeout: Duration,
-    /// `timeout`, or less while a voter leaves or stops.
+    /// `timeout`, or less while a voter leaves.
     disk_timeout: Duration,
     /// When `take_second_chance` last returned `true` in this term.
     second_chance_at: Option<Instant>,
@@ -101,14 +100,9 @@ impl VoterWatch {
             (self.newest, self.checked_at) = (state.id, now);
         }
         let heartbeats = state.constants.heartbeat().times(HEARTBEATS);
-        self.timeout = TIMEOUT.max(heartbeats);
-        self.disk_timeout = if council.is_any_voter_leaving() {
-            DISK_STALL
-        } else if state.configuration.voters().any(|voter| condition(voter).is_stopping()) {
-            DISK_TIMEOUT_AT_STOP.max(heartbeats)
-        } else {
-            self.timeout
-        };
+        let has_stop = state.configuration.voters().any(|voter| condition(voter).is_stopping());
+        self.timeout = heartbeats.max(if has_stop { TIMEOUT_AT_STOP } else { TIMEOUT });
+        self.disk_timeout = if council.is_any_voter_leaving() { DISK_STALL } else { self.timeout };
         let accepted = |id| {
             let peer = council.peers().find(|peer| peer.voter.id == id);
             // This node's own disk has the newest version when nothing is left to write.
@@ -119,7 +113,14 @@ impl VoterWatch {
         for voter in state.configuration.voters() {
             let (id, version) = (voter.id, accepted(voter.id));
             let known = before.iter().find(|known| known.id == id);
-            let is_behind = version != state.id || condition(voter).is_writing();
+            // A leader is also unready if other voters fail it.
+            let is_own = id == council.me().id;
+            let is_busy = if is_own {
+                council.poll_persist().is_some()
+            } else {
+                condition(voter).is_unready()
+            };
+            let is_behind = version != state.id || is_busy;
             let stands_still = |known: &&Seen| is_behind && version == known.version;
             let stored_at = known.filter(stands_still).map_or(now, |known| known.stored_at);
             let in_time_at = known

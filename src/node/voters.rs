@@ -27,6 +27,9 @@ const PRESENCE: Duration = Duration::from_secs(3);
 /// A new leader waits for the disk of a voter only while that voter answers once in each period of this length.
 const ANSWER_PERIOD: Duration = Duration::from_secs(5);
 
+/// It asks such a voter this often, although its periodic tasks may run more often.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Describes a member for `council::choice`. `since` is the time of the member's last change of state. `is_leaving`
 /// says whether this node is about to leave.
 pub(super) fn possible_voter<const N: usize>(
@@ -61,7 +64,7 @@ pub(super) fn possible_voter_at_stop<const N: usize>(
     (member, since): (Member<'_>, Instant),
 ) -> PossibleVoter {
     let council = &protocols.council;
-    let turn = if protocols.swim.condition(member.address).is_writing() {
+    let turn = if protocols.swim.condition(member.address).is_unready() {
         0
     } else if council.has_failed_to_join(now, member.id) {
         let seed = member.id ^ council.last_failed_learner_at().as_micros();
@@ -144,14 +147,17 @@ pub(super) fn probe_writing_voters<const N: usize>(
     if council.is_only_voter() || !is_new && !council.awaits_first_writes() {
         return;
     }
-    let period = |at: Instant| at.since(elected_at).as_micros() / ANSWER_PERIOD.as_micros();
-    if is_new || period(now) != period(last_run) {
+    let begins = |period: Duration| {
+        let number = |at: Instant| at.since(elected_at).as_micros() / period.as_micros();
+        is_new || number(now) != number(last_run)
+    };
+    if begins(ANSWER_PERIOD) {
         // A voter that has lost its disk answers as another node.
         let answers = |voter: &Voter| swim.has_answered(voter.address) && is_live(swim, voter);
         council.note_silent(|voter| !is_new && !answers(voter));
         swim.forget_answers();
     }
-    if council.awaits_first_writes() {
+    if council.awaits_first_writes() && begins(PROBE_INTERVAL) {
         let term = council.record().term;
         let behind = council.peers().filter(|peer| peer.accepted.term < term);
         behind.for_each(|peer| swim.request_details(peer.voter.address));

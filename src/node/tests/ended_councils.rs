@@ -457,6 +457,77 @@ fn council_takes_a_term_of_the_clock_if_its_claim_was_removed() {
     }
 }
 
+/// A lost council may have taken this generation from the mark, and its number from the clock.
+#[test]
+fn council_ahead_of_the_clock_takes_a_number_of_the_clock_if_its_claim_was_removed() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    let node = &mut cluster.hosts[0].node;
+    for founder in [mark(node, 2, 5), mark(node, 0, 0)] {
+        node.handle_own_claim(cluster.now, founder);
+    }
+    cluster.run(10_000);
+    let before = Term::from_token(cluster.token(cluster.leader().unwrap())).unwrap();
+    assert!(before.generation() > cluster.term_of_the_clock().generation());
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+    cluster.run(20_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    let lost = cluster.term_of_the_clock();
+    let term = cluster.lead_with_a_removed_claim(&[0, 1, 2]);
+    assert!(term.number() > lost.number() && term.generation() == before.generation(), "{term:?}");
+}
+
+/// The node has the claim, and is cut off from the council that it has joined. Voters of the first release never read
+/// the claim, so they may have a leader.
+#[test]
+fn holder_of_the_claim_gives_up_its_council_unless_a_voter_runs_the_first_release() {
+    for has_old_voter in [false, true] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        if has_old_voter {
+            cluster.first_release.push(2);
+            let disk = cluster.remove(1).disk;
+            cluster.start(2, disk.as_ref());
+        }
+        let holder = cluster.start(4, None);
+        cluster.run(10_000);
+        cluster.hosts[holder].cut = true;
+        cluster.run(60_000);
+        let node = &mut cluster.hosts[holder].node;
+        node.give_up_council_for_own_claim(cluster.now);
+        assert_eq!(node.council().ended().is_none(), has_old_voter);
+    }
+}
+
+/// Host 4 has the claim, but has joined this council. It is cut off when a voter reads the claim. That voter may restart.
+#[test]
+fn holder_of_the_claim_learns_late_of_the_end_and_keeps_its_id() {
+    for restarts in [false, true] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.run(10_000);
+        cluster.hosts[3].cut = true;
+        let id = cluster.hosts[3].node.council().me().id;
+        let ended = cluster.hosts[0].node.council().as_inferred_end();
+        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, id));
+        cluster.run(100_000);
+        if restarts {
+            let disk = cluster.remove(0).disk;
+            let at = cluster.start(1, disk.as_ref());
+            cluster.hosts[at].node.note_mark(id);
+        }
+        let holder = cluster.position(4);
+        cluster.hosts[holder].cut = false;
+        cluster.run(10_000);
+        let council = cluster.hosts[holder].node.council();
+        assert_eq!((council.ended(), council.me().id), (Some(ended), id), "{restarts}");
+    }
+}
+
+#[test]
+fn reminding_the_holder_is_needed() {
+    assert_needed(Rule::RemindHolder, holder_of_the_claim_learns_late_of_the_end_and_keeps_its_id);
+}
+
 /// Until then, the elected node may hear of a recovered council that lives.
 #[test]
 fn elected_node_does_not_rise_while_it_waits_for_news() {

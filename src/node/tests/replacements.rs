@@ -10,6 +10,7 @@ impl Cluster {
         let at = self.position(host);
         self.hosts[at].node.stop(self.now);
         let ms = self.run_until("it may stop", |cluster| cluster.hosts[at].node.may_stop());
+        self.deliver_datagrams();
         self.remove(at);
         ms
     }
@@ -30,6 +31,12 @@ impl Cluster {
             ms += 10;
         }
         ms - gap_ms * (hosts.len() as u64 - 1)
+    }
+
+    fn restart_without_its_clock(&mut self, host: u8) {
+        self.need_clocks.push(host);
+        let disk = self.remove(self.position(host)).disk;
+        self.start(host, disk.as_ref());
     }
 
     /// Starts a node with an empty disk, and waits until it knows the leader.
@@ -84,16 +91,17 @@ fn only_voter_stops_when_two_new_members_vote() {
 #[test]
 fn voter_does_not_stay_if_the_quorum_does_not_need_it_or_nobody_can_take_its_place() {
     for (gone, longest_ms) in [(&[][..], 50), (&[3], 2_000), (&[1, 3], 2_000)] {
-        for has_spare in [false, true] {
+        for had_spare in [false, true] {
             let mut cluster = Cluster::founded(2);
             cluster.run(10_000);
-            if has_spare {
+            if had_spare {
                 cluster.add(4);
-                cluster.hosts[3].cut = gone.len() == 1;
+                cluster.stop(4);
+                cluster.run(5_000);
             }
             gone.iter().for_each(|host| _ = cluster.remove(cluster.position(*host)));
             let ms = cluster.stop(2);
-            assert!(ms <= longest_ms + 1, "{gone:?} {has_spare}: {ms} ms");
+            assert!(ms <= longest_ms + 1, "{gone:?} {had_spare}: {ms} ms");
         }
     }
 }
@@ -347,7 +355,10 @@ fn voters_that_stop_keep_their_votes_unless_enough_members_with_disks_stay() {
         for host in stopping {
             cluster.hosts[usize::from(host - 1)].node.stop(cluster.now);
         }
-        cluster.run(2_100);
+        cluster.run(10);
+        // The members without a vote have exited.
+        cluster.hosts[voters.into()..].iter_mut().for_each(|host| host.cut = host.node.may_stop());
+        cluster.run(2_090);
         assert_eq!(cluster.voters(0), before, "{stopping:?}");
         cluster.run(5_000);
         let may_stop = |host: &u8| cluster.hosts[usize::from(host - 1)].node.may_stop();
@@ -381,4 +392,149 @@ fn stop_beside_slow_disks_takes_one_write_and_changes_no_voter() {
     let ms = cluster.stop(2);
     assert!((10_000..=10_100).contains(&ms), "{ms} ms");
     assert_eq!(cluster.voters(0), [1, 2, 3]);
+}
+
+/// The quorum needs the voter that stops. The leader, the spare member or the voter itself is cut off at that moment.
+#[test]
+fn voter_that_stops_waits_for_members_that_are_away_for_a_moment() {
+    for (voters, away) in [(3, 1), (3, 3), (3, 4), (1, 1), (1, 2)] {
+        for (before_ms, after_ms) in [(0, 3_000), (0, 12_000), (20_000, 3_000)] {
+            let mut cluster = with_spares(voters, voters + 1, &[]);
+            let away = cluster.position(away);
+            cluster.hosts[away].cut = true;
+            if voters == 3 {
+                cluster.hosts[1].cut = true;
+            }
+            cluster.run(before_ms);
+            let stopping = cluster.position(voters);
+            cluster.hosts[stopping].node.stop(cluster.now);
+            cluster.run(after_ms);
+            let case = (voters, away, before_ms, after_ms);
+            assert!(!cluster.hosts[stopping].node.may_stop(), "{case:?}");
+            cluster.hosts[away].cut = false;
+            cluster.stop(voters);
+            cluster.run(10_000);
+            assert!(cluster.leader().is_some(), "{case:?}");
+        }
+    }
+}
+
+#[test]
+fn waiting_for_silent_members_is_needed() {
+    assert_needed(
+        Rule::AwaitSilentMembers,
+        voter_that_stops_waits_for_members_that_are_away_for_a_moment,
+    );
+}
+
+/// Members that had no vote when the others stopped must know of those stops, too.
+#[test]
+fn no_node_waits_for_members_that_have_stopped() {
+    for order in [[4, 1, 2, 3, 5, 6], [1, 6, 2, 3, 4, 5], [6, 5, 4, 3, 2, 1], [1, 2, 3, 4, 5, 6]] {
+        for pause_ms in [0, 1_000, 20_000] {
+            let mut cluster = with_spares(3, 6, &[]);
+            for host in order {
+                let ms = cluster.stop(host);
+                assert!(ms <= 13_000, "{order:?} {pause_ms}: host {host}, {ms} ms");
+                cluster.run(pause_ms);
+            }
+        }
+    }
+}
+
+#[test]
+fn voter_waits_30_seconds_for_members_that_have_failed_in_the_last_5_minutes() {
+    for (failed_ms, expected_ms) in [(60_000, 30_000), (400_000, 0)] {
+        let mut cluster = with_spares(3, 4, &[]);
+        cluster.hosts.drain(..2);
+        cluster.run(failed_ms);
+        let ms = cluster.stop(3);
+        assert!((expected_ms..=expected_ms + 100).contains(&ms), "{failed_ms}: {ms} ms");
+    }
+}
+
+/// Each voter has said that it stops, but is still waiting for its replacement.
+#[test]
+fn voters_that_stop_together_wait_for_each_other_when_the_network_is_away() {
+    for away_ms in [4_000, 15_000] {
+        let mut cluster = with_spares(3, 6, &[]);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(500));
+        cluster.hosts[..3].iter_mut().for_each(|host| host.node.stop(cluster.now));
+        cluster.run(300);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+        cluster.run_with_exits(away_ms);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        cluster.run_with_exits(40_000);
+        assert!(cluster.hosts.len() == 3 && cluster.leader().is_some(), "{away_ms}");
+    }
+}
+
+#[test]
+fn voters_that_stop_wait_for_a_spare_member_whose_agent_restarts() {
+    for (voters, stopping) in [(3, 1..3), (1, 0..1)] {
+        let mut cluster = with_spares(voters, voters + 1, &[]);
+        cluster.hosts[usize::from(voters)].node.stop(cluster.now);
+        let disk = cluster.run_with_exits(100);
+        cluster.hosts[stopping].iter_mut().for_each(|host| host.node.stop(cluster.now));
+        cluster.run_with_exits(3_000);
+        cluster.start(voters + 1, disk.as_ref());
+        cluster.run_with_exits(20_000);
+        assert!(cluster.hosts.len() < 3 && cluster.leader().is_some(), "{voters}");
+    }
+}
+
+#[test]
+fn restarted_voter_that_stops_waits_for_members_that_it_has_not_found() {
+    let mut cluster = with_spares(3, 4, &[]);
+    cluster.stop(2);
+    let disk = cluster.remove(cluster.position(3)).disk;
+    let at = cluster.start(3, disk.as_ref());
+    cluster.hosts[at].cut = true;
+    cluster.hosts[at].node.join(cluster.now, address(4)).unwrap();
+    cluster.run(1_000);
+    cluster.hosts[at].node.stop(cluster.now);
+    cluster.run_with_exits(8_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    cluster.run_with_exits(30_000);
+    assert!(cluster.hosts.len() == 2 && cluster.leader().is_some());
+}
+
+/// Host 2 answers all other members. But it lacks its clock, or the leader does not hear it, or hears it too late.
+#[test]
+fn voter_that_stops_does_not_count_a_voter_that_cannot_help_the_leader() {
+    let faults: [fn(&mut Cluster); 4] = [
+        |cluster| cluster.restart_without_its_clock(2),
+        |cluster| cluster.walls.push([1, 2]),
+        |cluster| cluster.broken_ways.push([2, 1]),
+        |cluster| cluster.distant.push((2, Duration::from_millis(950))),
+    ];
+    for (number, fault) in faults.iter().enumerate() {
+        let mut cluster = with_spares(3, 4, &[]);
+        fault(&mut cluster);
+        cluster.run(3_000);
+        cluster.stop(3);
+        for _ in 0..100 {
+            cluster.run(100);
+            assert!(cluster.leader().is_some(), "fault {number}");
+        }
+    }
+}
+
+#[test]
+fn counting_only_useful_voters_is_needed() {
+    assert_needed(
+        Rule::CountUsefulVoters,
+        voter_that_stops_does_not_count_a_voter_that_cannot_help_the_leader,
+    );
+}
+
+#[test]
+fn leader_finds_a_spare_member_that_has_its_clock() {
+    let mut cluster = with_spares(3, 3, &[]);
+    cluster.need_clocks.extend(4..=7);
+    (4..=8).for_each(|host| cluster.add(host));
+    cluster.run(2_000);
+    let ms = cluster.stop_together(&[2, 3], 0);
+    assert!(ms <= 6_000, "{ms} ms");
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
 }
