@@ -11,7 +11,8 @@ use crate::time::{Duration, Instant};
 /// How long the leader passes over a learner that has failed to become a voter, in multiples of a step's timeout.
 const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 
-/// While a voter leaves, a learner that has the state but seems too distant has this long for a faster answer.
+/// While a voter leaves or stops, a learner has this long for a sign of life, and one that has the state but seems too
+/// distant has this long for a faster answer.
 const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
@@ -51,12 +52,12 @@ impl Council {
         }
         // Gossip may change the target again and again. A learner that stays in it must still time out.
         let keeps_learner = self.awaits_learners() && self.learners().any(|it| target.contains(it));
-        let until = if keeps_learner && self.is_change_urgent() {
+        let until = if keeps_learner && self.is_learning_urgent(now) {
             self.change.poll_timeout()
         } else {
             now.mono + self.record.state.constants.change_timeout().max(self.least_learning_time())
         };
-        self.change = VoterChange::learning(target.clone(), until);
+        self.change = VoterChange::learning(target.clone(), now.mono, until);
         self.update_peers();
         self.repeat_heartbeat(now);
         self.advance_change(now);
@@ -216,7 +217,7 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
-        if self.is_change_urgent() {
+        if self.is_change_urgent() || self.is_learning_urgent(now) {
             // A node that leaves or stops gives up after a while, however long the lease is.
             let limit = if self.awaits_learners() {
                 self.least_learning_time()
@@ -275,6 +276,31 @@ impl Council {
     /// Whether a voter is about to leave, or this leader to stop.
     fn is_change_urgent(&self) -> bool {
         self.is_any_voter_leaving() || self.is_stopping()
+    }
+
+    /// Whether this leader waits for learners, and a voter that leaves or stops waits for that change.
+    fn is_learning_urgent(&self, now: &Now) -> bool {
+        let waits = |it: &Voter| {
+            self.peers.get(it.id).is_some_and(|peer| peer.gossip.is_stopping)
+                && self.is_answering(now.mono, it.id)
+        };
+        self.awaits_learners()
+            && (self.is_change_urgent() || self.record.state.configuration.voters().any(waits))
+    }
+
+    /// The learners that have not answered in time, while a voter waits for the change.
+    pub(crate) fn silent_learners(&self, now: &Now) -> impl Iterator<Item = &Voter> {
+        let is_due = self.is_learning_urgent(now)
+            && now.mono.since(self.change.chosen_at()) >= DISTANT_LEARNER_TIMEOUT;
+        let is_silent = |id| self.peers.get(id).is_some_and(|it| it.heard_at == Instant::ZERO);
+        self.learners().filter(move |it| is_due && is_silent(it.id))
+    }
+
+    /// Gives up a change that is not proposed yet, because this learner may be cut off from the leader.
+    pub(crate) fn pass_over(&mut self, now: &Now, learner: u64) {
+        let until = passed_over_until(now, Constants::SHORTEST_CHANGE_TIMEOUT);
+        self.end_learning(now, until, &|_, id| id == learner);
+        self.failed_learners.note_silent();
     }
 
     pub(crate) const fn is_stopping(&self) -> bool {

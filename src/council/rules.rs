@@ -92,8 +92,6 @@ pub enum Rule {
     AwaitSilentMembers,
     /// A voter that stops does not count voters that lack their clocks, or do not answer the leader in time.
     CountUsefulVoters,
-    /// A node that has forgotten its council tells the holder of the founding claim again and again.
-    RemindHolder,
     /// When a voter stops, the other voters check their disks.
     CheckDisksAtStop,
     /// A node forgets a council that the mark in the founding claim replaces.

@@ -1,5 +1,5 @@
-//! What a node tells the members of its stop and of its readiness to vote, and what a voter does when another one stops. The section
-//! "Stopping" of `docs/council.md` has the rules.
+//! What a node tells the members of its stop and of its readiness to vote, and what a voter does when another one
+//! stops. The section "Stopping" of `docs/council.md` has the rules.
 
 use heapless::Vec;
 

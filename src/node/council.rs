@@ -45,6 +45,12 @@ impl<const N: usize> Node<N> {
         recovery::count_voters(&self.protocols, &self.announcements, &self.voters(now))
     }
 
+    /// Whether this node needs a bounded clock to vote, and has none that it can use.
+    #[must_use]
+    pub fn lacks_clock(&self, now: Instant) -> bool {
+        self.protocols.council.lacks_clock(&self.protocols.clocks(now))
+    }
+
     /// The council as this node knows it.
     #[must_use]
     pub const fn council(&self) -> &Council {

@@ -7,16 +7,13 @@ use heapless::Vec;
 use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, EndedCouncil, NOBODY, PROMISE_MS_MAX, Record, Rule, Term};
+use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, Term};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
 /// After this time, an operator may have changed the claim.
 const TELLING_TIME: Duration = Duration::from_secs(60);
-
-/// This node reminds the holder of the claim at most this often.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct EndNews {
@@ -32,9 +29,6 @@ pub(super) struct EndNews {
     leases_until: Instant,
     /// The nodes that still have to be told.
     to: Vec<Address, COUNCIL_PEERS>,
-    /// The id of the node whose claim has made this node forget its council; [`NOBODY`] = none.
-    holder: u64,
-    remind_at: Instant,
 }
 
 impl EndNews {
@@ -45,8 +39,6 @@ impl EndNews {
         behind: Vec::new(),
         leases_until: Instant::ZERO,
         to: Vec::new(),
-        holder: NOBODY,
-        remind_at: Instant::ZERO,
     };
 
     /// A node may restart before it meets the next council, and still has to tell the leader there of its last term.
@@ -128,35 +120,6 @@ impl EndNews {
     /// Notes a new member, which may be about to found the next council.
     pub(super) fn note_member(&mut self, now: Instant, member: Address) {
         if self.ended.cluster != 0 && self.has_leases(now) {
-            self.tell(member);
-        }
-    }
-
-    /// Notes that the claim names this `founder`. An entry of the ended council itself changes nothing: the holder may
-    /// have written it.
-    pub(super) fn note_holder(&mut self, founder: u64) {
-        if founder != NOBODY && !self.ended.is_founded_by(founder) {
-            self.holder = founder;
-        }
-    }
-
-    /// Call this for each datagram of a member. The holder of the claim may have joined the ended council, and may have
-    /// missed its end. All other nodes would then wait for that holder for ever.
-    pub(super) fn remind_holder<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        now: Instant,
-        member: Address,
-    ) {
-        let Protocols { council, swim, .. } = protocols;
-        let is_due = now >= self.remind_at
-            && council.ended().is_some_and(|ended| ended == self.ended && ended.is_inferred());
-        if is_due
-            && self.holder != NOBODY
-            && swim.present_id(member) == Some(self.holder)
-            && council.follows(Rule::RemindHolder)
-        {
-            self.remind_at = now + REMINDER_INTERVAL;
             self.tell(member);
         }
     }

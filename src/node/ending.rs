@@ -11,6 +11,7 @@ use super::shutdown::Shutdown;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Record, Relation, Term, Version,
 };
+use crate::member::State;
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -224,11 +225,13 @@ impl<const N: usize> Node<N> {
         let Record { cluster, term, .. } = *self.protocols.council.record();
         // In a later generation, this council has overtaken the one that has ended.
         if cluster == ended.cluster && term.generation() <= ended.term.generation() {
-            // An inferred end comes from the claim of another founder, and that may be this node.
-            let own = self.protocols.council.me().id;
-            let may_be_founder = ended.is_inferred() && !ended.is_founded_by(own);
-            self.learn_of_end(now, ended, if may_be_founder { own } else { NOBODY });
-            self.announcements.note_claimed_end(&ended);
+            // The sender may have inferred the end from the claim of a member, perhaps of this very node. That member
+            // may have given the claim to the council since then.
+            let may_live_on = !self.protocols.council.has_vote() || self.may_ignore_claim(now);
+            if !(ended.is_inferred() && may_live_on) {
+                self.learn_of_end(now, ended, NOBODY);
+                self.announcements.note_claimed_end(&ended);
+            }
         } else if cluster != ended.cluster {
             // The members of that council join this one, so its fencing tokens have to be greater.
             let (clocks, last) = (self.protocols.clocks(now), Version { term: ended.term, seq: 0 });
@@ -252,12 +255,7 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        // The founder may have joined this council, and may be about to give it the claim.
-        let members = || self.protocols.swim.members(0).map(|(_, member)| member);
-        let holder = members().find(|it| founder != NOBODY && it.id == founder && !it.own);
-        let receivers = voters.chain(holder.map(|it| it.address));
-        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, receivers);
-        self.end_news.note_holder(founder);
+        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);
@@ -298,24 +296,41 @@ impl<const N: usize> Node<N> {
     /// leader for a while. Its voters cannot lead beside this claim, and may have forgotten their council because of
     /// it. So this node forgets that council, too, and can [found](Self::found_by_claim) the next one.
     ///
-    /// It does not if it knows that a voter runs the first release. Such voters never read the claim, so they may have a
-    /// leader where this node cannot reach them.
+    /// A [voter of the first release](Self::has_first_release_voter) never reads the claim, and may lead where this
+    /// node cannot reach it. Beside such a voter, the node waits until the council [has lost most
+    /// voters](Self::has_lost_most_voters).
     pub fn give_up_council_for_own_claim(&mut self, now: Instant) {
-        let Protocols { council, swim, .. } = &self.protocols;
-        let ignores_claim = self.voters(now).iter().any(|it| swim.runs_first_release(it.address));
-        if council.claimant().is_some() && !council.has_claimant(council.me().id) && !ignores_claim
-        {
+        let council = &self.protocols.council;
+        let may_lead = self.may_ignore_claim(now);
+        if council.claimant().is_some() && !council.has_claimant(council.me().id) && !may_lead {
             self.note_ended_council(now, council.as_inferred_end(), council.me().id);
         }
+    }
+
+    /// Whether this council may have a leader whatever the claim says.
+    fn may_ignore_claim(&self, now: Instant) -> bool {
+        self.has_first_release_voter(now) && !self.has_lost_most_voters(now)
+    }
+
+    /// Whether this node knows that a voter of its council runs the first release.
+    #[must_use]
+    pub fn has_first_release_voter(&self, now: Instant) -> bool {
+        self.voters(now).iter().any(|it| self.protocols.swim.runs_first_release(it.address))
+    }
+
+    /// Whether live members with other node ids have the addresses of most voters. These voters have forgotten their
+    /// council, or have lost their disks. Unlike silence, this shows that they elect no leader elsewhere.
+    #[must_use]
+    pub fn has_lost_most_voters(&self, now: Instant) -> bool {
+        let voters = self.voters(now);
+        let lost = voters.iter().filter(|it| it.state == Some(State::Alive) && !it.is_live);
+        lost.count() > voters.len() / 2
     }
 
     /// Call this for each founding claim that names a `founder`. If it has a [mark](ClaimMark), a council that this
     /// node founds or recovers later does not begin in an earlier generation.
     pub fn note_mark(&mut self, founder: u64) {
         self.protocols.council.note_mark(founder);
-        if self.protocols.council.ended().is_some() {
-            self.end_news.note_holder(founder);
-        }
     }
 
     /// Call this when the `founder` in the founding claim is that of this node's council.

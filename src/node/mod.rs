@@ -386,7 +386,6 @@ impl<const N: usize> Node<N> {
         let received = self.protocols.swim.receive_datagram(now, from, received)?;
         self.handle_introduction(now);
         self.handle_stop(now);
-        self.end_news.remind_holder(&self.protocols, now, from);
         let Some(received) = received else { return Ok(None) };
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {

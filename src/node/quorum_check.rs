@@ -219,9 +219,14 @@ impl<const N: usize> Others<'_, N> {
         let Protocols { council, swim, .. } = self.protocols;
         let voters = || council.record().state.configuration.voters();
         let seeds = swim.seeds().iter().filter(|seed| voters().all(|it| it.address != **seed));
-        let is_durable = |it: &Voter| !needs_record || swim.condition(it.address).keeps_record();
+        let is_unheard = |at| count == Count::Expected && swim.last_received(at).is_none();
+        let is_durable = |it: &Voter| {
+            !needs_record || swim.condition(it.address).keeps_record() || is_unheard(it.address)
+        };
         let known = self.staying(count).filter(|it| !self.votes(it) && is_durable(it)).count();
-        known + self.unfound(count, seeds)
+        // A list of seeds may have addresses without nodes. Gossip tells which members there are.
+        let is_alone = !swim.has_heard_others() && !council.has_founded_alone();
+        known + if is_alone { self.unfound(count, seeds) } else { 0 }
     }
 
     /// At how many of these addresses this node expects a member that it has not found since its start.

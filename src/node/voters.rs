@@ -220,6 +220,7 @@ pub(super) fn update_voters<const N: usize>(
         has_slow_learners,
         is_at_stop: false,
         stopping_voter: None,
+        has_enough_ready: false,
         now,
     };
     review.plan_for_stops();
@@ -232,6 +233,10 @@ pub(super) fn update_voters<const N: usize>(
         Step::Transfer(to) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
+        Step::PassOver(learner) => {
+            council.pass_over(&clocks, learner);
+            Ok(())
+        }
         Step::RetryLearners => {
             if watch.take_second_chance(council, now) {
                 council.forget_failed_learners();
@@ -251,6 +256,8 @@ enum Step {
     /// It leaves, and has found no successor. It lets another voter lead, which may reach more members.
     PassOn,
     Change(Voters),
+    /// It tries another member instead of the learner with this id.
+    PassOver(u64),
     /// It leaves as the only voter, and has found no successor. It passes over members that have lately failed to
     /// become voters, for example because they are too far away. The distance of an only voter does not matter, so it
     /// tries these members again.
@@ -275,6 +282,9 @@ struct Review<'a, const N: usize> {
     is_at_stop: bool,
     /// The id of a voter that stops, and that the leader replaces like a silent one.
     stopping_voter: Option<u64>,
+    /// At such a stop, the spare members that are [ready](Self::is_ready) are enough for a majority. The others get no
+    /// vote then, because a change waits for all its learners.
+    has_enough_ready: bool,
     now: Instant,
 }
 
@@ -294,10 +304,11 @@ impl<const N: usize> Review<'_, N> {
         }
         // While a voter leaves, the leader has its own ways with failed learners.
         (self.eligible, self.is_at_stop) = (&Eligible::AT_ONCE, !self.is_urgent);
-        let members = swim.members_with_last_change().map(|row| self.describe(row));
-        let spares = members.filter(|c| c.is_suitable && c.answers && self.is_durable_spare(c));
+        let spares = || self.spares().filter(|c| self.is_durable_spare(c));
+        let (all, ready) = (spares().count(), spares().filter(|c| self.is_ready(c)).count());
+        self.has_enough_ready = self.is_at_stop && staying + ready >= majority;
         // Silent voters, and those that leave, are replaced first.
-        if staying + spares.count() >= majority && self.voters().iter().all(|it| self.is_well(it)) {
+        if staying + all >= majority && self.voters().iter().all(|it| self.is_well(it)) {
             // A voter that has already stopped goes first, because the others have to store the change.
             let timeout = council.record().state.constants.election_timeout();
             let rank =
@@ -305,6 +316,31 @@ impl<const N: usize> Review<'_, N> {
             self.stopping_voter =
                 self.voters().iter().filter(stops).min_by_key(rank).map(|it| it.id);
         }
+    }
+
+    /// The members that could get a vote.
+    fn spares(&self) -> impl Iterator<Item = PossibleVoter> {
+        let members = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
+        members.filter(|c| c.is_suitable && c.answers && !self.voters().contains(&c.voter))
+    }
+
+    /// Whether nothing suggests that this member would fail as a learner.
+    fn is_ready(&self, member: &PossibleVoter) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        !swim.condition(member.voter.address).is_unready()
+            && !council.has_failed_to_join(self.now, member.voter.id)
+    }
+
+    /// A learner that seems cut off from this leader, if another member could take its place. A learner whose disk is
+    /// writing says so, unless it runs the first release.
+    fn unreachable_learner(&self) -> Option<u64> {
+        let Protocols { council, swim, .. } = self.protocols;
+        let may_be_writing = |at| swim.condition(at).is_unready() || swim.runs_first_release(at);
+        let clocks = self.protocols.clocks(self.now);
+        let silent = council.silent_learners(&clocks).find(|it| !may_be_writing(it.address))?;
+        let is_untried =
+            |c: PossibleVoter| self.is_ready(&c) && council.learners().all(|it| *it != c.voter);
+        self.spares().any(is_untried).then_some(silent.id)
     }
 
     fn is_durable_spare(&self, member: &PossibleVoter) -> bool {
@@ -325,6 +361,9 @@ impl<const N: usize> Review<'_, N> {
         }
         if self.awaits_first_answer() {
             return None;
+        }
+        if let Some(learner) = self.unreachable_learner() {
+            return Some(Step::PassOver(learner));
         }
         let needs_successor =
             self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
@@ -414,6 +453,10 @@ impl<const N: usize> Review<'_, N> {
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
+        if self.stopping_voter == Some(me) && self.is_only_voter() {
+            // One learner is enough, and may be at any distance. The successor has time to add more voters.
+            return successors(1);
+        }
         let is_going = self.is_leaving || self.protocols.council.is_stopping();
         match choose_voters(me, voters, target(self.protocols), self.eligible, &members) {
             // The machine of a leader that leaves or stops may be switched off at any time. So the council must not
@@ -448,6 +491,9 @@ impl<const N: usize> Review<'_, N> {
         } else {
             possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
         };
+        if self.has_enough_ready {
+            member.is_suitable &= self.voters().contains(&member.voter) || self.is_ready(&member);
+        }
         if let Some(id) = self.stopping_voter {
             member.answers &= member.voter.id != id;
             member.is_suitable &=

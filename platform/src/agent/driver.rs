@@ -322,7 +322,7 @@ impl<E: Embedder> Driver<'_, E> {
             true_time: &mut self.clock.time,
             counters,
             voting: &voting,
-            ready: *is_ready && !voting.awaits_disk,
+            ready: *is_ready && !voting.awaits_disk && !voting.awaits_clock,
             now,
         };
         let serve = self.settings.api.serve;

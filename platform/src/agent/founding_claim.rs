@@ -362,9 +362,7 @@ impl FoundingClaim {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
         self.known.handle_entry(now, node, entry, occasion);
-        if occasion.is_some()
-            && self.doubts.lacks_leader
-            && self.known.has_unused_offer(node.council())
+        if occasion.is_some() && self.doubts.lacks_leader && self.known.may_found_instead(now, node)
         {
             node.give_up_council_for_own_claim(now);
         }

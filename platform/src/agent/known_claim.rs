@@ -19,8 +19,8 @@ pub(super) struct KnownClaim {
     own_mark: Option<ClaimMark>,
     /// The value of [`part_in_removal`](Self::part_in_removal) after that reading.
     part_in_removal: PartInRemoval,
-    /// The id of this node that the program has last begun to write. 0 = it has written none since the agent's start,
-    /// or the node has founded a council with it.
+    /// The id of this node that the program has last begun to write. 0 = it has written none, or the node has
+    /// founded a council with it.
     offered_id: u64,
     /// The one before that. The node may have got another id before the program has answered.
     former_offered_id: u64,
@@ -171,9 +171,25 @@ impl KnownClaim {
         }
     }
 
-    /// Whether the entry names this node, which has joined a council instead of founding one.
-    pub(super) fn has_unused_offer(&self, council: &Council) -> bool {
+    /// Whether this node may give up a council without a leader, and found the next one. It may if the entry names this
+    /// node, or if the node has given its claim to that council, whose voters had already forgotten it.
+    pub(super) fn may_found_instead<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+        let council = node.council();
+        let is_given_in_vain = self.given_away == Some(self.entry)
+            && council.has_claimant(self.entry.founder)
+            && node.has_lost_most_voters(now);
         council.claimant().is_some() && self.is_unused_offer(self.entry.founder, council)
+            || is_given_in_vain
+    }
+
+    /// The id that this node has offered before it joined its council; 0 = none. The node stores it, because the entry
+    /// may name it. But after a restart, the node might not know that a voter runs the first release.
+    pub(super) fn offer_to_store<const N: usize>(&self, now: Instant, node: &Node<N>) -> u64 {
+        let council = node.council();
+        let is_kept = council.claimant().is_some()
+            && self.is_unused_offer(self.offered_id, council)
+            && !node.has_first_release_voter(now);
+        if is_kept { self.offered_id } else { 0 }
     }
 
     /// Whether the entry is a claim that the first release has made for this council, and this node has not found that

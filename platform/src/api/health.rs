@@ -35,6 +35,9 @@ impl<const N: usize> Api<'_, N> {
             }
             (false, true) => return reply.begin(StatusCode::Ok, ContentType::Text).push(b"ok\n"),
             (true, _) => "leaving",
+            _ if self.voting.awaits_clock => {
+                "this voter has restarted, and needs a clock with a bound; see: midge clock"
+            }
             _ if self.voting.awaits_disk => {
                 "this voter has restarted, and waits for a disk; see the log"
             }

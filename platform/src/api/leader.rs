@@ -26,7 +26,7 @@ trouble      !w
 
 /// What `GET /v1/status` says about the council, also as text and as JSON.
 const STATUS: &str = "!s|{\"leader\":!a,\"valid\":$a,\"token\":~a,\"voters\":#b,\"leases\":!l,\
-\"lease_left_ms\":~c,\"known_ms\":#d,\"awaits_disk\":?e,\"other_council\":!o}";
+\"lease_left_ms\":~c,\"known_ms\":#d,\"awaits_disk\":?e,\"awaits_clock\":?f,\"other_council\":!o}";
 
 const BOTH_CLOCKS: &str = "\nguarantee    by true time, and by the drift of clocks: one is enough";
 const MONOTONIC: &str = "\nguarantee    by the drift of clocks alone";
@@ -233,7 +233,14 @@ impl<const N: usize> Api<'_, N> {
             Validity::Yes(_) => ("yes", "monotonic", MONOTONIC),
         };
         let values = Values {
-            numbers: &[term.token(), voters, left_ms, known_ms, self.voting.awaits_disk.into()],
+            numbers: &[
+                term.token(),
+                voters,
+                left_ms,
+                known_ms,
+                self.voting.awaits_disk.into(),
+                self.voting.awaits_clock.into(),
+            ],
             texts: &[valid],
             write: &|page, what, in_json| match (what, leader) {
                 (b's', _) => {

@@ -93,6 +93,8 @@ pub struct VotingStatus {
     pub disk: Option<Trouble>,
     /// This voter has restarted, and still waits for its first write, or for the first commit of the elected node.
     pub awaits_disk: bool,
+    /// This voter has restarted, and has not had the bounded clock that it needs since then.
+    pub awaits_clock: bool,
     /// Why this node started with a new node id.
     pub new_id: Option<NewId>,
     /// The id of the node that holds the founding claim; 0 if none is known.

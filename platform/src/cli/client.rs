@@ -69,8 +69,9 @@ pub(super) fn status(options: &Options) -> Result<(), Failure> {
     // A leader with a valid lease passes the check even if `joined` is false: it may be the only live member.
     let has_joined = contains(status, b"\"joined\":true") || contains(status, b"\"valid\":\"yes\"");
     // An operator who restarts one voter after the other has to wait until this one can vote again.
-    let awaits_disk = contains(status, b"\"awaits_disk\":true");
-    if has_joined && is_led && !awaits_disk { Ok(()) } else { Err(Failure::No) }
+    let waits =
+        contains(status, b"\"awaits_disk\":true") || contains(status, b"\"awaits_clock\":true");
+    if has_joined && is_led && !waits { Ok(()) } else { Err(Failure::No) }
 }
 
 /// Gets a short answer in JSON.

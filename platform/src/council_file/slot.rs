@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |
 //! | 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none |
 //! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
 //! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
@@ -50,6 +51,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const OFFER_AT: usize = FIRST_FOUNDER_AT - 8;
 const FIRST_FOUNDER_AT: usize = PREDECESSOR_AT - 8;
 const PREDECESSOR_AT: usize = UNUSED_ID_AT - 16;
 const UNUSED_ID_AT: usize = FIRST_TERM_AT - 1;
@@ -132,7 +134,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..FIRST_FOUNDER_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OFFER_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -153,11 +155,18 @@ pub(crate) struct ClaimNotes {
     pub(crate) has_unused_id: bool,
     /// The founder in the first claim that the node has read for the council in the record; 0 = none.
     pub(crate) first_founder: u64,
+    /// The id that the node has offered for the claim before it joined that council; 0 = none.
+    pub(crate) offer: u64,
 }
 
 impl ClaimNotes {
-    pub(super) const NONE: Self =
-        Self { first_term: Term::ZERO, predecessor: None, has_unused_id: false, first_founder: 0 };
+    pub(super) const NONE: Self = Self {
+        first_term: Term::ZERO,
+        predecessor: None,
+        has_unused_id: false,
+        first_founder: 0,
+        offer: 0,
+    };
 
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
@@ -165,6 +174,7 @@ impl ClaimNotes {
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
         put(PREDECESSOR_AT, self.predecessor.map_or(0, |ended| ended.cluster));
         put(PREDECESSOR_AT + 8, self.predecessor.map_or(0, |ended| ended.term.token()));
+        put(OFFER_AT, self.offer);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
     }
@@ -178,6 +188,7 @@ impl ClaimNotes {
             predecessor: (cluster != 0).then_some(predecessor),
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),
+            offer: number(&slot[OFFER_AT..FIRST_FOUNDER_AT]),
         }
     }
 }

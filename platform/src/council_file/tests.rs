@@ -174,6 +174,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         predecessor,
         has_unused_id: true,
         first_founder: u64::MAX,
+        offer: u64::MAX - 1,
     };
     notes.encode(&mut slot);
     complete(&mut slot, 1, Some(OWNER.address));

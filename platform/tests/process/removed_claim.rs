@@ -3,6 +3,7 @@
 use std::fs;
 
 use midge::council::ClaimMark;
+use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, run};
@@ -136,15 +137,7 @@ fn node_that_joins_instead_of_founding_replaces_its_claim() {
         Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
     let mut council = store.found();
     let own = marked_claim(&store.claim(), council.leader_after(0).token);
-    let seed = council.agents[0].addr().to_string();
-    fs::write(store.hanging_marker(), "").unwrap();
-    store.remove_claim();
-    council.join(store.options(&hosts(1)));
-    eventually("the new node has made a claim", || {
-        if store.claim().is_empty() { Err(council.agents[3].log()) } else { Ok(()) }
-    });
-    run(&council.agents[3], &["join", &seed]);
-    council.agents[3].wait_for_log(&["event=leader "]);
+    join_with_an_unused_claim(&store, &mut council);
     fs::remove_file(store.hanging_marker()).unwrap();
     store.wait_for_claim(&own);
 }
@@ -156,6 +149,30 @@ fn node_that_has_joined_a_lost_cluster_founds_the_next_one_with_its_claim() {
         Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
     let mut council = store.found();
     let token = council.leader_after(0).token;
+    join_with_an_unused_claim(&store, &mut council);
+    council.agents[..3].iter_mut().for_each(Agent::crash);
+    council.agents[3].wait_for_log(&["event=lost_leader"]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    assert_eq!(council.leader_after(token).agent, 3);
+}
+
+/// As above, but the cluster lives, and the new node restarts before the command has answered.
+#[test]
+fn node_that_joins_instead_of_founding_replaces_its_claim_after_a_restart() {
+    let store =
+        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let mut council = store.found();
+    let own = marked_claim(&store.claim(), council.leader_after(0).token);
+    join_with_an_unused_claim(&store, &mut council);
+    council.agents[3].signal(Signal::SIGTERM);
+    council.agents[3].wait_for_end();
+    fs::remove_file(store.hanging_marker()).unwrap();
+    council.restart(&[3]);
+    store.wait_for_claim(&own);
+}
+
+/// A fourth node makes a claim, and joins the cluster while the command hangs.
+fn join_with_an_unused_claim(store: &Store, council: &mut Council) {
     let seed = council.agents[0].addr().to_string();
     fs::write(store.hanging_marker(), "").unwrap();
     store.remove_claim();
@@ -165,10 +182,6 @@ fn node_that_has_joined_a_lost_cluster_founds_the_next_one_with_its_claim() {
     });
     run(&council.agents[3], &["join", &seed]);
     council.agents[3].wait_for_log(&["event=leader "]);
-    council.agents[..3].iter_mut().for_each(Agent::crash);
-    council.agents[3].wait_for_log(&["event=lost_leader"]);
-    fs::remove_file(store.hanging_marker()).unwrap();
-    assert_eq!(council.leader_after(token).agent, 3);
 }
 
 /// A command that never replaces a claim, and writes nothing without `MIDGE_EVENT_ID`.

@@ -7,7 +7,7 @@ use midge::clockbound::{ClockStatus, Layout};
 
 use crate::electing::{Council, voter, wait_for_probes};
 use crate::founding::{check_makes_no_founding_claim, founding_claim_command};
-use crate::harness::{Agent, Directory, Options, eventually};
+use crate::harness::{Agent, Directory, Options, eventually, request};
 use crate::writer::{Now, Writer, fresh};
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -80,6 +80,31 @@ fn leader_steps_down_without_the_required_clock() {
     clocks.writers[leader.agent].begin();
     assert_ne!(leader.agent, council.leader_after(leader.token).agent);
     council.check_claims();
+}
+
+/// An operator who restarts one voter after the other must not go on while this one cannot vote.
+#[test]
+fn restarted_voter_is_not_ready_without_the_required_clock() {
+    let clocks = Clocks::start();
+    let more = ["--state-dir=STATE", "--require-clockbound", &clocks.option()];
+    let mut council = Council::found(3, &more);
+    let follower = (council.leader_after(0).agent + 1) % 3;
+    clocks.set(follower, ClockStatus::Unknown, HOUR_NS);
+    council.restart(&[follower]);
+    let agent = &council.agents[follower];
+    eventually("the voter only lacks its clock", || {
+        let status = agent.get("/v1/status")?["council"].clone();
+        let is_led = status["valid"] == "unknown" && status["awaits_disk"] == false;
+        if is_led { Ok(()) } else { Err(status.to_string()) }
+    });
+    assert!(!agent.client(&["status", "--check"]).status.success());
+    let (code, why) = request(agent.api(), "GET", "/readyz").unwrap();
+    assert!(code == 503 && why.contains("needs a clock with a bound"), "{code} {why}");
+    clocks.set(follower, ClockStatus::Synchronized, HOUR_NS);
+    eventually("the check succeeds", || {
+        let is_ready = agent.client(&["status", "--check"]).status.success();
+        if is_ready { Ok(()) } else { Err(agent.log()) }
+    });
 }
 
 /// Without `--require-clockbound`, leases fall back to monotonic clocks. The leader steps down only after a

@@ -14,6 +14,8 @@ pub(crate) struct VoterChange {
     stage: Stage,
     /// The deadline of the stage.
     until: Instant,
+    /// When the leader has chosen `target`. Zero in [`Stage::Final`].
+    chosen_at: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -39,16 +41,23 @@ impl VoterChange {
         departing: Voters::new(),
         stage: Stage::None,
         until: Instant::ZERO,
+        chosen_at: Instant::ZERO,
     };
 
-    pub(crate) const fn learning(target: Voters, until: Instant) -> Self {
-        Self { target, departing: Voters::new(), stage: Stage::Learning, until }
+    pub(crate) const fn learning(target: Voters, chosen_at: Instant, until: Instant) -> Self {
+        Self { target, departing: Voters::new(), stage: Stage::Learning, until, chosen_at }
     }
 
     /// The change in [`Stage::Final`]. The leader cannot abandon it any more, so there is no deadline before the
     /// commit.
     pub(crate) const fn last_step(target: Voters, departing: Voters) -> Self {
-        Self { target, departing, stage: Stage::Final, until: Instant::FAR_FUTURE }
+        Self {
+            target,
+            departing,
+            stage: Stage::Final,
+            until: Instant::FAR_FUTURE,
+            chosen_at: Instant::ZERO,
+        }
     }
 
     /// Call this when a version is committed. If it has the new configuration, the leader sends it to the departing
@@ -93,6 +102,10 @@ impl VoterChange {
 
     pub(crate) const fn target(&self) -> &Voters {
         &self.target
+    }
+
+    pub(crate) const fn chosen_at(&self) -> Instant {
+        self.chosen_at
     }
 
     pub(crate) const fn departing(&self) -> &Voters {

@@ -498,34 +498,37 @@ fn holder_of_the_claim_gives_up_its_council_unless_a_voter_runs_the_first_releas
     }
 }
 
-/// Host 4 has the claim, but has joined this council. It is cut off when a voter reads the claim. That voter may restart.
+/// Host 4 has the claim, but has joined this council. The voters read that, except those of the first release,
+/// which may be a majority.
 #[test]
-fn holder_of_the_claim_learns_late_of_the_end_and_keeps_its_id() {
-    for restarts in [false, true] {
+fn holder_of_the_claim_gives_up_a_council_whose_voters_have_forgotten_it() {
+    for old_voters in [&[2][..], &[2, 3]] {
         let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
-        cluster.start(4, None);
-        cluster.run(10_000);
-        cluster.hosts[3].cut = true;
-        let id = cluster.hosts[3].node.council().me().id;
-        let ended = cluster.hosts[0].node.council().as_inferred_end();
-        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, id));
-        cluster.run(100_000);
-        if restarts {
-            let disk = cluster.remove(0).disk;
-            let at = cluster.start(1, disk.as_ref());
-            cluster.hosts[at].node.note_mark(id);
+        for host in old_voters {
+            cluster.first_release.push(*host);
+            cluster.walls.extend([[1, *host], [*host, 3]]);
+            let disk = cluster.remove(cluster.position(*host)).disk;
+            cluster.start(*host, disk.as_ref());
         }
-        let holder = cluster.position(4);
-        cluster.hosts[holder].cut = false;
+        let walls = core::mem::take(&mut cluster.walls);
+        let holder = cluster.start(4, None);
         cluster.run(10_000);
-        let council = cluster.hosts[holder].node.council();
-        assert_eq!((council.ended(), council.me().id), (Some(ended), id), "{restarts}");
+        let id = cluster.hosts[holder].node.council().me().id;
+        let ended = cluster.hosts[0].node.council().as_inferred_end();
+        cluster.walls = walls;
+        assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, id));
+        if old_voters.len() == 1 {
+            let at = cluster.position(3);
+            assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, id));
+        }
+        cluster.hosts[holder].node.handle_ended(cluster.now, ended, 0);
+        cluster.run(15_000);
+        let node = &mut cluster.hosts[holder].node;
+        assert_eq!(node.council().ended(), None, "one voter does not speak for the council");
+        node.give_up_council_for_own_claim(cluster.now);
+        let expected = (old_voters.len() == 1).then_some(ended);
+        assert_eq!((node.council().ended(), node.council().me().id), (expected, id));
     }
-}
-
-#[test]
-fn reminding_the_holder_is_needed() {
-    assert_needed(Rule::RemindHolder, holder_of_the_claim_learns_late_of_the_end_and_keeps_its_id);
 }
 
 /// Until then, the elected node may hear of a recovered council that lives.

@@ -538,3 +538,41 @@ fn leader_finds_a_spare_member_that_has_its_clock() {
     assert!(ms <= 6_000, "{ms} ms");
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
 }
+
+/// The leader wants as many new voters as there are spare members, but one of these can never vote.
+#[test]
+fn member_with_a_failed_disk_does_not_block_the_spare_member_beside_it() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    cluster.add(2);
+    cluster.hosts[1].disk_hangs = true;
+    cluster.add(3);
+    cluster.stop(1);
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+
+    let mut cluster = with_spares(5, 7, &[]);
+    cluster.hosts[5].disk_hangs = true;
+    cluster.stop_together(&[2, 3], 0);
+    cluster.run(12_000);
+    cluster.stop(4);
+    cluster.run(5_000);
+    assert!(cluster.leader().is_some());
+}
+
+/// The four oldest spare members are too distant, or cut off from the leader.
+#[test]
+fn leader_finds_the_spare_member_that_it_reaches_in_time() {
+    for is_distant in [true, false] {
+        let mut cluster = with_spares(3, 8, &[]);
+        for host in 4..=7 {
+            if is_distant {
+                cluster.distant.push((host, Duration::from_millis(400)));
+            } else {
+                cluster.walls.push([1, host]);
+            }
+        }
+        let ms = cluster.stop_together(&[2, 3], 0);
+        assert!(ms <= 20_000, "{is_distant}: {ms} ms");
+        assert!(cluster.voters(0).contains(&8), "{is_distant}");
+    }
+}

@@ -33,6 +33,8 @@ pub(super) struct Voting {
     provisional_id: u64,
     /// The node has seen a commit in its term since the agent's start.
     has_seen_commit: bool,
+    /// Since the agent's start, the node has had the clock that it needs, or has needed none.
+    has_had_clock: bool,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
     had_council: bool,
     /// The node has no vote at its present address, but has one at a former address. The agent keeps the record of
@@ -76,6 +78,7 @@ impl Voting {
             new_id: None,
             provisional_id: 0,
             has_seen_commit: false,
+            has_had_clock: false,
             had_council: false,
             is_away: false,
             unstored_voter: None,
@@ -96,7 +99,7 @@ impl Voting {
         file.start_helper = start_helper;
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
-        let ClaimNotes { predecessor, has_unused_id, first_founder, .. } = file.notes();
+        let ClaimNotes { predecessor, has_unused_id, first_founder, offer, .. } = file.notes();
         voting.claim.known.predecessor = predecessor;
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
@@ -116,6 +119,9 @@ impl Voting {
             others.for_each(|voter| add_seed(voter.address));
         }
         voting.provisional_id = record.as_ref().map_or(0, |record| record.node);
+        if why.is_none() {
+            voting.claim.known.note_offer(offer);
+        }
         if let Some(why) = why {
             let advice = match why {
                 NewId::OtherAddress | NewId::OtherMachine if is_voter => {
@@ -187,6 +193,7 @@ impl Voting {
         VotingStatus {
             disk,
             awaits_disk: self.awaits_disk(now, node),
+            awaits_clock: node.council().has_vote() && !self.has_had_clock,
             new_id,
             founding_claim,
             lost_claim: self.claim.known.loss(node),
@@ -225,6 +232,7 @@ impl Voting {
         former: Option<Address>,
         node: &mut Node<N>,
     ) {
+        self.has_had_clock = self.has_had_clock || !node.lacks_clock(now);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
@@ -260,6 +268,7 @@ impl Voting {
                 predecessor: self.claim.known.predecessor,
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
+                offer: self.claim.known.offer_to_store(now, node),
             };
             file.set_notes(now, notes);
         }
