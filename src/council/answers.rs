@@ -3,11 +3,16 @@
 use heapless::Vec;
 
 use super::{
-    Answered, Constants, Council, LeaderRequest, NOBODY, Now, Outcome, Role, Round, Rule, Version,
+    Answered, ChangeError, Constants, Council, LeaderRequest, NOBODY, Now, Outcome, Role, Round,
+    Rule, Version,
 };
 use crate::address::Address;
 use crate::limits::SERVED_REQUESTS;
+use crate::time::{Duration, Instant};
 use crate::wire::Token;
+
+/// The leader waits this long for the disks before a transfer. The sender of the request waits for 3 s.
+const DISK_CHECK_TIME: Duration = Duration::from_millis(2_500);
 
 /// A request as it is sent to the leader.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +39,13 @@ pub(crate) enum Work {
         id: Version,
         before: Constants,
     },
+    /// The leader waits until a quorum and the voter `chosen` have stored a new version. Then it transfers its
+    /// leadership to that voter. At `until`, it tries the voter `to` of the request, which may be any.
+    Checking {
+        chosen: u64,
+        to: u64,
+        until: Instant,
+    },
 }
 
 impl Work {
@@ -48,7 +60,12 @@ impl Work {
             LeaderRequest::Transfer { to } if to == council.me().id && to != NOBODY => {
                 council.claim(now).map(drop).map_err(|_| Outcome::NotLeader)
             }
-            LeaderRequest::Transfer { to } => council.transfer(now, to).map_err(Outcome::from),
+            LeaderRequest::Transfer { to } => match council.prepare_transfer(now, to) {
+                Ok(chosen) => {
+                    return Self::Checking { chosen, to, until: now.mono + DISK_CHECK_TIME };
+                }
+                Err(error) => Err(error.into()),
+            },
             LeaderRequest::Change(to) => match change_constants(council, now, to, request.expected)
             {
                 Ok(id) => return Self::Committing { id, before: constants },
@@ -71,6 +88,13 @@ impl Work {
                     council.grant_client_lease(now, for_ms).map(drop).ok_or(Outcome::NotLeader);
                 answered(council, granted, constants)
             }),
+            Self::Checking { chosen, to, until } => {
+                let is_late = now.mono >= until;
+                match council.transfer(now, if is_late { to } else { chosen }) {
+                    Err(ChangeError::Busy | ChangeError::NotReady) if !is_late => None,
+                    done => Some(answered(council, done.map_err(Outcome::from), constants)),
+                }
+            }
             Self::Committing { id, before } => {
                 let committed = council.committed();
                 if committed.term == id.term && committed >= id {
@@ -147,7 +171,7 @@ impl Answers {
                     let is_confirmation = matches!(request.kind, LeaderRequest::Confirm { .. });
                     !is_confirmation && answer.outcome != Outcome::NotLeader
                 }
-                Work::Confirming { .. } | Work::Committing { .. } => true,
+                Work::Confirming { .. } | Work::Committing { .. } | Work::Checking { .. } => true,
             };
             if is_current {
                 self.0[at].is_owed = true;

@@ -26,8 +26,8 @@ impl Council {
         }
         let has_to_wait =
             self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        if has_to_wait || self.awaits_news(now.mono) || self.is_checking_end() || self.has_to_rise()
-        {
+        let awaits_claim = self.is_checking_end() || self.doubt.is_open();
+        if has_to_wait || self.awaits_news(now.mono) || awaits_claim || self.has_to_rise() {
             return Err(NoClaim::Waiting);
         }
         let end = self.lease_end();
@@ -45,6 +45,7 @@ impl Council {
         let leases_end_at = self.leadership.lease.earlier_end_at(&self.usable(now));
         let checked_at = self.leadership.end_check().map_or(Instant::ZERO, |check| check.until);
         let checked_at = checked_at.max(self.awaits_clocks_until());
+        let checked_at = checked_at.max(self.doubts_until().unwrap_or(Instant::ZERO));
         waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
     }
 

@@ -5,7 +5,7 @@
 //!
 //! The section "Ending" of `docs/council.md` has all steps, and explains the founding claim.
 
-use super::relation::origin;
+use super::relation::{is_recovered, origin};
 use super::{
     ClaimMark, Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term,
     relation,
@@ -103,6 +103,14 @@ impl Council {
             || has_changed && *cluster != 0 && !self.has_claimant(founder))
             && !state.configuration.contains(founder);
         is_other.then(|| self.as_inferred_end())
+    }
+
+    /// See [`Node::has_origin_of_claim`](crate::Node::has_origin_of_claim). A council of the first release may have the
+    /// bit by chance, and gets a generation from the clock when it is recovered.
+    pub(crate) fn has_origin_of_claim(&self, first_term: Term) -> bool {
+        let Record { cluster, term, .. } = *self.record.get();
+        let first = if first_term == Term::ZERO { term } else { first_term };
+        cluster & OF_CLAIMANT != 0 && !is_recovered(cluster) && !first.has_generation_from_0()
     }
 
     /// Whether this node knows a council that the first release has founded.

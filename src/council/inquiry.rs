@@ -211,6 +211,11 @@ impl Council {
         self.participation.checks_end = checks;
     }
 
+    /// Whether the driver can read the founding claim.
+    pub(crate) const fn checks_end(&self) -> bool {
+        self.participation.checks_end
+    }
+
     /// Since when the driver has to find out whether the council has ended.
     pub(crate) fn end_check_since(&self) -> Option<Instant> {
         self.inquiry.claim_since()

@@ -1,5 +1,6 @@
 //! Which council a node belongs to, and what it does when it learns of another one.
 
+use super::doubt::Doubt;
 use super::local::{OpenInquiry, Removal};
 use super::recovery::OtherPromise;
 use super::{
@@ -199,6 +200,7 @@ impl Council {
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;
         self.removal = Removal::NONE;
+        self.doubt = Doubt::NONE;
         self.election.set_earliest(Instant::ZERO);
         self.update_peers();
         self.restart_election_timeout(now);

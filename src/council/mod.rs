@@ -17,7 +17,8 @@
 //! - `transfer`: how a leader transfers its leadership; `confirm`: how a leader confirms that it still leads
 //! - `choice`: which members the leader makes voters
 //! - `founding`, `recovery`, `ended`, `membership`: how a council begins and ends, and how a node joins one
-//! - `inquiry`: how voters that were away find out whether their council still counts
+//! - `inquiry`: how voters that were away find out whether their council still counts; `doubt`: how a voter
+//!   checks the news that it has ended
 //! - `local`: the parts of a [`Council`]
 
 pub mod codec;
@@ -41,6 +42,7 @@ mod answers;
 mod claim;
 mod confirm;
 mod deprecated;
+mod doubt;
 mod election;
 mod ended;
 mod founding;
@@ -62,6 +64,7 @@ pub use announcement::Announcement;
 pub(crate) use answers::{Answers, SentRequest, Work};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
+pub(crate) use doubt::TELLING_TIME;
 pub use ended::EndedCouncil;
 pub(crate) use ended::{OF_CLAIMANT, cluster_of_claimant, is_of_other_claimant};
 pub use inquiry::Inquiry;
@@ -91,6 +94,7 @@ pub use {
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 use configuration::is_majority;
+use doubt::Doubt;
 use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
     Participation, Peers, Removal, Replies, VoterChange,
@@ -179,6 +183,7 @@ pub struct Council {
     attendance: Attendance,
     inquiry: OpenInquiry,
     removal: Removal,
+    doubt: Doubt,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -213,6 +218,7 @@ impl Council {
         attendance: Attendance::NONE,
         inquiry: OpenInquiry::NONE,
         removal: Removal::NONE,
+        doubt: Doubt::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

@@ -102,6 +102,14 @@ pub enum Rule {
     RiseAfterRemoval,
     /// They also do so if only another member can read the claim.
     ShareRemoval,
+    /// A voter reads the claim before it believes an end that another node has inferred.
+    DoubtEnd,
+    /// A founder stores the council that another member remembers.
+    AdoptRememberedCouncil,
+    /// A leader that leaves, and is elected again, does not repeat the transfer that has failed.
+    TryOtherSuccessors,
+    /// A leader that could go on leading checks the disks of the voters before a transfer.
+    CheckDisksBeforeTransfer,
 }
 
 impl From<Rule> for u32 {

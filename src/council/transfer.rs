@@ -2,12 +2,20 @@
 //! former leader to end, only for its client leases.
 
 use super::election::CANDIDATE_TIME;
+use super::leader::LONGEST_WRITE;
 use super::local::{Gossip, Transfer};
 use super::{
     ChangeError, Constants, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule,
     Voter,
 };
 use crate::time::Duration;
+
+/// A node that leaves may be elected again after its transfer. Then it leads for this long before it tries another
+/// voter, so that transfers that fail do not add up to one long time without a leader.
+const NEXT_SUCCESSOR_PAUSE: Duration = Duration::from_secs(3);
+
+/// It waits this long before it tries a voter a second time, because the others may still be storing its first version.
+const SAME_SUCCESSOR_PAUSE: Duration = Duration::from_secs(15);
 
 impl Council {
     /// Transfers the leadership to the voter `to`, or to any ready voter if `to` is [`NOBODY`]. From this call on, this
@@ -17,11 +25,10 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn transfer(&mut self, now: &Now, to: u64) -> Result<(), ChangeError> {
-        self.check_may_propose(now)?;
-        if self.record.state.configuration.is_joint() {
-            return Err(ChangeError::Busy);
+        let to = self.check_transfer(now, to)?;
+        if self.participation.is_leaving && self.follows(Rule::TryOtherSuccessors) {
+            self.peers.note_transfer(to);
         }
-        let to = self.choose_successor(now, to).ok_or(ChangeError::NotReady)?;
         // Meanwhile, no voter can be replaced, and a voter that leaves does not wait for two long timeouts.
         let timeout = self.record.state.constants.election_timeout();
         let until = now.mono + timeout.min(Constants::SHORTEST_CHANGE_TIMEOUT);
@@ -42,12 +49,44 @@ impl Council {
         Ok(())
     }
 
+    /// Returns the successor if a transfer is possible now.
+    fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
+        self.check_may_propose(now)?;
+        if self.record.state.configuration.is_joint() {
+            return Err(ChangeError::Busy);
+        }
+        self.choose_successor(now, to).ok_or(ChangeError::NotReady)
+    }
+
+    /// Call this before a transfer by a leader that could go on leading. It needs no disks for that, but an election
+    /// does. So it proposes a version, unless its newest one is such a check. Returns the successor.
+    ///
+    /// # Errors
+    /// A [`ChangeError`]; nothing has changed.
+    pub(crate) fn prepare_transfer(&mut self, now: &Now, to: u64) -> Result<u64, ChangeError> {
+        let to = self.check_transfer(now, to)?;
+        let (version, at) = self.leadership.disk_check;
+        let is_checked = version == self.record.state.id && now.mono.since(at) < LONGEST_WRITE;
+        if !is_checked && self.follows(Rule::CheckDisksBeforeTransfer) {
+            self.renew_version(now)?;
+            self.leadership.disk_check = (self.record.state.id, now.mono);
+        }
+        Ok(to)
+    }
+
     /// Call this when another node is asked to take over. Its disk may be slow. A voter that leaves could win the
     /// election instead, again and again, and could only pass the leadership on each time.
     pub(super) fn let_successor_go_first(&mut self, now: &Now) {
-        if self.participation.is_leaving {
-            self.election.delay_until(now.mono + CANDIDATE_TIME);
+        if !self.participation.is_leaving {
+            return;
         }
+        let mut wait = CANDIDATE_TIME;
+        if self.peers.iter().map(|peer| u32::from(peer.transfers)).sum::<u32>() > 1 {
+            // That was not enough before. The first commit has shown how long the disks take.
+            let committed_at = self.leadership.first_commit_at().min(now.mono);
+            wait = wait + committed_at.since(self.leadership.elected_at());
+        }
+        self.election.delay_until(now.mono + wait);
     }
 
     /// Whether a voter is ready for a [`transfer`](Self::transfer) now.
@@ -121,19 +160,33 @@ impl Council {
 
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
     /// newest version of the replicated state. This node prefers a voter that is alive, then one that is not about to
-    /// stop or to leave, and then one that can grant locks.
+    /// stop or to leave, then one to which no transfer has failed, and then one that can grant locks.
     fn choose_successor(&self, now: &Now, to: u64) -> Option<u64> {
         let is_ready = |id: u64| {
-            id != self.settings.me.id && self.has_newest(id) && self.is_answering(now.mono, id)
+            id != self.settings.me.id
+                && self.has_newest(id)
+                && self.is_answering(now.mono, id)
+                && self.may_try(now, id)
         };
         let voters = self.record.state.configuration.old_set().iter().map(|v| v.id);
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
             self.peers.get(*id).map(|peer| {
                 let Gossip { seems_dead, is_stopping, lacks_locks } = peer.gossip;
-                (seems_dead, is_stopping, peer.is_leaving, lacks_locks)
+                (seems_dead, is_stopping, peer.is_leaving, peer.transfers, lacks_locks)
             })
         })
+    }
+
+    /// Whether a leader that leaves may transfer its leadership to this voter now. It tries each one twice at most.
+    fn may_try(&self, now: &Now, id: u64) -> bool {
+        let led_for = now.mono.since(self.leadership.first_commit_at());
+        let has_led = |pause| led_for >= pause && self.claim(now).is_ok();
+        match self.peers.get(id).map_or(0, |peer| peer.transfers) {
+            0 => self.peers.iter().all(|peer| peer.transfers == 0) || has_led(NEXT_SUCCESSOR_PAUSE),
+            1 => has_led(SAME_SUCCESSOR_PAUSE),
+            _ => false,
+        }
     }
 
     /// Whether the leader of the previous term has released its leadership.

@@ -208,11 +208,16 @@ impl<const N: usize> Node<N> {
     /// without a leader that was founded with an earlier claim: that council has ended, or somebody has removed its
     /// claim.
     ///
+    /// If the driver [can read the claim](Self::set_checks_end), and the node has not begun after 5 s, it is no longer
+    /// [founding](Self::is_founding). Then the driver reads the claim again, because somebody may have removed it.
+    ///
     /// # Errors
     /// A [`FoundError`]; nothing has changed.
     pub fn found_by_claim(&mut self, now: Instant, constants: Constants) -> Result<(), FoundError> {
         self.check_founding(&constants)?;
-        self.start_founding(now, Founders::Claimant(constants), constants);
+        let reads_claim = self.protocols.council.checks_end();
+        let until = if reads_claim { now + founding::CLAIM_VALIDITY } else { Instant::FAR_FUTURE };
+        self.start_founding(now, Founders::Claimant(constants, until), constants);
         Ok(())
     }
 

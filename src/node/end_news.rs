@@ -7,13 +7,10 @@ use heapless::Vec;
 use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, Term};
+use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term};
 use crate::limits::COUNCIL_PEERS;
-use crate::time::{Duration, Instant};
+use crate::time::Instant;
 use crate::wire::{Outgoing, leader};
-
-/// After this time, an operator may have changed the claim.
-const TELLING_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct EndNews {
@@ -91,6 +88,11 @@ impl EndNews {
         nodes.for_each(|node| self.tell(node));
     }
 
+    /// The claim names the council that this node has forgotten.
+    pub(super) const fn stop_telling(&mut self) {
+        self.until = Instant::ZERO;
+    }
+
     pub(super) fn note_leases(&mut self, until: Instant) {
         self.leases_until = self.leases_until.max(until);
     }
@@ -145,10 +147,11 @@ impl EndNews {
         self.to.retain(|to| *to != own);
         self.behind.retain(|to| *to != own);
         let told = self.to.pop().map(|to| (to, self.ended.term));
-        let Some((to, term)) = told.or_else(|| Some((self.behind.pop()?, self.last_term))) else {
+        let told = told.or_else(|| Some((self.behind.pop()?, self.last_term)));
+        let told = told.map(|(to, term)| (to, EndedCouncil { term, ..self.ended }));
+        let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let ended = EndedCouncil { term, ..self.ended };
         protocols.swim.start_datagram(&to, out)
             && leader::encode_ended(&ended, leases_ms.min(PROMISE_MS_MAX), &mut out.builder)
     }

@@ -8,10 +8,11 @@ use super::announcements::Announcements;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
+use crate::address::Address;
 use crate::council::{
-    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Record, Relation, Term, Version,
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
 };
-use crate::member::State;
+use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -22,6 +23,8 @@ pub(super) enum Ending {
     /// If the node may be the last one, it waits until its driver ends the council. If it knows of no council, it waits
     /// until its driver knows whether the founding claim names this node.
     IfLast,
+    /// The node waits until its driver has given its unused claim to the council. Then [`IfLast`](Self::IfLast) holds.
+    GivesClaim,
     /// The node has ended the council, and waits until its driver has given the founding claim back, but not longer
     /// than until this instant. A client may rely on the last leader for as long as a lease, and until then, the driver
     /// must not change the claim.
@@ -42,7 +45,7 @@ impl Ending {
             Self::IfLast => {
                 !knows_council(protocols, announcements) || protocols.council.is_only_voter()
             }
-            Self::Ended(_) => true,
+            Self::GivesClaim | Self::Ended(_) => true,
         }
     }
 }
@@ -136,10 +139,20 @@ impl<const N: usize> Node<N> {
     /// Call this when the driver has read the founding claim for [`end_check_since`](Self::end_check_since), and has
     /// called [`note_ended_council`](Self::note_ended_council) if the claim names an ended council. Do not call this if
     /// [`handle_claimed_founder`](Self::handle_claimed_founder) has returned `false`: the node then waits for 10 s.
+    ///
+    /// If another node has told this one of an end, this node now believes it, unless the driver has called
+    /// [`dismiss_told_end`](Self::dismiss_told_end).
     pub fn pass_end_check(&mut self, now: Instant) {
+        self.believe_doubted_end(now);
         let clocks = self.protocols.clocks(now);
         self.protocols.council.pass_end_check(&clocks);
         self.follow_council(now);
+    }
+
+    /// Call this before [`pass_end_check`](Self::pass_end_check) if the claim names the founder of this node's council,
+    /// and has no mark that replaces the council. Another node may have inferred its end from an earlier claim.
+    pub fn dismiss_told_end(&mut self, now: Instant) {
+        self.protocols.council.dismiss_doubted_end(now);
     }
 
     /// Since when this node needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
@@ -222,17 +235,13 @@ impl<const N: usize> Node<N> {
     /// Another member has read in the founding claim that this council has ended. Clients may rely on a leader
     /// of it for another `leases_ms`.
     pub(super) fn handle_ended(&mut self, now: Instant, ended: EndedCouncil, leases_ms: u32) {
-        let Record { cluster, term, .. } = *self.protocols.council.record();
-        // In a later generation, this council has overtaken the one that has ended.
-        if cluster == ended.cluster && term.generation() <= ended.term.generation() {
-            // The sender may have inferred the end from the claim of a member, perhaps of this very node. That member
-            // may have given the claim to the council since then.
-            let may_live_on = !self.protocols.council.has_vote() || self.may_ignore_claim(now);
-            if !(ended.is_inferred() && may_live_on) {
-                self.learn_of_end(now, ended, NOBODY);
-                self.announcements.note_claimed_end(&ended);
+        if self.may_have_ended_as(now, ended) {
+            if self.protocols.council.doubt_end(now, ended) {
+                self.follow_council(now);
+            } else {
+                self.believe_end(now, ended);
             }
-        } else if cluster != ended.cluster {
+        } else if self.protocols.council.record().cluster != ended.cluster {
             // The members of that council join this one, so its fencing tokens have to be greater.
             let (clocks, last) = (self.protocols.clocks(now), Version { term: ended.term, seq: 0 });
             self.protocols.council.start_election_above(&clocks, last);
@@ -243,6 +252,41 @@ impl<const N: usize> Node<N> {
             }
         }
         self.end_news.note_leases(now + Duration::from_millis(leases_ms.into()));
+    }
+
+    /// Whether news of this end concerns the council of this node.
+    fn may_have_ended_as(&self, now: Instant, ended: EndedCouncil) -> bool {
+        let council = &self.protocols.council;
+        let Record { cluster, term, .. } = *council.record();
+        // The sender may have inferred the end from the claim of a member, perhaps of this very node. That member may
+        // have given the claim to the council since then.
+        let may_live_on =
+            || ended.is_inferred() && (!council.has_vote() || self.may_ignore_claim(now));
+        // In a later generation, this council has overtaken the one that has ended.
+        cluster == ended.cluster && term.generation() <= ended.term.generation() && !may_live_on()
+    }
+
+    fn believe_end(&mut self, now: Instant, ended: EndedCouncil) {
+        self.learn_of_end(now, ended, NOBODY);
+        self.announcements.note_claimed_end(&ended);
+    }
+
+    /// The claim has not shown that the news of an end is outdated, or the driver has not read it in time.
+    pub(super) fn believe_doubted_end(&mut self, now: Instant) {
+        let ended = self.protocols.council.take_doubted_end();
+        if let Some(ended) = ended.filter(|it| self.may_have_ended_as(now, *it)) {
+            self.believe_end(now, ended);
+        }
+    }
+
+    /// Call this when the founding claim names the founder of the council whose end this node has
+    /// [inferred](EndedCouncil::is_inferred), and has no mark that replaces that council. The node no longer
+    /// tells others of the end, and joins the council again if its leader announces itself. It asks the former
+    /// `voters` for that.
+    pub fn withdraw_inferred_end(&mut self, voters: impl IntoIterator<Item = Address>) {
+        voters.into_iter().for_each(|voter| self.protocols.swim.request_details(voter));
+        self.end_news.stop_telling();
+        self.announcements.note_unclaimed_end();
     }
 
     /// Another node has ended the council. Lost voters of it may have a leader all the same, so this node tells them,
@@ -297,14 +341,49 @@ impl<const N: usize> Node<N> {
     /// it. So this node forgets that council, too, and can [found](Self::found_by_claim) the next one.
     ///
     /// A [voter of the first release](Self::has_first_release_voter) never reads the claim, and may lead where this
-    /// node cannot reach it. Beside such a voter, the node waits until the council [has lost most
-    /// voters](Self::has_lost_most_voters).
+    /// node cannot reach it. Beside such a voter, the node waits until members with other node ids have the
+    /// addresses of most voters.
     pub fn give_up_council_for_own_claim(&mut self, now: Instant) {
         let council = &self.protocols.council;
         let may_lead = self.may_ignore_claim(now);
         if council.claimant().is_some() && !council.has_claimant(council.me().id) && !may_lead {
             self.note_ended_council(now, council.as_inferred_end(), council.me().id);
         }
+    }
+
+    /// Call this when the founding claim has changed to another `founder`, and the council of this node has had no
+    /// leader for a while. If the first release has founded this council, that founder may not see that its claim is a
+    /// later one, and waits while a member remembers the council. So this node forgets it if the founder is a member.
+    pub fn give_up_council_for_waiting_founder(&mut self, now: Instant, founder: u64) {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let is_member = |(_, it): (usize, Member<'_>)| it.id == founder && it.is_live();
+        let waits = council.record().cluster & OF_CLAIMANT == 0 && swim.members(0).any(is_member);
+        if let Some(own) = council.council_of_other_founder(founder, true)
+            && waits
+            && !self.may_ignore_claim(now)
+        {
+            self.note_ended_council(now, own, founder);
+        }
+    }
+
+    /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.
+    /// Then a claim of another origin is a later one, even if this node has never read that of its council.
+    #[must_use]
+    pub fn has_origin_of_claim(&self) -> bool {
+        self.protocols.council.has_origin_of_claim(self.first_term)
+    }
+
+    /// Sets whether the founding claim may name this node, although it has joined a council instead of founding one.
+    /// With `true`, the node waits for up to 30 s before it leaves, so that the driver can give the claim to that
+    /// council. Call this in each round of the loop. It needs [`set_ends_council`](Self::set_ends_council).
+    pub fn set_holds_unused_claim(&mut self, holds: bool) {
+        // The leader has to learn that the claim shows a removal now.
+        let is_telling = self.removal_news.poll_timeout() != Instant::FAR_FUTURE;
+        self.tasks.ending = match self.tasks.ending {
+            Ending::IfLast if holds => Ending::GivesClaim,
+            Ending::GivesClaim if !holds && !is_telling => Ending::IfLast,
+            ending => ending,
+        };
     }
 
     /// Whether this council may have a leader whatever the claim says.
@@ -320,8 +399,7 @@ impl<const N: usize> Node<N> {
 
     /// Whether live members with other node ids have the addresses of most voters. These voters have forgotten their
     /// council, or have lost their disks. Unlike silence, this shows that they elect no leader elsewhere.
-    #[must_use]
-    pub fn has_lost_most_voters(&self, now: Instant) -> bool {
+    fn has_lost_most_voters(&self, now: Instant) -> bool {
         let voters = self.voters(now);
         let lost = voters.iter().filter(|it| it.state == Some(State::Alive) && !it.is_live);
         lost.count() > voters.len() / 2
@@ -403,6 +481,10 @@ impl<const N: usize> Node<N> {
         protocols.council.note_end(&clocks, &ended, id);
         if let Some(id) = id {
             protocols.swim.set_id(now, id);
+            // The claim names the former id at most.
+            if matches!(self.tasks.founders, Founders::Claimant(..)) {
+                self.tasks.founders = Founders::None;
+            }
         }
         announcements.note_end(now, ended);
         self.follow_council(now);

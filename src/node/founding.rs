@@ -30,6 +30,10 @@ const ALL_TURNS: Duration = Duration::from_secs(30);
 /// founder by this time at most.
 const MAX_DELAY: Duration = Duration::from_secs(5);
 
+/// An operator removes the founding claim if its holder seems lost. So a holder that can read the claim begins to found
+/// a council only within this time. Then it has to read the claim again.
+pub(super) const CLAIM_VALIDITY: Duration = Duration::from_secs(5);
+
 /// Why a council cannot be founded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundError {
@@ -64,8 +68,8 @@ pub(super) enum Founders {
     None,
     /// This node alone, after the other members have had time to tell it of a council.
     Alone(Constants),
-    /// This node alone, at once: it holds the founding claim.
-    Claimant(Constants),
+    /// This node alone, at once: it holds the founding claim. It begins no founding after this instant.
+    Claimant(Constants, Instant),
     /// The nodes at these addresses. All of them have the same list.
     Listed(Vec<Address, VOTERS>, Constants),
 }
@@ -97,7 +101,11 @@ impl Founders {
     ) -> bool {
         // Whether this node has begun to found a council, and can still give it up.
         let has_begun = protocols.council.can_give_up_founding();
-        if announcements.latest().is_some() || protocols.council.has_council() && !has_begun {
+        let has_old_claim = matches!(self, Self::Claimant(_, until) if now > *until) && !has_begun;
+        if announcements.latest().is_some()
+            || protocols.council.has_council() && !has_begun
+            || has_old_claim
+        {
             *self = Self::None;
         }
         if matches!(self, Self::None) {
@@ -108,7 +116,7 @@ impl Founders {
         let clocks = protocols.clocks(now);
         protocols.update_least_term(now);
         let me = protocols.council.me().id;
-        let has_later_claim = matches!(self, Self::Claimant(_))
+        let has_later_claim = matches!(self, Self::Claimant(..))
             && is_of_other_claimant(announcements.remembered_cluster(), me);
         let expects_leader = if has_later_claim {
             announcements.is_yielding(now)
@@ -130,19 +138,23 @@ impl Founders {
         if may_miss_council || gives_way || has_low_term {
             // This node gives up what it has begun. A later call begins anew.
             announcements.give_up_founding(protocols, now);
-            return true;
+            // Only a new claim shows that a remembered council is lost. The member that remembers it may restart.
+            if !matches!(self, Self::Claimant(..)) && announcements.adopt_memory(protocols, now) {
+                *self = Self::None;
+            }
+            return !matches!(self, Self::None);
         }
         match self {
             Self::None => {}
-            Self::Alone(constants) | Self::Claimant(constants) if !has_begun => {
+            Self::Alone(constants) | Self::Claimant(constants, _) if !has_begun => {
                 let constants = *constants;
                 // Each call draws a new cluster id. The council gets the id of the call that founds it.
                 let mut cluster = draw_cluster(protocols);
                 let claimed = cluster_of_claimant(me);
-                if matches!(self, Self::Claimant(_)) && claimed != 0 {
+                if matches!(self, Self::Claimant(..)) && claimed != 0 {
                     cluster = claimed;
                 }
-                if matches!(self, Self::Claimant(_))
+                if matches!(self, Self::Claimant(..))
                     || is_fit(protocols, now, &constants)
                         && !protocols.awaits_seeds()
                         && is_next_founder(protocols, announcements, now)
@@ -151,7 +163,7 @@ impl Founders {
                     protocols.council.found(&clocks, cluster, constants);
                 }
             }
-            Self::Alone(_) | Self::Claimant(_) => {}
+            Self::Alone(_) | Self::Claimant(..) => {}
             Self::Listed(list, constants) => {
                 let voters: Voters = list.iter().map(|at| find_founder(protocols, *at)).collect();
                 let is_complete = voters.iter().all(|voter| voter.id != NOBODY);

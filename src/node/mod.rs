@@ -222,6 +222,9 @@ impl<const N: usize> Node<N> {
         self.now = now;
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
+        if self.protocols.council.doubts_until().is_some_and(|until| until <= now) {
+            self.believe_doubted_end(now);
+        }
         self.handle_council_timeout(now);
         if self.tasks.poll_timeout() <= now {
             self.run_tasks(now);
@@ -291,6 +294,7 @@ impl<const N: usize> Node<N> {
         let parts = parts.min(self.announcements.poll_timeout()).min(self.lease_check_at);
         let parts = parts.min(self.inquiry_rounds.poll_timeout(&self.protocols));
         let parts = parts.min(self.removal_news.poll_timeout());
+        let parts = parts.min(self.protocols.council.doubts_until().unwrap_or(Instant::FAR_FUTURE));
         Some(membership.min(council).min(parts))
     }
 

@@ -44,6 +44,7 @@ mod shutdown_faults;
 mod slow_disks;
 mod slow_elections;
 mod tokens;
+mod transfers;
 mod unrelated_councils;
 mod wrong_windows;
 
@@ -339,6 +340,13 @@ impl Cluster {
     fn transfer_to(&mut self, at: usize) {
         let to = self.hosts[at].node.council().me().id;
         self.hosts[0].node.ask(self.now, LeaderRequest::Transfer { to }).unwrap();
+    }
+
+    /// The first node leads, and transfers its leadership to the node `to` without a check of the disks.
+    fn transfer_at_once(&mut self, to: u64) {
+        let node = &mut self.hosts[0].node;
+        let clocks = node.protocols.clocks(self.now);
+        node.protocols.council.transfer(&clocks, to).unwrap();
     }
 
     fn ask(&mut self, at: usize, request: LeaderRequest) -> Reply {

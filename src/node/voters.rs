@@ -173,6 +173,10 @@ pub(super) fn update_voters<const N: usize>(
     is_leaving: bool,
     now: Instant,
 ) {
+    // The leader would give a vote back to the very node that has forgotten the council.
+    if protocols.council.doubts_until().is_some() {
+        return;
+    }
     let clocks = protocols.clocks(now);
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
@@ -230,7 +234,10 @@ pub(super) fn update_voters<const N: usize>(
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
         Step::Transfer(to) if is_urgent => council.transfer(&clocks, to),
-        Step::Transfer(to) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
+        Step::Transfer(to) => council
+            .prepare_transfer(&clocks, to)
+            .and_then(|to| council.give_way(&clocks, to))
+            .map(|()| watch.note_given_way(now)),
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::PassOver(learner) => {

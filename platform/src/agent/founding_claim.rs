@@ -22,6 +22,13 @@ const PATIENCE_JITTER_MS: u64 = 5_000;
 /// While members join, a voter reads the claim at most this often. Hooks cannot run beside the program.
 const JOIN_PAUSE: Duration = Duration::from_secs(5);
 
+/// A node founds a council only right after a run of the program that has taken this long at most, or twice as long as
+/// the run before. An operator may have removed the claim during a longer one, because the node seemed lost.
+const PROMPT_RUN: Duration = Duration::from_secs(5);
+
+/// How soon that has to be.
+const FOUNDING_TIME: Duration = Duration::from_secs(1);
+
 /// If the program has failed this many times in a row, a node leaves without giving the claim back.
 const ATTEMPTS: u8 = 5;
 
@@ -114,6 +121,14 @@ pub(super) struct FoundingClaim {
     is_awaited: bool,
     /// When the last successful run of the program has started.
     read_at: Instant,
+    /// How long that run has taken.
+    run_time: Duration,
+    /// Until when this node may found a council because of that run.
+    may_found_until: Instant,
+    /// This node is leaving, and first gives its unused claim to its council.
+    is_giving: bool,
+    /// The program has failed since this node began to shut down.
+    has_failed_at_shutdown: bool,
     /// When the last member has joined.
     pub(super) joined_at: Instant,
     /// The last value of [`needs_confirmation`](Self::needs_confirmation).
@@ -149,6 +164,10 @@ impl FoundingClaim {
             is_unread: false,
             is_awaited: false,
             read_at: Instant::ZERO,
+            run_time: Duration::ZERO,
+            may_found_until: Instant::ZERO,
+            is_giving: false,
+            has_failed_at_shutdown: false,
             joined_at: Instant::ZERO,
             is_unconfirmed: false,
             has_ended: false,
@@ -161,6 +180,7 @@ impl FoundingClaim {
     /// starts no program that could delay `--bootstrap-cmd`.
     pub(super) const fn is_urgent(&self) -> bool {
         self.is_awaited
+            || self.is_giving
             || self.leaves_as_founder && self.has_begun
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
     }
@@ -168,6 +188,11 @@ impl FoundingClaim {
     /// Whether this node still has to read the claim, although no elected node waits for that.
     pub(super) const fn is_outstanding(&self) -> bool {
         (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
+    }
+
+    /// Whether the program has just found that the claim names the node with this id.
+    pub(super) fn lets_found(&self, now: Instant, id: u64) -> bool {
+        self.known.entry.founder == id && now < self.may_found_until
     }
 
     pub(super) const fn set_result(&mut self, result: RunResult) {
@@ -193,6 +218,7 @@ impl FoundingClaim {
         // leader makes a new one. If it gets no leader, it is lost.
         let is_remembered = node.remembering_member().is_some();
         let may_write = !is_remembered || self.lacks_leader(now, node);
+        let is_named = self.known.entry.founder == node.status().own.id;
         match self.step {
             // `advance` has to handle the last result first, because it may change what is due.
             _ if self.result.is_some() => Due::Soon,
@@ -206,6 +232,7 @@ impl FoundingClaim {
             Step::None if self.is_awaited && self.known.awaits_commit(node.council()) => Due::Soon,
             Step::None
                 if self.is_awaited
+                    || self.is_giving
                     || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
             {
                 // Without a claim, a new node that reaches nobody would found a second cluster.
@@ -216,7 +243,11 @@ impl FoundingClaim {
                     None => Run::CHECK,
                 })
             }
-            Step::None if self.leaves_as_founder && self.has_begun => Due::Now(Run::CHECK),
+            Step::None
+                if self.leaves_as_founder && (self.has_begun || needs_founder && is_named) =>
+            {
+                Due::Now(Run::CHECK)
+            }
             Step::None if node.is_shutting_down() => Due::No,
             Step::None if needs_founder && !is_ready => Due::Soon,
             Step::None if needs_founder && !may_write => Due::Now(Run::CHECK),
@@ -247,6 +278,10 @@ impl FoundingClaim {
             return false;
         }
         self.known.note_council(node.council());
+        let was_lost = self.known.former_voters.is_council_lost();
+        let has_claim = self.known.is_given_to(node.council().ended());
+        self.known.former_voters.update(now, node, has_claim);
+        let is_newly_lost = self.known.former_voters.is_council_lost() && !was_lost;
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
@@ -258,12 +293,18 @@ impl FoundingClaim {
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
                 (self.failures, self.has_begun) = (0, false);
                 let occasion = self.occasion(kind, council_since);
-                self.read_at = *started_at;
+                self.note_run(now, *started_at);
                 self.note_claim(now, node, answer.entry, council_since, occasion);
             }
             Some(_) => self.failures = self.failures.saturating_add(1),
         }
         self.log_end(node);
+        let answer = result.map(|it| it.answer);
+        let is_late = answer.is_some_and(|it| {
+            it.is_ok_and(|it| it.entry.founder == node.status().own.id)
+                && now >= self.may_found_until
+        });
+        let gives_next = self.update_giving(now, node, answer.map(|it| it.is_ok()));
         let begins_repair = self.known.standing == Standing::Outdated && !was_outdated;
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
@@ -322,6 +363,37 @@ impl FoundingClaim {
             || begins_to_leave
             || before.0 != self.step && matches!(self.step, Step::Read | Step::Replace)
             || before.1 != self.known.entry && may_found
+            || is_newly_lost
+            || is_late && !node.knows_council()
+            || gives_next
+    }
+
+    /// The run that began at `started_at` has just succeeded.
+    fn note_run(&mut self, now: Instant, started_at: Instant) {
+        let run_time = now.since(started_at);
+        let is_prompt = run_time <= PROMPT_RUN.max(self.run_time.times(2));
+        self.may_found_until = if is_prompt { now + FOUNDING_TIME } else { Instant::ZERO };
+        (self.read_at, self.run_time) = (started_at, run_time);
+    }
+
+    /// The council would end at its next outage if this node left with an unused claim. `has_succeeded` tells of a run
+    /// that has just ended. Returns whether the program has to run at once.
+    fn update_giving<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        has_succeeded: Option<bool>,
+    ) -> bool {
+        let is_shutting_down = node.is_shutting_down();
+        self.has_failed_at_shutdown |= is_shutting_down && has_succeeded == Some(false);
+        let holds = !self.has_failed_at_shutdown
+            && self.known.may_be_unused(node.council(), !self.has_begun)
+            && node.leader(now, None).leader.is_some();
+        // The node has to know this before its shutdown begins.
+        node.set_holds_unused_claim(holds);
+        let is_giving = holds && is_shutting_down;
+        let was_giving = core::mem::replace(&mut self.is_giving, is_giving);
+        is_giving && (!was_giving || has_succeeded.is_some())
     }
 
     /// Whether this node has left without a successor. Only such a node logs why the claim remains. If another node
@@ -362,9 +434,8 @@ impl FoundingClaim {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
         self.known.handle_entry(now, node, entry, occasion);
-        if occasion.is_some() && self.doubts.lacks_leader && self.known.may_found_instead(now, node)
-        {
-            node.give_up_council_for_own_claim(now);
+        if occasion.is_some() && self.doubts.lacks_leader {
+            self.known.give_up_leaderless(now, node);
         }
         let is_done = match self.known.standing {
             Standing::Fitting | Standing::Unrepaired => true,
@@ -375,6 +446,9 @@ impl FoundingClaim {
         };
         // Only a program that started during the inquiry knows whether the council had ended by then.
         if is_done && node.end_check_since().is_some_and(|since| self.read_at >= since) {
+            if self.known.confirms(node.council()) {
+                node.dismiss_told_end(now);
+            }
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);
         }

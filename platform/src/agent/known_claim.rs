@@ -6,7 +6,9 @@ use midge::council::{ClaimMark, Council, EndedCouncil, Role, Version, is_recover
 use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
+use super::former_voters::FormerVoters;
 use crate::api::LostClaim;
+use crate::council_file::Offer;
 use crate::logger::say;
 
 pub(super) struct KnownClaim {
@@ -24,8 +26,9 @@ pub(super) struct KnownClaim {
     offered_id: u64,
     /// The one before that. The node may have got another id before the program has answered.
     former_offered_id: u64,
-    /// The entry by which this node has replaced that id, because it had joined a council.
-    given_away: Option<Entry>,
+    /// The node has restarted since its offer, and founds no council with it: see [`Offer::only_gives`].
+    only_gives: bool,
+    pub(super) former_voters: FormerVoters,
     /// The founder in the first claim that this node has read for a council.
     first_founder: u64,
     /// The cluster id of that council, or the id of its founder.
@@ -77,7 +80,8 @@ impl KnownClaim {
         part_in_removal: PartInRemoval::None,
         offered_id: 0,
         former_offered_id: 0,
-        given_away: None,
+        only_gives: false,
+        former_voters: FormerVoters::NONE,
         first_founder: 0,
         first_read_for: 0,
     };
@@ -98,9 +102,23 @@ impl KnownClaim {
 
     /// The program begins to write this id of this node.
     pub(super) const fn note_offer(&mut self, id: u64) {
-        if id != self.offered_id {
-            (self.former_offered_id, self.offered_id) = (self.offered_id, id);
+        if id != self.offered_id && !self.only_gives {
+            self.former_offered_id = self.offered_id;
         }
+        (self.offered_id, self.only_gives) = (id, false);
+    }
+
+    pub(super) const fn restore_offer(&mut self, offer: Offer) {
+        (self.offered_id, self.only_gives) = (offer.id, offer.only_gives);
+    }
+
+    /// Whether the entry names this node, which has joined `council` instead of founding one. If the program has not
+    /// answered since the offer, the entry may do so.
+    pub(super) fn may_be_unused(&self, council: &Council, has_answered: bool) -> bool {
+        let founder = if has_answered { self.entry.founder } else { self.offered_id };
+        council.claimant().is_some()
+            && self.is_unused_offer(founder, council)
+            && self.standing != Standing::Unrepaired
     }
 
     /// Call this in each round of the loop. An id that has founded a council is no unused offer, whatever happens
@@ -134,15 +152,34 @@ impl KnownClaim {
     }
 
     /// Whether a new founder may replace the entry. The entry must name the founder of the `ended` council, or no
-    /// founder. This node may also take back its own claim: it has got another id since, or has given the claim to a
-    /// council that has ended because of it.
+    /// founder, or a council that most [voters](FormerVoters) have forgotten. This node may also take back its own
+    /// claim, if it has got another id since.
     pub(super) fn may_be_replaced(&self, ended: Option<EndedCouncil>) -> bool {
         let is_free = ended.is_some() && self.entry.founder == 0 && self.entry != NO_ENTRY;
         let is_own = self.entry.founder != 0
-            && [self.offered_id, self.former_offered_id].contains(&self.entry.founder)
-            || self.given_away == Some(self.entry)
-                && ended.is_some_and(|it| it.is_founded_by(self.entry.founder));
-        is_free || ended.is_some() && is_own || self.names_founder_of(ended)
+            && !self.only_gives
+            && [self.offered_id, self.former_offered_id].contains(&self.entry.founder);
+        let is_abandoned = self.is_given_to(ended) && self.former_voters.is_council_lost();
+        is_free || ended.is_some() && is_own || is_abandoned || self.names_founder_of(ended)
+    }
+
+    /// Whether the entry is that of the `ended` council, although this node has inferred its end from an earlier one.
+    fn names_forgotten(&self, ended: Option<EndedCouncil>) -> bool {
+        ended.is_some_and(|it| {
+            it.is_inferred()
+                && it.is_founded_by(self.entry.founder)
+                && !self.entry.replaces(it.mark())
+        })
+    }
+
+    /// Whether the entry was given to the forgotten council, and no leader has changed it.
+    pub(super) fn is_given_to(&self, forgotten: Option<EndedCouncil>) -> bool {
+        self.names_forgotten(forgotten) && ClaimMark::shows_removal(self.entry.founder)
+    }
+
+    /// Whether the entry is that of this council, and shows no end of it.
+    pub(super) fn confirms(&self, council: &Council) -> bool {
+        council.has_claimant(self.entry.founder) && !self.entry.replaces(council.mark())
     }
 
     /// Whether the entry lacks the mark of this council, and the council cannot write that yet.
@@ -171,25 +208,21 @@ impl KnownClaim {
         }
     }
 
-    /// Whether this node may give up a council without a leader, and found the next one. It may if the entry names this
-    /// node, or if the node has given its claim to that council, whose voters had already forgotten it.
-    pub(super) fn may_found_instead<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        let council = node.council();
-        let is_given_in_vain = self.given_away == Some(self.entry)
-            && council.has_claimant(self.entry.founder)
-            && node.has_lost_most_voters(now);
-        council.claimant().is_some() && self.is_unused_offer(self.entry.founder, council)
-            || is_given_in_vain
+    /// Whether this node may give up a council without a leader, and found the next one: the entry names this node.
+    fn may_found_instead(&self, council: &Council) -> bool {
+        council.claimant().is_some()
+            && self.is_unused_offer(self.entry.founder, council)
+            && !self.only_gives
     }
 
-    /// The id that this node has offered before it joined its council; 0 = none. The node stores it, because the entry
-    /// may name it. But after a restart, the node might not know that a voter runs the first release.
-    pub(super) fn offer_to_store<const N: usize>(&self, now: Instant, node: &Node<N>) -> u64 {
+    /// What this node has offered before it joined its council. The node stores it, because the entry may name it.
+    pub(super) fn offer_to_store<const N: usize>(&self, now: Instant, node: &Node<N>) -> Offer {
         let council = node.council();
-        let is_kept = council.claimant().is_some()
-            && self.is_unused_offer(self.offered_id, council)
-            && !node.has_first_release_voter(now);
-        if is_kept { self.offered_id } else { 0 }
+        if council.claimant().is_none() || !self.is_unused_offer(self.offered_id, council) {
+            return Offer::NONE;
+        }
+        let only_gives = self.only_gives || node.has_first_release_voter(now);
+        Offer { id: self.offered_id, only_gives }
     }
 
     /// Whether the entry is a claim that the first release has made for this council, and this node has not found that
@@ -208,7 +241,7 @@ impl KnownClaim {
         let council = node.council();
         let claimant = council.claimant()?;
         // The claim was also missing when this node made its own.
-        let shows_removal = !self.is_outdated()
+        let shows_removal = self.standing != Standing::Outdated
             || self.is_unused_offer(self.entry.founder, council)
             || ClaimMark::shows_removal(self.entry.founder) && !council.may_clear_removal();
         let founder = match node.mark_to_write() {
@@ -232,12 +265,6 @@ impl KnownClaim {
         entry: Entry,
         occasion: Option<Occasion>,
     ) {
-        if self.entry.founder == self.offered_id
-            && self.offered_id != 0
-            && ClaimMark::shows_removal(entry.founder)
-        {
-            self.given_away = Some(entry);
-        }
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -245,6 +272,12 @@ impl KnownClaim {
             say(Level::Info, format_args!("bootstrap_claim={shown}"));
         }
         node.note_mark(founder);
+        if occasion.is_some() && self.names_forgotten(node.council().ended()) {
+            node.withdraw_inferred_end(self.former_voters.addresses());
+        }
+        if occasion.is_some() {
+            self.note_first_reading(now, node);
+        }
         self.standing = occasion.map_or(Standing::Fitting, |it| self.apply_entry(now, node, it));
         if self.is_outdated() && occasion == Some(Occasion::Repair) && !has_changed {
             self.standing = Standing::Unrepaired;
@@ -256,10 +289,39 @@ impl KnownClaim {
             let own = council.claimant().filter(|_| occasion.is_some());
             self.restore_first_founder(own.unwrap_or(founder), founder);
         }
+        if occasion.is_some() && self.confirms(council) && !council.has_claimant(self.offered_id) {
+            // The offer has lost, or the council has got the claim.
+            self.offered_id = 0;
+        }
         let before_own = ended.filter(|_| council.has_claimant(founder));
         self.predecessor = council.ended().or(before_own).or(self.predecessor);
         if has_changed {
             self.warn_of_end(now, node);
+        }
+    }
+
+    /// A node may read its first claim for a council only after an outage, when the claim may be a later one. Then the
+    /// cluster id has to tell which claim the council has had.
+    fn note_first_reading<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
+        let council = node.council();
+        let is_in_doubt =
+            || node.end_check_since().is_some() || node.leader(now, None).leader.is_none();
+        if let Some(claimant) = council.claimant()
+            && self.first_founder(council) == 0
+            && node.has_origin_of_claim()
+            && is_in_doubt()
+        {
+            self.restore_first_founder(claimant, claimant);
+        }
+    }
+
+    /// Call this when the council of this node has had no leader for a while. The node may forget it, so that the
+    /// founder in the entry founds the next one.
+    pub(super) fn give_up_leaderless<const N: usize>(&self, now: Instant, node: &mut Node<N>) {
+        if self.may_found_instead(node.council()) {
+            node.give_up_council_for_own_claim(now);
+        } else if self.standing == Standing::Foreign && self.has_other_founder(node.council()) {
+            node.give_up_council_for_waiting_founder(now, self.entry.founder);
         }
     }
 
@@ -361,10 +423,15 @@ impl KnownClaim {
             if is_recovered(council.record().cluster) { 0 } else { node.first_term().generation() };
         let generation = self.entry.mark().map_or(unmarked, ClaimMark::generation);
         let may_mark = council.has_vote() && council.has_council();
+        // Otherwise a snapshot of the founder's disk from before the founding could use the claim again.
+        let mut voters = council.record().state.configuration.voters();
+        let hides_founder =
+            self.entry.mark().is_none() && voters.any(|voter| voter.id != self.entry.founder);
         if self.entry.replaces(council.mark()) {
             Standing::Replaced
         } else if may_mark
             && (generation < council.mark().generation()
+                || hides_founder
                 || self.part_in_removal(council) == PartInRemoval::Clears)
         {
             Standing::Outdated

@@ -9,6 +9,7 @@
 //! - [`voting`]: stores the council's record on the disk, and founds a council
 //! - [`founding_claim`]: an entry in a store that all nodes share. It names the node that may found a council. The
 //!   program of `--bootstrap-cmd` reads and writes it
+//! - [`former_voters`]: finds out whether the claim names a council that its voters have forgotten
 //! - [`embedder`]: the interface to a program that runs the agent in a thread
 //! - [`children`]: the programs that the agent runs
 //! - [`hooks`]: the events for the programs of `--on-event` and `--on-leader`
@@ -27,6 +28,7 @@ mod command_log;
 mod driver;
 mod embedder;
 mod former_addresses;
+mod former_voters;
 mod founding_claim;
 mod hooks;
 mod interfaces;

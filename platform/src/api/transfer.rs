@@ -79,7 +79,11 @@ impl<const N: usize> Api<'_, N> {
                 Ok(answer) => answer,
                 Err(next) => return next,
             };
-        if outcome != Outcome::Done {
+        if outcome == Outcome::Busy {
+            let why = "another change is under way, or the disks of the voters are slow or have failed; try again";
+            reply.error(status_of(outcome), content, &why);
+            return Next::Done;
+        } else if outcome != Outcome::Done {
             reply.error(status_of(outcome), content, &outcome);
             return Next::Done;
         }

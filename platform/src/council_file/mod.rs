@@ -22,7 +22,7 @@ use crate::os::{self, Reason};
 use crate::poll::{Events, Poll, Token};
 use crate::socket::Socket;
 use disk::{Files, NextWrite, Place};
-pub(crate) use slot::{ClaimNotes, VotingAddresses};
+pub(crate) use slot::{ClaimNotes, Offer, StoredVoters, VotingAddresses};
 pub use slot::{NewId, Owner, Refusal};
 use slot::{SLOT_BYTES, Slot};
 

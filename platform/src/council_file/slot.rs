@@ -11,6 +11,8 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
+//! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
 //! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |
 //! | 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none |
 //! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
@@ -25,8 +27,8 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::Address;
-use midge::council::{EndedCouncil, Record, Term};
-use midge::limits::CLUSTER_NAME_BYTES;
+use midge::council::{EndedCouncil, Record, Term, Voter};
+use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
 use midge::wire::crc_32c;
 use nix::errno::Errno;
@@ -51,6 +53,9 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const ONLY_GIVES_AT: usize = VOTERS_AT - 1;
+const VOTER_BYTES: usize = 8 + 18;
+const VOTERS_AT: usize = OFFER_AT - VOTERS * VOTER_BYTES;
 const OFFER_AT: usize = FIRST_FOUNDER_AT - 8;
 const FIRST_FOUNDER_AT: usize = PREDECESSOR_AT - 8;
 const PREDECESSOR_AT: usize = UNUSED_ID_AT - 16;
@@ -134,7 +139,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OFFER_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..ONLY_GIVES_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -142,6 +147,52 @@ pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     slot[LENGTH_AT..MACHINE_AT].copy_from_slice(&(len as u16).to_le_bytes());
     put_owner(slot, owner);
     true
+}
+
+/// What a node has offered for the founding claim before it joined its council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Offer {
+    /// The node id; 0 = none.
+    pub(crate) id: u64,
+    /// The node may give such a claim to its council, but must not found another one with it. A voter of the first
+    /// release may lead whatever the claim says, or the state directory may be a copy.
+    pub(crate) only_gives: bool,
+}
+
+impl Offer {
+    pub(crate) const NONE: Self = Self { id: 0, only_gives: false };
+}
+
+/// One set of voters. Unused places have the id 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StoredVoters([Voter; VOTERS]);
+
+impl StoredVoters {
+    pub(crate) const NONE: Self = Self([Voter { id: 0, address: Address::NONE }; VOTERS]);
+
+    pub(crate) fn of(voters: &[Voter]) -> Self {
+        let mut stored = Self::NONE;
+        stored.0.iter_mut().zip(voters).for_each(|(place, voter)| *place = *voter);
+        stored
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Voter> {
+        self.0.iter().filter(|voter| voter.id != 0)
+    }
+
+    fn encode(&self, bytes: &mut [u8]) {
+        for (place, voter) in bytes.chunks_exact_mut(VOTER_BYTES).zip(&self.0) {
+            place[..8].copy_from_slice(&voter.id.to_le_bytes());
+            put_address(&mut place[8..], voter.address);
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Self {
+        Self(core::array::from_fn(|index| {
+            let (id, rest) = bytes[index * VOTER_BYTES..][..VOTER_BYTES].split_at(8);
+            Voter { id: number(id), address: address(rest) }
+        }))
+    }
 }
 
 /// What a node stores beside its record for the founding claim. Earlier releases write zeroes in its place.
@@ -155,8 +206,9 @@ pub(crate) struct ClaimNotes {
     pub(crate) has_unused_id: bool,
     /// The founder in the first claim that the node has read for the council in the record; 0 = none.
     pub(crate) first_founder: u64,
-    /// The id that the node has offered for the claim before it joined that council; 0 = none.
-    pub(crate) offer: u64,
+    pub(crate) offer: Offer,
+    /// The voters of the council whose end the node has inferred, if the node was one of them.
+    pub(crate) former_voters: StoredVoters,
 }
 
 impl ClaimNotes {
@@ -165,16 +217,19 @@ impl ClaimNotes {
         predecessor: None,
         has_unused_id: false,
         first_founder: 0,
-        offer: 0,
+        offer: Offer::NONE,
+        former_voters: StoredVoters::NONE,
     };
 
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
+        slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
+        self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
         put(PREDECESSOR_AT, self.predecessor.map_or(0, |ended| ended.cluster));
         put(PREDECESSOR_AT + 8, self.predecessor.map_or(0, |ended| ended.term.token()));
-        put(OFFER_AT, self.offer);
+        put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
     }
@@ -188,7 +243,11 @@ impl ClaimNotes {
             predecessor: (cluster != 0).then_some(predecessor),
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),
-            offer: number(&slot[OFFER_AT..FIRST_FOUNDER_AT]),
+            offer: Offer {
+                id: number(&slot[OFFER_AT..FIRST_FOUNDER_AT]),
+                only_gives: slot[ONLY_GIVES_AT] == 1,
+            },
+            former_voters: StoredVoters::decode(&slot[VOTERS_AT..OFFER_AT]),
         }
     }
 }
@@ -216,16 +275,17 @@ fn put_address(place: &mut [u8], address: Address) {
     port.copy_from_slice(&address.port().to_le_bytes());
 }
 
+fn address(field: &[u8]) -> Address {
+    let (octets, port) = field.split_at(16);
+    let mut address = [0; 16];
+    address.copy_from_slice(octets);
+    Address::v6(address, number(port) as u16)
+}
+
 /// The addresses in a valid slot: first the former one, if there is one, then the advertised one.
 pub(super) fn addresses(slot: &Slot) -> VotingAddresses {
     let fields = [&slot[FORMER_AT..SUM_AT], &slot[ADDRESS_AT..CLUSTER_AT]];
-    let addresses = fields.into_iter().map(|field| {
-        let (octets, port) = field.split_at(16);
-        let mut address = [0; 16];
-        address.copy_from_slice(octets);
-        Address::v6(address, number(port) as u16)
-    });
-    addresses.filter(|address| *address != Address::NONE).collect()
+    fields.into_iter().map(address).filter(|address| *address != Address::NONE).collect()
 }
 
 /// The newest valid slot, and its sequence number.

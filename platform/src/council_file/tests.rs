@@ -174,7 +174,8 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         predecessor,
         has_unused_id: true,
         first_founder: u64::MAX,
-        offer: u64::MAX - 1,
+        offer: Offer { id: u64::MAX - 1, only_gives: true },
+        former_voters: StoredVoters::of(largest().state.configuration.old_set()),
     };
     notes.encode(&mut slot);
     complete(&mut slot, 1, Some(OWNER.address));

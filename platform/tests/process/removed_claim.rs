@@ -171,6 +171,101 @@ fn node_that_joins_instead_of_founding_replaces_its_claim_after_a_restart() {
     store.wait_for_claim(&own);
 }
 
+/// As above, but the new node leaves.
+#[test]
+fn node_that_joins_instead_of_founding_replaces_its_claim_before_it_leaves() {
+    let store =
+        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let mut council = store.found();
+    let own = marked_claim(&store.claim(), council.leader_after(0).token);
+    join_with_an_unused_claim(&store, &mut council);
+    council.agents[3].signal(Signal::SIGTERM);
+    council.agents[3].wait_for_log(&["signal=SIGTERM"]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    council.agents[3].wait_for_end();
+    store.wait_for_claim(&own);
+}
+
+/// The store answers the holder of the claim only when an operator has removed it, and another node has a new one.
+#[test]
+fn node_reads_its_claim_again_after_a_late_answer() {
+    let is_late = format!(
+        "[ -e \"$0.hangs\" ] || {{ : >\"$0.hangs\"; sleep 6; echo {OTHER_FOUNDER} >\"$0.claim\"; }}"
+    );
+    let store = Store::new(&format!("{REPLACING_COMMAND}{is_late}"));
+    let council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&[&format!("bootstrap_claim={OTHER_FOUNDER}")]);
+    assert!(!council.agents[0].log().contains("event=leader "), "{}", council.agents[0].log());
+}
+
+/// The only voter has joined while the store did not answer.
+#[test]
+fn nodes_that_have_never_read_their_claim_do_not_lead_beside_the_founder_of_a_new_one() {
+    let fails = "[ \"$MIDGE_EVENT_KIND\" = bootstrap ] || [ -e \"$0.hangs\" ] || exit 1";
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    council.leader_after(0);
+    council.join(new_node(&store, council.agents[0].addr()));
+    council.agents[1].wait_for_log(&["event=leader "]);
+    crate::scaled_to_zero::leave(&mut council, &[0]);
+    council.agents[1].crash();
+    store.put_claim(OTHER_FOUNDER);
+    fs::write(store.hanging_marker(), "").unwrap();
+    council.restart(&[1]);
+    council.agents[1].wait_for_log(&["former_cluster=ended"]);
+}
+
+/// The holder of an unused claim gives it to a cluster whose voters have just read it. The test plays that node. Then
+/// all voters restart, or none.
+#[test]
+fn former_voter_takes_a_claim_that_was_given_to_its_forgotten_cluster() {
+    for restarts in [false, true] {
+        let store = Store::new(REPLACING_COMMAND);
+        let mut council = store.found();
+        let (token, claim) = (council.leader_after(0).token, store.claim());
+        council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
+        lose_all(&store, &mut council);
+        store.put_claim(OTHER_FOUNDER);
+        council.restart(&[0, 1, 2]);
+        council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+        if restarts {
+            council.agents.iter().for_each(|agent| agent.signal(Signal::SIGTERM));
+            council.agents.iter_mut().for_each(|agent| _ = agent.wait_for_end());
+        }
+        store.put_claim(&format!("{}00000000", &claim[..8]));
+        if restarts {
+            council.restart(&[0, 1, 2]);
+        }
+        council.leader_after(token);
+        assert_ne!(store.claim()[..8], claim[..8]);
+        council.check_claims();
+    }
+}
+
+/// One voter has read the claim of another node, which has then given it to the cluster.
+#[test]
+fn cluster_survives_a_voter_that_has_read_an_unused_claim() {
+    let reads_earlier = format!(
+        "if grep -qxF \"$MIDGE_EVENT_ADDR\" \"$0.hangs\"; then echo {OTHER_FOUNDER}; exit; fi 2>/dev/null"
+    );
+    let store = Store::new(&format!("{reads_earlier}{REPLACING_COMMAND}"));
+    let mut council = store.found();
+    let (token, id) = (council.leader_after(0).token, cluster_id(&council.agents[0]));
+    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
+    council.agents.iter_mut().for_each(Agent::crash);
+    fs::write(store.hanging_marker(), council.agents[0].addr()).unwrap();
+    council.restart(&[0, 1, 2]);
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    council.leader_after(token);
+    council.wait_for_three_live_voters();
+    council.agents.iter().for_each(|agent| assert_eq!(cluster_id(agent), id));
+    council.check_claims();
+}
+
+/// The id of a node that has made a claim.
+const OTHER_FOUNDER: &str = "8123456789abcdef";
+
 /// A fourth node makes a claim, and joins the cluster while the command hangs.
 fn join_with_an_unused_claim(store: &Store, council: &mut Council) {
     let seed = council.agents[0].addr().to_string();
@@ -259,13 +354,13 @@ pub(crate) fn new_node(store: &Store, seed: &str) -> Vec<Options> {
 }
 
 /// For some repairs in `docs/operations.md`, an operator removes the records of all nodes, and the claim. Here, the
-/// operator first forgets to remove the claim, so the nodes wait for the founder that it names. Then the operator
+/// operator first forgets to remove the claim, so the nodes wait for the cluster that it names. Then the operator
 /// removes both.
 #[test]
 fn nodes_without_records_found_a_cluster_only_after_the_claim_is_removed() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = store.found();
-    let (token, claim) = (council.leader_after(0).token, store.claim());
+    let token = council.leader_after(0).token;
     let restart_without_records = |council: &mut Council| {
         for at in 0..3 {
             council.agents[at].crash();
@@ -275,10 +370,15 @@ fn nodes_without_records_found_a_cluster_only_after_the_claim_is_removed() {
     };
     restart_without_records(&mut council);
     for agent in &council.agents {
-        eventually("the node waits for the former founder", || {
+        eventually("the node waits for the former cluster", || {
             let trouble = agent.get("/v1/leader")?["trouble"].to_string();
-            let awaited = format!("the node with the id {claim}, which is no live member");
-            if trouble.contains(&awaited) { Ok(()) } else { Err(trouble) }
+            if trouble
+                .contains("the founding claim is that of a cluster that this node has not found")
+            {
+                Ok(())
+            } else {
+                Err(trouble)
+            }
         });
     }
     lose_all(&store, &mut council);

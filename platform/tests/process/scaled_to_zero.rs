@@ -20,7 +20,8 @@ if [ -n "${MIDGE_EVENT_ID-}" ]; then
     exec 9>"$0.lock"
     flock 9
     if [ ! -e "$0.claim" ] || [ "$(cat "$0.claim")" = "$MIDGE_EVENT_REPLACES" ]; then
-        printf '%s\n' "$MIDGE_EVENT_ID" >"$0.claim"
+        printf '%s\n' "$MIDGE_EVENT_ID" >"$0.new"
+        mv "$0.new" "$0.claim"
     fi
     cat "$0.claim"
 elif [ -e "$0.claim" ]; then
@@ -100,11 +101,14 @@ fi"#;
         voters_at(hosts, &[&command, &join, "--state-dir=STATE", "--on-term=leave"])
     }
 
-    /// Starts three agents, and waits until all of them vote. The claim names the one that has founded the cluster.
+    /// Starts three agents, and waits until all of them vote, and the claim has its mark if the command can write one.
     pub(crate) fn found(&self) -> Council {
         let council = Council::start(self.options(&hosts(3)));
         council.wait_for_voters(3);
         council.wait_for_three_live_voters();
+        if fs::read_to_string(self.program()).unwrap().contains("MIDGE_EVENT_REPLACES") {
+            self.wait_for_claim(&marked_claim(&self.claim(), council.leader_after(0).token));
+        }
         council
     }
 }

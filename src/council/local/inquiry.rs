@@ -8,7 +8,7 @@ use crate::time::{Duration, Instant};
 const LONGEST_WAIT: Duration = Duration::from_secs(15);
 
 /// An elected node waits at most this long for one reading of the founding claim. The store may hang.
-const CLAIM_TIME: Duration = Duration::from_secs(10);
+pub(crate) const CLAIM_TIME: Duration = Duration::from_secs(10);
 
 /// If a node has not read the founding claim in this time, it asks the other members to read it, too.
 const PROMPT_CLAIM: Duration = Duration::from_secs(3);
@@ -144,8 +144,13 @@ impl OpenInquiry {
     /// Asks the driver for the founding claim. A reading that is under way still counts.
     pub(crate) const fn ask_for_claim(&mut self, now: Instant) {
         if !self.needs_claim {
-            (self.needs_claim, self.claim_since) = (true, now);
+            self.ask_anew_for_claim(now);
         }
+    }
+
+    /// Like [`ask_for_claim`](Self::ask_for_claim), but a reading that is under way does not count.
+    pub(crate) const fn ask_anew_for_claim(&mut self, now: Instant) {
+        (self.needs_claim, self.claim_since) = (true, now);
     }
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but only in an open inquiry, and only once.

@@ -3,6 +3,7 @@
 use crate::council::lease::Lease;
 use crate::council::promise::Promise;
 use crate::council::replicated::Constants;
+use crate::council::term::Version;
 use crate::time::{Duration, Instant};
 
 /// A transfer that has begun (rule 12 of `docs/council.md`).
@@ -19,6 +20,8 @@ pub(crate) struct Transfer {
 pub(crate) struct Leadership {
     pub(crate) lease: Lease,
     elected_at: Instant,
+    /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
+    first_commit_at: Instant,
     /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease without gaps.
     has_had_lease: bool,
     /// When this leader last committed a shorter lease. If it has committed none, this is the time of its election.
@@ -38,6 +41,8 @@ pub(crate) struct Leadership {
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
     transfer: Option<Transfer>,
+    /// The last version that this node has proposed to check the disks before a transfer, and when it has done so.
+    pub(crate) disk_check: (Version, Instant),
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
     /// `Node::EMPTY`.
     end_check: EndCheck,
@@ -57,6 +62,7 @@ impl Leadership {
     pub(crate) const NONE: Self = Self {
         lease: Lease::after(Promise::NONE, Promise::NONE),
         elected_at: Instant::ZERO,
+        first_commit_at: Instant::ZERO,
         has_had_lease: false,
         lease_lowered_at: Instant::ZERO,
         heartbeat_at: Instant::ZERO,
@@ -65,6 +71,7 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         transfer: None,
+        disk_check: (Version::ZERO, Instant::ZERO),
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },
         is_checking_end: false,
     };
@@ -74,6 +81,7 @@ impl Leadership {
     pub(crate) const fn start(&mut self, now: Instant, own: Promise, earlier_leases: Promise) {
         self.lease = Lease::after(own, earlier_leases);
         self.elected_at = now;
+        self.first_commit_at = Instant::FAR_FUTURE;
         self.has_had_lease = false;
         self.lease_lowered_at = now;
         self.is_checking_end = false;
@@ -152,6 +160,11 @@ impl Leadership {
 
     pub(crate) fn note_commit(&mut self, now: Instant) {
         self.lease_lowered_at = self.lease_lowered_at.min(now);
+        self.first_commit_at = self.first_commit_at.min(now);
+    }
+
+    pub(crate) const fn first_commit_at(&self) -> Instant {
+        self.first_commit_at
     }
 
     pub(crate) const fn lease_lowered_at(&self) -> Instant {

@@ -25,6 +25,8 @@ pub(crate) struct Peer {
     pub(crate) has_voted: bool,
     /// How often this node has stored a vote for it in a slow write, since a node last led.
     pub(crate) turns: u8,
+    /// How often this node has transferred its leadership to it, since this node began to leave.
+    pub(crate) transfers: u8,
     /// The number of the newest heartbeat of this term that it has acknowledged; 0 = none.
     pub(crate) number: u64,
     /// The version of its replicated state, as it last told this node.
@@ -77,6 +79,7 @@ impl Peer {
             is_due: false,
             has_voted: false,
             turns: 0,
+            transfers: 0,
             number: 0,
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
@@ -179,9 +182,16 @@ impl Peers {
 
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.
     pub(crate) fn start_term(&mut self) {
-        self.peers
-            .iter_mut()
-            .for_each(|peer| *peer = Peer { gossip: peer.gossip, ..Peer::new(peer.voter) });
+        for peer in &mut self.peers {
+            let Peer { voter, gossip, transfers, .. } = *peer;
+            *peer = Peer { gossip, transfers, ..Peer::new(voter) };
+        }
+    }
+
+    pub(crate) fn note_transfer(&mut self, id: u64) {
+        if let Some(peer) = self.get_mut(id) {
+            peer.transfers = peer.transfers.saturating_add(1);
+        }
     }
 
     pub(crate) fn clear_votes(&mut self) {

@@ -171,6 +171,31 @@ impl Announcements {
         let council = &protocols.council;
         let ended = council.ended().unwrap_or(EndedCouncil::NONE);
         *self = Self { led_at: now, ended, ..Self::NONE };
+        self.remember_own_record(protocols, now);
+    }
+
+    /// A founder stores the council that a live member remembers, so that it founds no other one when that member is
+    /// gone. Returns whether it has done so. It does not store a first version, which its founder may give up.
+    pub(in crate::node) fn adopt_memory<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+    ) -> bool {
+        let Announcement { cluster, id, promise_ms, .. } = self.memory.announcement;
+        if self.remembering_member(protocols).is_none()
+            || id.seq == 1
+            || !protocols.council.follows(Rule::AdoptRememberedCouncil)
+        {
+            return false;
+        }
+        let clocks = protocols.clocks(now);
+        protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
+        self.remember_own_record(protocols, now);
+        protocols.council.awaits_state()
+    }
+
+    fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
+        let council = &protocols.council;
         let announcement = Announcement::of_record(council.record(), protocols.own_address());
         if announcement.is_some() {
             self.memory =
@@ -181,6 +206,11 @@ impl Announcements {
     /// The founding claim says that this council has ended.
     pub(in crate::node) fn note_claimed_end(&mut self, ended: &EndedCouncil) {
         self.is_end_claimed |= self.ended == *ended;
+    }
+
+    /// The founding claim no longer says so.
+    pub(in crate::node) const fn note_unclaimed_end(&mut self) {
+        self.is_end_claimed = false;
     }
 
     /// Notes that a council has ended. Also forgets all announcements, unless one of them is of a council that may

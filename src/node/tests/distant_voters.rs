@@ -76,7 +76,7 @@ fn members_that_are_too_far_from_each_other_do_not_become_voters() {
     assert_eq!(cluster.voters(0), [1]);
 }
 
-/// One of five voters is lost, and an operator transfers the leadership to one that has just become distant.
+/// One of five voters is lost, and the leader transfers its leadership to one that has just become distant.
 #[test]
 fn distant_new_leader_without_a_lease_soon_lets_the_near_voters_elect_another() {
     let mut longest_ms = 0;
@@ -88,7 +88,7 @@ fn distant_new_leader_without_a_lease_soon_lets_the_near_voters_elect_another() 
         cluster.distant = [(2, Duration::from_millis(510))].to_vec();
         cluster.run(3_000);
         cluster.remove(2);
-        cluster.transfer_to(1);
+        cluster.transfer_at_once(cluster.hosts[1].node.council().me().id);
         for _ in 0..100 {
             cluster.run(100);
             let ms = cluster.run_until("a leader", |cluster| cluster.leader().is_some());

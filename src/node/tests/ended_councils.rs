@@ -52,6 +52,15 @@ impl Cluster {
         self.hosts[at].node.join(self.now, address(seed)).unwrap();
     }
 
+    /// Runs until the news of an end has spread, and then for the 10 s in which a voter waits for its own reading of
+    /// the claim. If the council `ends`, no node may lead meanwhile.
+    fn run_while_voters_doubt(&mut self, ends: bool, spread_ms: u32) {
+        for _ in 0..(spread_ms + 10_000) / 100 {
+            self.run(100);
+            assert!(!ends || self.leader().is_none());
+        }
+    }
+
     fn cluster_id(&self) -> u64 {
         self.hosts[0].node.council().record().cluster
     }
@@ -245,7 +254,7 @@ fn mark_of_a_later_generation_or_a_rival_ends_the_council_in_an_inquiry() {
             let elected = cluster.elect_after_a_restart();
             cluster.run(500);
             cluster.hosts[(elected + reader) % 3].node.handle_own_claim(cluster.now, mark);
-            cluster.run(1_000);
+            cluster.run_while_voters_doubt(ends, 1_000);
             assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() != ends));
         }
     }
@@ -283,7 +292,7 @@ fn member_without_a_vote_reads_the_mark_of_another_recovery_for_the_voters() {
         let member = &mut cluster.hosts[0].node;
         assert!(!member.council().has_vote());
         member.handle_own_claim(cluster.now, mark(member, 1, recovery));
-        cluster.run(3_000);
+        cluster.run_while_voters_doubt(ends, 3_000);
         assert!(cluster.hosts.iter().all(|host| host.node.council().ended().is_some() == ends));
     }
 }
@@ -531,6 +540,113 @@ fn holder_of_the_claim_gives_up_a_council_whose_voters_have_forgotten_it() {
     }
 }
 
+impl Cluster {
+    /// A follower infers an end from the claim while it is cut off. Then its news reaches the other voters, whose
+    /// drivers can read the claim. Returns the position of that follower, and those of the others.
+    fn tell_of_an_inferred_end(&mut self) -> (usize, [usize; 2]) {
+        let leader = self.leader().unwrap();
+        let (teller, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        self.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        let ended = self.hosts[teller].node.council().as_inferred_end();
+        self.walls = [[teller, leader].map(|at| at as u8 + 1)].into();
+        assert!(self.hosts[teller].node.note_ended_council(self.now, ended, 7));
+        self.run(100);
+        self.walls.clear();
+        (teller, [leader, other])
+    }
+}
+
+#[test]
+fn voters_keep_their_council_if_the_claim_shows_that_the_news_of_its_end_is_outdated() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let id = cluster.cluster_id();
+    cluster.start(4, None);
+    cluster.run(60_000);
+    let (teller, voters) = cluster.tell_of_an_inferred_end();
+    // Otherwise the leader may take this node in as a voter.
+    cluster.hosts[teller].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(2_000);
+    assert_eq!(cluster.leader(), None);
+    for at in voters {
+        let node = &mut cluster.hosts[at].node;
+        assert!(node.end_check_since().is_some());
+        node.dismiss_told_end(cluster.now);
+        node.pass_end_check(cluster.now);
+    }
+    for _ in 0..50 {
+        cluster.run(1_000);
+        assert_eq!(cluster.leader(), Some(voters[0]));
+    }
+    assert_eq!(cluster.hosts[teller].node.council().record().cluster, 0);
+    cluster.hosts[teller].node.withdraw_inferred_end(voters.map(|at| address(at as u8 + 1)));
+    cluster.run(1_000);
+    assert!(cluster.hosts.iter().all(|host| host.node.council().record().cluster == id));
+}
+
+#[test]
+fn voters_believe_the_news_of_an_end_unless_they_read_their_own_claim_in_time() {
+    for reads in [true, false] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let (_, voters) = cluster.tell_of_an_inferred_end();
+        if reads {
+            voters.iter().for_each(|at| cluster.hosts[*at].node.pass_end_check(cluster.now));
+        } else {
+            cluster.run_while_voters_doubt(true, 0);
+        }
+        assert!(cluster.hosts.iter().all(|host| host.node.council().ended().is_some()), "{reads}");
+    }
+}
+
+/// An operator has removed the claim, because its holder seemed lost. The holder then reads that of another node while
+/// its disk stores the council, or it was only paused.
+#[test]
+fn holder_founds_no_council_with_a_claim_that_may_be_gone() {
+    for reads_other in [true, false] {
+        let id = Some(crate::node_id(0x1234_5678_9abc_def0, false));
+        let mut cluster = Cluster { id, now: IN_2027, ..Cluster::new() };
+        cluster.start(1, None);
+        cluster.run(100);
+        let host = &mut cluster.hosts[0];
+        host.disk_hangs = true;
+        host.node.set_checks_end(true);
+        host.node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(100);
+        if reads_other {
+            let node = &mut cluster.hosts[0].node;
+            assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), 7));
+        } else {
+            cluster.now += Duration::from_secs(10);
+            cluster.hosts[0].node.handle_timeout(cluster.now);
+        }
+        cluster.hosts[0].disk_hangs = false;
+        cluster.run(20_000);
+        let node = &cluster.hosts[0].node;
+        assert!(!node.knows_council() && !node.is_founding(), "{reads_other}");
+    }
+}
+
+/// A founder cannot tell this cluster id from that of a council without a claim.
+#[test]
+fn member_gives_up_a_council_of_the_first_release_for_a_founder_that_waits() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let mut record = cluster.remove(0).disk.unwrap();
+    record.cluster &= !crate::council::OF_CLAIMANT;
+    cluster.hosts.clear();
+    cluster.start(1, Some(&record));
+    let founder = crate::node_id(0x2345_6789_abcd_ef01, false);
+    cluster.hosts[0].node.give_up_council_for_waiting_founder(cluster.now, founder);
+    assert!(cluster.hosts[0].node.knows_council(), "the claim may be from a backup");
+    cluster.id = Some(founder);
+    cluster.start(4, None);
+    cluster.run(5_000);
+    cluster.hosts[1].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None);
+    cluster.hosts[0].node.give_up_council_for_waiting_founder(cluster.now, founder);
+    cluster.run(30_000);
+    assert_eq!(cluster.known_leaders(), [Some(address(4)); 2]);
+}
+
 /// Until then, the elected node may hear of a recovered council that lives.
 #[test]
 fn elected_node_does_not_rise_while_it_waits_for_news() {
@@ -644,4 +760,8 @@ fn rules_of_the_mark_are_needed() {
         council_takes_a_term_of_the_clock_if_its_claim_was_removed,
     );
     assert_needed(Rule::ShareRemoval, elected_node_rises_if_only_another_member_reads_the_zeros);
+    assert_needed(
+        Rule::DoubtEnd,
+        voters_keep_their_council_if_the_claim_shows_that_the_news_of_its_end_is_outdated,
+    );
 }

@@ -40,7 +40,7 @@ impl Cluster {
         }
     }
 
-    fn known_leaders(&self) -> List<Option<Address>> {
+    pub(super) fn known_leaders(&self) -> List<Option<Address>> {
         self.hosts.iter().map(|host| host.node.leader(self.now, None).leader).collect()
     }
 }
@@ -202,9 +202,9 @@ fn new_members_follow_the_leader_and_not_a_voter_of_a_lost_council() {
     assert!(leaders[1..].iter().all(|leader| *leader == Some(address(11))), "{leaders:?}");
 }
 
-/// The founder waits without a time limit, because the voters of the council may come back at any time.
+/// The voters of the council may come back at any time, also when that member is gone, and the founder has restarted.
 #[test]
-fn founder_waits_while_a_live_member_remembers_a_council() {
+fn founder_stores_the_council_that_a_member_remembers() {
     let record = old_record();
     let mut cluster = Cluster::new();
     cluster.nodes_started = 50;
@@ -214,13 +214,25 @@ fn founder_waits_while_a_live_member_remembers_a_council() {
     let now = cluster.now;
     cluster.hosts[founder].node.found(now, Constants::DEFAULT).unwrap();
     cluster.run(300_000);
-    assert!(cluster.leader().is_none() && cluster.hosts[founder].node.is_founding());
+    assert_eq!(cluster.leader(), None);
     assert_eq!(cluster.hosts[founder].node.remembering_member(), Some(address(3)));
     cluster.remove(0);
-    cluster.run(20_000);
-    assert_eq!(cluster.leader(), Some(1));
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), None);
+    let disk = cluster.remove(1).disk;
+    let founder = cluster.start(11, disk.as_ref());
+    let again = cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT);
+    assert_eq!(again, Err(FoundError::Known));
     cluster.run(10_000);
+    cluster.hosts[founder].node.recover(cluster.now).unwrap();
+    cluster.run(20_000);
     assert_eq!(cluster.known_leaders(), [Some(address(11)); 2]);
+    assert!(cluster.token(founder) > record.term.token());
+}
+
+#[test]
+fn founder_that_stores_no_remembered_council_founds_a_second_one() {
+    assert_needed(Rule::AdoptRememberedCouncil, founder_stores_the_council_that_a_member_remembers);
 }
 
 /// A voter of the first release does not announce its own address, but that of the first voter in its council. Here,
@@ -302,8 +314,8 @@ fn members_without_a_vote_keep_a_replaced_founder_from_founding_again() {
         cluster.run(60_000);
         assert_eq!(cluster.leader().is_none(), remember);
         if remember {
-            let elsewhere = Err(RecoverError::Newer(address(4)));
-            assert_eq!(cluster.hosts[founder].node.check_recovery(cluster.now), elsewhere);
+            // The founder knows as much of the council as the member.
+            assert_eq!(cluster.hosts[founder].node.check_recovery(cluster.now), Ok(()));
             // The voters are gone for good, so an operator recovers their council.
             let now = cluster.now;
             cluster.hosts[0].node.recover(now).unwrap();
@@ -339,10 +351,17 @@ fn members_with_a_leader_do_not_report_a_lost_council() {
     }
 }
 
-/// A member announces a council, and then loses its disk. From then on, the founder must not wait for this member.
+/// The record of a founder that has stored its first version, and may have given it up.
+fn first_record() -> Record {
+    let mut record = old_record();
+    record.state.id.seq = 1;
+    record
+}
+
+/// A member announces a first version, and then loses its disk. From then on, the founder must not wait for it.
 #[test]
 fn member_with_a_new_disk_does_not_delay_a_founder() {
-    let record = old_record();
+    let record = first_record();
     let mut cluster = Cluster::new();
     cluster.nodes_started = 50;
     cluster.start(12, None);
@@ -359,8 +378,8 @@ fn member_with_a_new_disk_does_not_delay_a_founder() {
 }
 
 #[test]
-fn founder_waits_until_all_members_that_remember_a_council_are_gone() {
-    let record = old_record();
+fn founder_waits_until_all_members_that_remember_a_first_version_are_gone() {
+    let record = first_record();
     let others = (4..6).map(|host| record.clone().without_vote(70 + host).unwrap());
     let mut cluster = Cluster::new();
     cluster.nodes_started = 50;
@@ -467,7 +486,8 @@ fn founders_that_have_elected_no_leader_wait_while_a_member_remembers_a_council(
     assert_eq!(cluster.leader(), None);
     cluster.remove(old);
     cluster.run(60_000);
-    assert!(cluster.leader().is_some());
+    let remembers = |host: &Host| host.node.council().record().cluster == record.cluster;
+    assert!(cluster.leader().is_none() && cluster.hosts[1..].iter().all(remembers));
 }
 
 /// One voter is left. No other member has the replicated state, so a recovery on another member would lose it.

@@ -339,7 +339,7 @@ fn voters_that_leave_hand_over_to_a_node_that_only_one_of_them_reaches() {
 fn leader_gives_up_a_transfer_to_a_lost_voter_after_10_s_however_long_the_lease_is() {
     let mut cluster = with_lease(200_000, 2);
     let to = cluster.remove(2).node.council().me().id;
-    cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Transfer { to }).unwrap();
+    cluster.transfer_at_once(to);
     let ms =
         cluster.run_until("it steps down", |it| it.hosts[0].node.council().role() != Role::Leader);
     assert!((9_000..=10_100).contains(&ms), "{ms} ms");

@@ -69,16 +69,30 @@ impl World {
         self.run_driver(process, None);
     }
 
-    /// Asks a leader to transfer its leadership to any successor. Returns whether the leader starts to do so.
-    pub(crate) fn transfer(&mut self, process: ProcessId) -> bool {
+    /// Asks a leader to transfer its leadership to any successor. If the leader agrees, it first checks the disks.
+    pub(crate) fn transfer(&mut self, process: ProcessId) {
         let answer = self.call(process, |node, now| {
             let token = node.ask(now, LeaderRequest::Transfer { to: NOBODY })?;
             Some(node.reply(now, token))
         });
-        let done = |reply| matches!(reply, Reply::Answered(a, _) if a.outcome == Outcome::Done);
-        let is_done = answer.flatten().is_some_and(done);
-        self.judge.coverage.transfers += u64::from(is_done);
-        is_done
+        let agrees = answer.flatten().is_some_and(|reply| match reply {
+            Reply::Answered(answer, _) => answer.outcome == Outcome::Done,
+            reply => reply != Reply::Unanswered,
+        });
+        self.judge.coverage.transfers += u64::from(agrees);
+    }
+
+    /// Like [`transfer`](Self::transfer), and runs until that node has stopped leading.
+    pub(crate) fn await_transfer(&mut self, process: ProcessId) -> Result<(), Violation> {
+        self.transfer(process);
+        let deadline = self.now + SECOND;
+        while self.leader() == Some(process) {
+            if self.now > deadline {
+                return Err(self.council_violation("the leader does not transfer its leadership"));
+            }
+            self.run_for(MS / 10)?;
+        }
+        Ok(())
     }
 
     /// Starts a forced recovery on this node. Returns whether the node accepts it.

@@ -35,10 +35,14 @@ impl Voting {
             && had_council
             && !self.had_council
             && node.council().ended().is_some();
-        if has_ended {
+        // The founding has had to wait for too long, or the node has got another id.
+        let was_founding = core::mem::replace(&mut self.was_founding, node.is_founding());
+        let has_lapsed =
+            self.claim.is_used && was_founding && !self.was_founding && !self.had_council;
+        if has_ended || has_lapsed {
             self.bootstrap = Bootstrap::FoundingClaim;
         }
-        is_due || has_ended
+        is_due || has_ended || has_lapsed
     }
 
     /// Call this when `--bootstrap-cmd` starts and may write the id of this node to its store. From now on, the node
@@ -91,7 +95,7 @@ impl Voting {
             Bootstrap::No => return,
             Bootstrap::Alone => node.found(now, constants),
             // Another node founds the council, or the founder is not known yet.
-            Bootstrap::FoundingClaim if self.claim.known.entry.founder != node.status().own.id => {
+            Bootstrap::FoundingClaim if !self.claim.lets_found(now, node.status().own.id) => {
                 return;
             }
             Bootstrap::FoundingClaim => node.found_by_claim(now, constants),
@@ -105,6 +109,7 @@ impl Voting {
             self.bootstrap = Bootstrap::No;
         }
         self.not_founding = begun.err();
+        self.was_founding = node.is_founding();
         if let Err(why) = begun {
             say(Level::Info, format_args!("bootstrap=no note=\"{why}\""));
         }

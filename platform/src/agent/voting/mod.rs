@@ -9,6 +9,7 @@ use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
 use super::clock::ClockWatch;
+use super::former_voters::FormerVoters;
 use super::founding_claim::FoundingClaim;
 use super::joining::Addresses;
 use super::settings::{Bootstrap, Settings};
@@ -16,7 +17,7 @@ use super::state_dir::{self, Unusable};
 use super::{DISK, StartError, fill_random};
 use crate::api::VotingStatus;
 use crate::clock::disruptions::Disruption;
-use crate::council_file::{ClaimNotes, CouncilFile, NewId, Owner, Trouble};
+use crate::council_file::{ClaimNotes, CouncilFile, NewId, Offer, Owner, Trouble};
 use crate::helper;
 use crate::logger::say;
 use crate::os;
@@ -37,6 +38,8 @@ pub(super) struct Voting {
     has_had_clock: bool,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
     had_council: bool,
+    /// Whether the node still had to found a council then.
+    was_founding: bool,
     /// The node has no vote at its present address, but has one at a former address. The agent keeps the record of
     /// that voter, so that the node can vote again when it returns there: see "Voters that move" in `docs/council.md`.
     is_away: bool,
@@ -89,6 +92,7 @@ impl Voting {
             constants: settings.council.constants,
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
+            was_founding: false,
             known_council: None,
         };
         let Some((path, directory, machine)) = state_dir else {
@@ -99,7 +103,9 @@ impl Voting {
         file.start_helper = start_helper;
         let read = file.read(directory);
         let is_voter = file.voter().is_some();
-        let ClaimNotes { predecessor, has_unused_id, first_founder, offer, .. } = file.notes();
+        let ClaimNotes { predecessor, has_unused_id, first_founder, offer, former_voters, .. } =
+            file.notes();
+        voting.claim.known.former_voters = FormerVoters::restored(former_voters);
         voting.claim.known.predecessor = predecessor;
         if file.had_damaged_slot {
             let note = "one of the two records in the file `council` is damaged, so this node uses the other \
@@ -119,9 +125,8 @@ impl Voting {
             others.for_each(|voter| add_seed(voter.address));
         }
         voting.provisional_id = record.as_ref().map_or(0, |record| record.node);
-        if why.is_none() {
-            voting.claim.known.note_offer(offer);
-        }
+        let only_gives = offer.only_gives || why.is_some();
+        voting.claim.known.restore_offer(Offer { only_gives, ..offer });
         if let Some(why) = why {
             let advice = match why {
                 NewId::OtherAddress | NewId::OtherMachine if is_voter => {
@@ -154,7 +159,7 @@ impl Voting {
             Some(record) => record.node,
             None => new_id(settings.council.bootstrap)?,
         };
-        voting.claim.has_begun = id == voting.provisional_id || has_unused_id;
+        voting.claim.has_begun = id == voting.provisional_id || has_unused_id || offer.id != 0;
         Ok((voting, id, record))
     }
 
@@ -269,6 +274,7 @@ impl Voting {
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
                 offer: self.claim.known.offer_to_store(now, node),
+                former_voters: self.claim.known.former_voters.to_store(node.council()),
             };
             file.set_notes(now, notes);
         }

@@ -223,10 +223,7 @@ fn next_locks(params: Params) -> Outcome {
         let host = world.processes[leader].host;
         match end {
             End::Crash => world.stop(leader),
-            End::Transfer if world.transfer(leader) => {}
-            End::Transfer => {
-                return Err(world.council_violation("the leader does not transfer its leadership"));
-            }
+            End::Transfer => world.await_transfer(leader)?,
             End::Stop => world.stop_and_return(leader),
             End::SlowStop => {
                 world.grant_client_lease(leader, CLIENT_LEASE_MS);

@@ -103,9 +103,7 @@ fn transfer(params: Params) -> Outcome {
         let pause = world.between(4 * SECOND, 6 * SECOND);
         world.run_for(pause)?;
         let leader = world.leader().ok_or_else(|| world.council_violation("there is no leader"))?;
-        if !world.transfer(leader) {
-            return Err(world.council_violation("the leader does not transfer its leadership"));
-        }
+        world.await_transfer(leader)?;
         let host = world.processes[leader].host;
         report.figure("nobody_leads_ms", ms(world.await_other_leader(host, LEADER_WITHIN)?));
     }

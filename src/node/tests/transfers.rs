@@ -1,0 +1,86 @@
+//! Transfers of the leadership after which the successor could not be elected.
+
+use super::*;
+use crate::council::mutation::assert_needed;
+use crate::council::{NOBODY, Outcome, Rule};
+
+fn with_voters(voters: u8) -> Cluster {
+    let constants = Constants { voters, ..Constants::of_lease(1_000) };
+    let mut cluster = Cluster::founded_with(constants, voters - 1);
+    cluster.run(40_000);
+    assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), voters.into()));
+    cluster
+}
+
+fn ask_for_transfer(cluster: &mut Cluster, at: usize) -> Outcome {
+    match cluster.ask(at, LeaderRequest::Transfer { to: NOBODY }) {
+        Reply::Answered(answer, _) => answer.outcome,
+        reply => panic!("{reply:?}"),
+    }
+}
+
+/// An operator asks the leader or another node for a transfer, or gives the leader the tag `voter=never`.
+#[test]
+fn leader_that_could_stay_leads_until_the_disks_can_store_an_election() {
+    for asked in [Some(0), Some(1), None] {
+        let mut cluster = with_voters(3);
+        cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
+        match asked {
+            Some(at) => assert_eq!(ask_for_transfer(&mut cluster, at), Outcome::Busy),
+            None => cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap(),
+        }
+        for _ in 0..200 {
+            cluster.run(100);
+            assert_eq!(cluster.leader(), Some(0), "{asked:?}");
+        }
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+        cluster.run(5_000);
+        assert_eq!(cluster.leader() == Some(0), asked.is_some(), "a refusal is final");
+    }
+}
+
+#[test]
+fn second_request_for_a_transfer_succeeds_with_disks_that_are_too_slow_for_the_first() {
+    let mut cluster = with_voters(3);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(4));
+    assert_eq!(ask_for_transfer(&mut cluster, 0), Outcome::Busy);
+    cluster.run(20_000);
+    assert_eq!(ask_for_transfer(&mut cluster, 0), Outcome::Done);
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+}
+
+/// The follower with the only fast disk reaches no other follower. Or no follower does, so none can be elected.
+#[test]
+fn leader_that_leaves_does_not_repeat_a_failed_transfer_again_and_again() {
+    for (cut_off, write_s) in [(2..=2, 6), (2..=5, 0)] {
+        let mut cluster = with_voters(5);
+        cluster.walls =
+            cut_off.flat_map(|a| (2..=5).filter(move |b| a != *b).map(move |b| [a, b])).collect();
+        cluster.hosts[0].write_time = Duration::from_secs(write_s / 6);
+        for host in &mut cluster.hosts[2..] {
+            host.write_time = Duration::from_secs(write_s);
+        }
+        cluster.hosts[0].node.leave(cluster.now);
+        let (mut led_at, mut longest) = (cluster.now, Duration::ZERO);
+        while !cluster.hosts[0].node.has_left() {
+            cluster.run(100);
+            longest = longest.max(cluster.now.since(led_at));
+            if cluster.leader().is_some() {
+                led_at = cluster.now;
+            }
+        }
+        assert!(longest < Duration::from_secs(30), "{write_s} s a write: {longest:?}");
+    }
+}
+
+#[test]
+fn rules_of_transfers_are_needed() {
+    assert_needed(
+        Rule::CheckDisksBeforeTransfer,
+        leader_that_could_stay_leads_until_the_disks_can_store_an_election,
+    );
+    assert_needed(
+        Rule::TryOtherSuccessors,
+        leader_that_leaves_does_not_repeat_a_failed_transfer_again_and_again,
+    );
+}
