@@ -11,8 +11,8 @@ use crate::limits::SERVED_REQUESTS;
 use crate::time::{Duration, Instant};
 use crate::wire::Token;
 
-/// The leader waits this long for the disks before a transfer. The sender of the request waits for 3 s.
-const DISK_CHECK_TIME: Duration = Duration::from_millis(2_500);
+/// The leader waits this long for the disks before it answers a request for a transfer with [`Outcome::Busy`].
+pub(crate) const DISK_CHECK_TIME: Duration = Duration::from_secs(2);
 
 /// A request as it is sent to the leader.
 #[derive(Clone, Copy, Debug)]
@@ -39,10 +39,8 @@ pub(crate) enum Work {
         id: Version,
         before: Constants,
     },
-    /// The leader waits until a quorum and the voter `chosen` have stored a new version. Then it transfers its
-    /// leadership to that voter. At `until`, it tries the voter `to` of the request, which may be any.
+    /// The leader checks the disks, and then transfers its leadership to the voter `to`.
     Checking {
-        chosen: u64,
         to: u64,
         until: Instant,
     },
@@ -60,12 +58,9 @@ impl Work {
             LeaderRequest::Transfer { to } if to == council.me().id && to != NOBODY => {
                 council.claim(now).map(drop).map_err(|_| Outcome::NotLeader)
             }
-            LeaderRequest::Transfer { to } => match council.prepare_transfer(now, to) {
-                Ok(chosen) => {
-                    return Self::Checking { chosen, to, until: now.mono + DISK_CHECK_TIME };
-                }
-                Err(error) => Err(error.into()),
-            },
+            LeaderRequest::Transfer { to } => {
+                return Self::Checking { to, until: now.mono + DISK_CHECK_TIME };
+            }
             LeaderRequest::Change(to) => match change_constants(council, now, to, request.expected)
             {
                 Ok(id) => return Self::Committing { id, before: constants },
@@ -88,12 +83,14 @@ impl Work {
                     council.grant_client_lease(now, for_ms).map(drop).ok_or(Outcome::NotLeader);
                 answered(council, granted, constants)
             }),
-            Self::Checking { chosen, to, until } => {
-                let is_late = now.mono >= until;
-                match council.transfer(now, if is_late { to } else { chosen }) {
-                    Err(ChangeError::Busy | ChangeError::NotReady) if !is_late => None,
-                    done => Some(answered(council, done.map_err(Outcome::from), constants)),
-                }
+            Self::Checking { to, until } => {
+                let done = match council.prepare_transfer(now, to) {
+                    Ok(Some(successor)) => council.transfer(now, successor),
+                    Ok(None) if now.mono < until => return None,
+                    Ok(None) => Err(ChangeError::Busy),
+                    Err(error) => Err(error),
+                };
+                Some(answered(council, done.map_err(Outcome::from), constants))
             }
             Self::Committing { id, before } => {
                 let committed = council.committed();

@@ -60,6 +60,14 @@ impl Council {
         }
     }
 
+    /// A member has written the claim of this council after a removal. Another node may still tell of an end that it
+    /// has inferred from the claim before.
+    pub(super) fn expect_outdated_end(&mut self, now: Instant) {
+        if !self.doubt.is_open() {
+            self.doubt.until = now + TELLING_TIME;
+        }
+    }
+
     /// The next voter that this node tells of the end that it doubts. The leader may be out of the other node's reach.
     pub(crate) fn poll_doubted_end(&mut self) -> Option<(Address, EndedCouncil)> {
         let me = self.settings.me.id;

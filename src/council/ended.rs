@@ -8,8 +8,9 @@
 use super::relation::{is_recovered, origin};
 use super::{
     ClaimMark, Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term,
-    relation,
+    Voter, relation,
 };
+use crate::rng::mix;
 
 /// A council that has ended. Another one may be founded in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -88,7 +89,35 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
     origin(id) << 32
 }
 
+/// These bits of a node's new id show in which configuration it has inferred the end of its council.
+const TRACE: u64 = (1 << 24) - 1;
+
+impl Voter {
+    /// Whether the node with this `id` is this voter, and has forgotten its council for an
+    /// [inferred](EndedCouncil::is_inferred) end, while the council had these `voters` and no change of them. If most
+    /// voters have done so, that council can neither elect a leader nor have changed its voters since.
+    #[must_use]
+    pub fn has_forgotten(&self, voters: &[Self], id: u64) -> bool {
+        id != self.id && id == with_trace(id, self.id, voters)
+    }
+}
+
+fn with_trace(id: u64, former_id: u64, voters: &[Voter]) -> u64 {
+    let sum = voters.iter().map(|voter| mix(voter.id)).fold(former_id, u64::wrapping_add);
+    id & !TRACE | mix(sum) & TRACE
+}
+
 impl Council {
+    /// The id that this node takes when it forgets its council: see [`Voter::has_forgotten`].
+    pub(crate) fn id_after_end(&self, ended: &EndedCouncil, drawn: u64) -> u64 {
+        let configuration = &self.record.state.configuration;
+        if ended.is_inferred() && self.has_vote() && !configuration.is_joint() {
+            with_trace(drawn, self.settings.me.id, configuration.old_set())
+        } else {
+            drawn
+        }
+    }
+
     /// The council of this node, if its founder held the founding claim, but was not this `founder`. Then somebody has
     /// removed the claim, and `founder` has made a new one, or the store was restored from a backup. `has_changed` =
     /// the claim has named another founder while this node knew its council.
@@ -236,6 +265,17 @@ mod tests {
     use super::*;
     use crate::council::{Configuration, Settings, Version, Voter};
     use crate::time::Instant;
+
+    #[test]
+    fn new_id_shows_only_that_this_voter_has_forgotten_these_voters() {
+        let voter = |id| Voter { id, address: crate::address::Address::v4([10, 0, 0, 5], 6434) };
+        let voters = [1, 2, 3].map(voter);
+        let id = with_trace(u64::MAX, 2, &voters);
+        assert!(voter(2).has_forgotten(&[3, 2, 1].map(voter), id));
+        assert!(!voter(1).has_forgotten(&voters, id), "another voter");
+        assert!(!voter(2).has_forgotten(&[4, 2, 3].map(voter), id), "the voters have changed");
+        assert!(!voter(2).has_forgotten(&voters, u64::MAX), "a new disk");
+    }
 
     #[test]
     fn inferred_end_includes_no_council_that_may_hold_the_claim() {

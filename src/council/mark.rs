@@ -19,6 +19,8 @@ const RECOVERY_MAX: u32 = (CLEARED - 1) >> GENERATION_BITS;
 /// The mark of an unrelated council counts only if it is at most this many generations ahead of the clock.
 const AHEAD_MAX: u16 = 4;
 
+const GENERATIONS_A_YEAR: u16 = 60;
+
 /// Which council holds the founding claim: its generation, and the forced recovery that has made it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClaimMark {
@@ -120,6 +122,15 @@ impl Council {
             let greatest = &mut self.participation.marked_generation;
             *greatest = generation.max(*greatest);
         }
+    }
+
+    /// See [`Node::is_marked`](crate::Node::is_marked). One in 128 ids of the first release looks like a mark, but
+    /// hardly ever like that of a council which was never recovered, or was recovered in the last year.
+    pub(crate) fn is_marked(&self, founder: u64) -> bool {
+        let present = self.least_term.generation();
+        let recent = present.saturating_sub(GENERATIONS_A_YEAR)..=present + AHEAD_MAX;
+        ClaimMark::in_claim(founder)
+            .is_some_and(|mark| mark.recovery == 0 || recent.contains(&mark.generation))
     }
 
     /// Call this before a founding or a recovery. A resource may have seen the fencing tokens of a marked council.

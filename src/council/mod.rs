@@ -14,7 +14,8 @@
 //! - `election`: how a leader is elected; `replication`: how the leader sends the replicated state to the voters
 //! - `leader`: heartbeats, and how long a leadership lasts; `claim`: whether the node leads right now
 //! - `answers`: how a leader carries out requests; `reconfigure`: how voters and constants change
-//! - `transfer`: how a leader transfers its leadership; `confirm`: how a leader confirms that it still leads
+//! - `transfer`: how a leader transfers its leadership; `transfer_check`: what it checks before that
+//! - `confirm`: how a leader confirms that it still leads
 //! - `choice`: which members the leader makes voters
 //! - `founding`, `recovery`, `ended`, `membership`: how a council begins and ends, and how a node joins one
 //! - `inquiry`: how voters that were away find out whether their council still counts; `doubt`: how a voter
@@ -56,12 +57,13 @@ mod recovery;
 mod replication;
 mod reply;
 mod transfer;
+mod transfer_check;
 
 #[cfg(test)]
 mod tests;
 
 pub use announcement::Announcement;
-pub(crate) use answers::{Answers, SentRequest, Work};
+pub(crate) use answers::{Answers, DISK_CHECK_TIME, SentRequest, Work};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
 pub(crate) use doubt::TELLING_TIME;

@@ -17,6 +17,7 @@ impl Council {
 
     /// This node has found the removal in the claim, or has been told of it. Returns whether that is news.
     pub(crate) fn note_removed_claim(&mut self, now: Instant) -> bool {
+        self.expect_outdated_end(now);
         self.removal.learn(now)
     }
 

@@ -104,12 +104,14 @@ pub enum Rule {
     ShareRemoval,
     /// A voter reads the claim before it believes an end that another node has inferred.
     DoubtEnd,
-    /// A founder stores the council that another member remembers.
+    /// A node without a claim stores the council that another member remembers.
     AdoptRememberedCouncil,
     /// A leader that leaves, and is elected again, does not repeat the transfer that has failed.
     TryOtherSuccessors,
     /// A leader that could go on leading checks the disks of the voters before a transfer.
     CheckDisksBeforeTransfer,
+    /// A leader whose disk has failed also checks that its successor reaches a quorum.
+    CheckLinksBeforeTransfer,
 }
 
 impl From<Rule> for u32 {

@@ -2,7 +2,6 @@
 //! former leader to end, only for its client leases.
 
 use super::election::CANDIDATE_TIME;
-use super::leader::LONGEST_WRITE;
 use super::local::{Gossip, Transfer};
 use super::{
     ChangeError, Constants, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule,
@@ -50,28 +49,12 @@ impl Council {
     }
 
     /// Returns the successor if a transfer is possible now.
-    fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
+    pub(super) fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
         self.check_may_propose(now)?;
         if self.record.state.configuration.is_joint() {
             return Err(ChangeError::Busy);
         }
         self.choose_successor(now, to).ok_or(ChangeError::NotReady)
-    }
-
-    /// Call this before a transfer by a leader that could go on leading. It needs no disks for that, but an election
-    /// does. So it proposes a version, unless its newest one is such a check. Returns the successor.
-    ///
-    /// # Errors
-    /// A [`ChangeError`]; nothing has changed.
-    pub(crate) fn prepare_transfer(&mut self, now: &Now, to: u64) -> Result<u64, ChangeError> {
-        let to = self.check_transfer(now, to)?;
-        let (version, at) = self.leadership.disk_check;
-        let is_checked = version == self.record.state.id && now.mono.since(at) < LONGEST_WRITE;
-        if !is_checked && self.follows(Rule::CheckDisksBeforeTransfer) {
-            self.renew_version(now)?;
-            self.leadership.disk_check = (self.record.state.id, now.mono);
-        }
-        Ok(to)
     }
 
     /// Call this when another node is asked to take over. Its disk may be slow. A voter that leaves could win the
@@ -176,6 +159,11 @@ impl Council {
                 (seems_dead, is_stopping, peer.is_leaving, peer.transfers, lacks_locks)
             })
         })
+    }
+
+    /// Whether this node leaves, and has been elected again after a transfer to this voter.
+    pub(crate) fn has_failed_as_successor(&self, id: u64) -> bool {
+        self.peers.get(id).is_some_and(|peer| peer.transfers > 0)
     }
 
     /// Whether a leader that leaves may transfer its leadership to this voter now. It tries each one twice at most.

@@ -304,6 +304,7 @@ impl<const N: usize> Swim<N> {
                 self.queue_datagram(slot, Flags::SEND_ACK);
             }
             Section::Ack(number) => {
+                self.probing.last_ack = *number;
                 self.receive_ack(from, *number);
                 self.relays.receive_ack(from, *number);
             }

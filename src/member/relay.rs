@@ -2,9 +2,14 @@
 
 use super::swim::Swim;
 use crate::address::Address;
-use crate::wire::PingReq;
+use crate::wire::{PingReq, Token};
 
 impl<const N: usize> Swim<N> {
+    /// The number in the last ack of a member. Other parts of a node may send requests for pings of their own.
+    pub(crate) const fn last_ack(&self) -> Token {
+        self.probing.last_ack
+    }
+
     pub(super) fn receive_ping_request(&mut self, requester: &Address, request: &PingReq) {
         if request.target == self.own_row().address || request.target == *requester {
             return;

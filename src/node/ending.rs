@@ -373,6 +373,12 @@ impl<const N: usize> Node<N> {
         self.protocols.council.has_origin_of_claim(self.first_term)
     }
 
+    /// Whether the `founder` in a founding claim has a [mark](ClaimMark) for certain. Then it is no node's id.
+    #[must_use]
+    pub fn is_marked(&self, founder: u64) -> bool {
+        self.protocols.council.is_marked(founder)
+    }
+
     /// Sets whether the founding claim may name this node, although it has joined a council instead of founding one.
     /// With `true`, the node waits for up to 30 s before it leaves, so that the driver can give the claim to that
     /// council. Call this in each round of the loop. It needs [`set_ends_council`](Self::set_ends_council).
@@ -478,6 +484,7 @@ impl<const N: usize> Node<N> {
         // snapshot, with an id that has already founded one.
         let needs_id = founder == NOBODY || council.record().cluster != 0 && !is_founder;
         let id = needs_id.then(|| protocols.draw_id());
+        let id = id.map(|drawn| protocols.council.id_after_end(&ended, drawn));
         protocols.council.note_end(&clocks, &ended, id);
         if let Some(id) = id {
             protocols.swim.set_id(now, id);

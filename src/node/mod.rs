@@ -13,6 +13,7 @@
 //! - `quorum_check`, `condition`: how voters that stop keep the quorum
 //! - `moved_voters`: voters that have other addresses than before
 //! - `ending`, `end_news`: how the last node ends the council, and how voters that return learn of that
+//! - `link_check`: which voters the successor of a leader with a failed disk reaches
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
 //! - `leadership`: the leader and the voters, as this node sees them
@@ -34,6 +35,7 @@ mod id_conflicts;
 mod inquiry;
 mod keys;
 mod leadership;
+mod link_check;
 mod locks;
 mod membership;
 mod messages;
@@ -76,6 +78,7 @@ pub use founding::FoundError;
 use id_conflicts::IdConflicts;
 use inquiry::InquiryRounds;
 pub use leadership::{Leadership, Validity, VoterStatus};
+use link_check::LinkCheck;
 pub use locks::WithLocks;
 pub use messages::WithMessages;
 pub use parts::WithParts;
@@ -112,6 +115,7 @@ pub struct Node<const N: usize> {
     inquiry_rounds: InquiryRounds,
     end_news: EndNews,
     removal_news: RemovalNews,
+    link_check: LinkCheck,
     requests: Requests,
     answers: Answers,
     tasks: Tasks,
@@ -141,6 +145,7 @@ impl<const N: usize> Node<N> {
         inquiry_rounds: InquiryRounds::NONE,
         end_news: EndNews::NONE,
         removal_news: RemovalNews::NONE,
+        link_check: LinkCheck::NONE,
         requests: Requests::NONE,
         answers: Answers::NONE,
         tasks: Tasks::EMPTY,
@@ -390,6 +395,7 @@ impl<const N: usize> Node<N> {
         let received = self.protocols.swim.receive_datagram(now, from, received)?;
         self.handle_introduction(now);
         self.handle_stop(now);
+        self.link_check.note_ack(&mut self.protocols, now);
         let Some(received) = received else { return Ok(None) };
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {
@@ -468,6 +474,12 @@ impl<const N: usize> Node<N> {
     fn handle_announcement(&mut self, now: Instant, from: Address, announcement: Announcement) {
         let Self { protocols, announcements, reports, .. } = self;
         announcements.handle_announcement(protocols, reports, now, from, announcement);
+        // A founder does this in its tasks. With a claim, the store decides whether a remembered council is lost.
+        let is_bystander = matches!(self.tasks.founders, founding::Founders::None)
+            && protocols.council.record().cluster == 0;
+        if is_bystander && !protocols.council.checks_end() && !announcements.remembers_claimant() {
+            announcements.adopt_memory(protocols, now);
+        }
     }
 
     fn handle_answer(&mut self, now: Instant, from: Address, token: Token, answer: Answered) {
@@ -603,6 +615,7 @@ impl<const N: usize> Node<N> {
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
+            || self.link_check.encode_next(&mut self.protocols, now, out)
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

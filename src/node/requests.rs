@@ -6,7 +6,7 @@ use super::announcements::Announcements;
 use super::protocols::Protocols;
 use crate::address::Address;
 pub use crate::council::{Answered, Changes, LeaderRequest, Outcome};
-use crate::council::{Constants, SentRequest, Work};
+use crate::council::{Constants, DISK_CHECK_TIME, SentRequest, Work};
 use crate::limits::OWN_REQUESTS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, Token, leader};
@@ -14,6 +14,9 @@ use crate::wire::{Outgoing, Token, leader};
 /// A request without an answer is repeated at this interval, until the timeout.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// While the leader waits for slow disks, a node repeats a request for a transfer this many times.
+const TRANSFER_REPEATS: u8 = 9;
 
 /// How long an answer is kept for the program after the timeout.
 const ANSWER_LIFETIME: Duration = Duration::from_secs(2);
@@ -74,6 +77,8 @@ struct OpenRequest {
     /// the program gets at the timeout.
     answer: Option<(Answered, Address)>,
     is_done: bool,
+    /// How many times the request has begun anew: see [`TRANSFER_REPEATS`].
+    repeats: u8,
 }
 
 impl OpenRequest {
@@ -83,6 +88,17 @@ impl OpenRequest {
         self.answer = None;
         // The request stays open: some node may lead soon.
         if answer.outcome == Outcome::NotLeader {
+            return;
+        }
+        let is_transfer = matches!(self.request, Request::Once(LeaderRequest::Transfer { .. }));
+        let has_waited = now + TIMEOUT >= self.timeout_at + DISK_CHECK_TIME;
+        if is_transfer
+            && answer.outcome == Outcome::Busy
+            && has_waited
+            && self.repeats < TRANSFER_REPEATS
+        {
+            self.repeats += 1;
+            (self.token, self.retry_at, self.timeout_at) = (fresh, now, now + TIMEOUT);
             return;
         }
         let Request::Change { changes, from } = &mut self.request else {
@@ -168,6 +184,7 @@ impl Requests {
             work: None,
             answer: None,
             is_done: false,
+            repeats: 0,
         };
         self.0.push(open).is_ok()
     }
@@ -234,20 +251,21 @@ impl Requests {
         now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        let is_due = |open: &&mut OpenRequest| !open.is_done && now >= open.retry_at;
-        let Some(open) = self.0.iter_mut().find(is_due) else { return false };
-        let is_open = now < open.timeout_at;
-        open.retry_at = if is_open { now + RETRY_INTERVAL } else { Instant::FAR_FUTURE };
-        // The leader may carry out the step that is sent here. So an earlier answer `Busy` is outdated.
-        if is_open {
-            open.answer = None;
+        for open in self.0.iter_mut().filter(|open| !open.is_done && now >= open.retry_at) {
+            if now >= open.timeout_at {
+                open.retry_at = Instant::FAR_FUTURE;
+                continue;
+            }
+            // The leader may carry out the step that is sent here. So an earlier answer `Busy` is outdated.
+            (open.retry_at, open.answer) = (now + RETRY_INTERVAL, None);
+            let me = protocols.own_address();
+            let leader = announcements.known_leader(protocols, now);
+            let Some((to, _)) = leader.filter(|(to, _)| *to != me) else { continue };
+            let SentRequest { kind, expected: from } = open.request.next_step();
+            return protocols.swim.start_datagram(&to, out)
+                && leader::encode_ask(open.token, &kind, &mut out.builder)
+                && from.is_none_or(|from| leader::encode_change_from(&from, &mut out.builder));
         }
-        let me = protocols.own_address();
-        let leader = announcements.known_leader(protocols, now);
-        let Some((to, _)) = leader.filter(|(to, _)| is_open && *to != me) else { return false };
-        let SentRequest { kind, expected: from } = open.request.next_step();
-        protocols.swim.start_datagram(&to, out)
-            && leader::encode_ask(open.token, &kind, &mut out.builder)
-            && from.is_none_or(|from| leader::encode_change_from(&from, &mut out.builder))
+        false
     }
 }

@@ -147,7 +147,7 @@ impl Shutdown {
             && departure.needs_successor()
             && departure.may_get_successor(id_conflicts)
         {
-            look_for_successor(protocols, announcements, now);
+            look_for_successor(protocols, announcements, is_leaving, now);
             return true;
         }
         if now < until && announcements.has_just_withdrawn(now) {
@@ -184,6 +184,7 @@ impl Shutdown {
 fn look_for_successor<const N: usize>(
     protocols: &mut Protocols<N>,
     announcements: &Announcements,
+    is_leaving: bool,
     now: Instant,
 ) {
     let council = &protocols.council;
@@ -194,7 +195,16 @@ fn look_for_successor<const N: usize>(
         if has_other_voters && !council.is_other_voter_leaving() {
             let clocks = protocols.clocks(now);
             // If the transfer is refused, the next run tries again.
-            let _ = protocols.council.transfer(&clocks, NOBODY);
+            let council = &mut protocols.council;
+            // A node that only stops has already checked the disks of the voters.
+            let to = if is_leaving {
+                council.prepare_transfer(&clocks, NOBODY)
+            } else {
+                Ok(Some(NOBODY))
+            };
+            if let Ok(Some(to)) = to {
+                let _ = council.transfer(&clocks, to);
+            }
         }
     } else if protocols.has_waited_for_councils(now) && !announcements.names_live_leader(protocols)
     {

@@ -108,6 +108,8 @@ struct Cluster {
     /// The distant hosts, and how long datagrams from and to each of them travel. Between two of them, the times add
     /// up.
     distant: List<(u8, Duration)>,
+    /// Pairs of distant hosts that are close to each other.
+    near: List<[u8; 2]>,
     /// Datagrams that have not arrived yet: time of arrival, sender, receiver, bytes.
     travelling: List<(Instant, Address, Address, List<u8>)>,
     /// The hosts whose nodes speak only the protocol of the first release.
@@ -131,6 +133,7 @@ impl Cluster {
             mute: List::new(),
             deaf: List::new(),
             distant: List::new(),
+            near: List::new(),
             travelling: List::new(),
             first_release: List::new(),
             diskless: List::new(),
@@ -175,6 +178,13 @@ impl Cluster {
 
     fn position(&self, host: u8) -> usize {
         self.hosts.iter().position(|other| other.address == address(host)).unwrap()
+    }
+
+    /// Starts a new node whose driver reads the founding claim. It stores no council that a member only remembers.
+    fn start_with_claim(&mut self, host: u8) -> usize {
+        let at = self.start(host, None);
+        self.hosts[at].node.set_checks_end(true);
+        at
     }
 
     /// Lets a node found a council at once. It need not wait for other founders, because it has the founding claim.
@@ -224,7 +234,10 @@ impl Cluster {
             }
             let travel = |from: Address, to: Address| {
                 let ends = [from, to].map(|address| address.octets()[15]);
-                let distant = self.distant.iter().filter(|(host, _)| ends.contains(host));
+                let is_near =
+                    self.near.iter().any(|pair| ends.iter().all(|end| pair.contains(end)));
+                let distant =
+                    self.distant.iter().filter(|(host, _)| ends.contains(host) && !is_near);
                 distant.fold(Duration::ZERO, |sum, (_, time)| sum + *time)
             };
             let far = under_way.extract_if(.., |(from, to, _)| travel(*from, *to) > Duration::ZERO);

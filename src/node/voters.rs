@@ -234,10 +234,10 @@ pub(super) fn update_voters<const N: usize>(
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
         Step::Transfer(to) if is_urgent => council.transfer(&clocks, to),
-        Step::Transfer(to) => council
-            .prepare_transfer(&clocks, to)
-            .and_then(|to| council.give_way(&clocks, to))
-            .map(|()| watch.note_given_way(now)),
+        Step::Transfer(to) => match council.prepare_transfer(&clocks, to) {
+            Ok(Some(to)) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
+            waiting => waiting.map(drop),
+        },
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::PassOver(learner) => {
@@ -357,7 +357,9 @@ impl<const N: usize> Review<'_, N> {
 
     fn next_step(&self) -> Option<Step> {
         let are_well = self.voters().iter().all(|voter| self.is_well(voter));
-        if are_well && self.watch.is_check_due(self.now) {
+        // Other nodes store a council that a voter remembers, but not a first version, which may be given up.
+        let is_first = self.protocols.council.record().state.id.seq == 1 && !self.is_only_voter();
+        if is_first || are_well && self.watch.is_check_due(self.now) {
             return Some(Step::CheckDisks);
         }
         if are_well && self.voters().len() == target(self.protocols) {
@@ -434,7 +436,10 @@ impl<const N: usize> Review<'_, N> {
             return None;
         }
         let has_failed_disk = self.watch.is_useless(self.now, self.me());
-        if self.is_urgent && has_failed_disk {
+        let is_untried = |voter: &&Voter| {
+            voter.id != self.me() && !self.protocols.council.has_failed_as_successor(voter.id)
+        };
+        if self.is_urgent && has_failed_disk && self.voters().iter().any(|it| is_untried(&it)) {
             // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
             // replacement.
             return Some(NOBODY);
@@ -444,7 +449,8 @@ impl<const N: usize> Review<'_, N> {
         let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
         let must_transfer =
             gives_way || has_failed_disk && others.clone().count() > voters.len() / 2;
-        others.next().filter(|_| must_transfer).map(|voter| voter.id)
+        // If no transfer has worked, the leader changes the voters itself.
+        others.find(is_untried).filter(|_| must_transfer).map(|voter| voter.id)
     }
 
     /// The voters that should replace the present ones, if there are better ones.

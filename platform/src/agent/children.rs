@@ -458,7 +458,9 @@ impl<'m> Children<'m> {
                             let is_urgent = node.is_shutting_down() || voting.claim.is_urgent();
                             let pause = if is_urgent {
                                 (RETRY_PAUSE, 0)
-                            } else if voting.claim.is_outstanding() {
+                            } else if voting.claim.is_outstanding()
+                                || voting.claim.may_delay_founder(node)
+                            {
                                 UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {
                                 ASK_PAUSE

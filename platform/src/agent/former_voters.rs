@@ -4,17 +4,14 @@
 //! section "Ending" of `docs/council.md` has the rules.
 
 use midge::council::{Council, Voter};
-use midge::{Address, Duration, Instant, Node, State};
+use midge::{Address, Instant, Node};
 
 use crate::council_file::StoredVoters;
-
-/// Other voters may have replaced those that this node knows. Their leader has this long to change the claim.
-const LEADER_TIME: Duration = Duration::from_secs(5);
 
 pub(super) struct FormerVoters {
     /// The voters of the last council in which this node has had a vote.
     voters: StoredVoters,
-    /// Since when that council has the claim, although most of them have forgotten it.
+    /// Since when most of them are known to have forgotten that council.
     lost_since: Option<Instant>,
     is_lost: bool,
 }
@@ -26,9 +23,8 @@ impl FormerVoters {
         Self { voters, lost_since: None, is_lost: false }
     }
 
-    /// Call this in each round of the loop. `has_claim` = the claim was given to the council that this node has
-    /// forgotten, and no leader has changed it.
-    pub(super) fn update<const N: usize>(&mut self, now: Instant, node: &Node<N>, has_claim: bool) {
+    /// Call this in each round of the loop.
+    pub(super) fn update<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let council = node.council();
         let state = &council.record().state;
         if council.has_vote() {
@@ -36,25 +32,23 @@ impl FormerVoters {
         } else if !has_inferred_end(council) {
             self.voters = StoredVoters::NONE;
         }
-        // A node takes another id when it forgets its council. Silence would show nothing.
+        let voters = self.voters.as_slice();
         let has_forgotten = |voter: &&Voter| {
-            let member = node.member(voter.address);
-            member.is_some_and(|it| it.state == State::Alive && ![0, voter.id].contains(&it.id))
+            node.member(voter.address).is_some_and(|it| voter.has_forgotten(voters, it.id))
         };
-        let are_most = has_claim
-            && self.voters.iter().filter(has_forgotten).count() > self.voters.iter().count() / 2;
+        let are_most = has_inferred_end(council)
+            && voters.iter().filter(has_forgotten).count() > voters.len() / 2;
         self.lost_since = are_most.then(|| self.lost_since.unwrap_or(now));
-        let wait = state.constants.promise() + LEADER_TIME;
-        self.is_lost = self.lost_since.is_some_and(|since| now.since(since) >= wait);
+        self.is_lost = self.lost_since.is_some_and(|at| now.since(at) >= state.constants.promise());
     }
 
-    /// Whether the council that has the claim can have no leader any more, and its last lease is over.
+    /// Whether the council that this node has forgotten can have no leader any more, and its last lease is over.
     pub(super) const fn is_council_lost(&self) -> bool {
         self.is_lost
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = Address> {
-        self.voters.iter().map(|voter| voter.address)
+        self.voters.as_slice().iter().map(|voter| voter.address)
     }
 
     /// The voters that this node needs after a restart.

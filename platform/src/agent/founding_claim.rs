@@ -127,8 +127,8 @@ pub(super) struct FoundingClaim {
     may_found_until: Instant,
     /// This node is leaving, and first gives its unused claim to its council.
     is_giving: bool,
-    /// The program has failed since this node began to shut down.
-    has_failed_at_shutdown: bool,
+    /// How often the program has failed since this node began to shut down.
+    failures_at_shutdown: u8,
     /// When the last member has joined.
     pub(super) joined_at: Instant,
     /// The last value of [`needs_confirmation`](Self::needs_confirmation).
@@ -167,7 +167,7 @@ impl FoundingClaim {
             run_time: Duration::ZERO,
             may_found_until: Instant::ZERO,
             is_giving: false,
-            has_failed_at_shutdown: false,
+            failures_at_shutdown: 0,
             joined_at: Instant::ZERO,
             is_unconfirmed: false,
             has_ended: false,
@@ -188,6 +188,11 @@ impl FoundingClaim {
     /// Whether this node still has to read the claim, although no elected node waits for that.
     pub(super) const fn is_outstanding(&self) -> bool {
         (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
+    }
+
+    /// Whether the holder of a new claim would wait until this node has read that claim.
+    pub(super) fn may_delay_founder<const N: usize>(&self, node: &Node<N>) -> bool {
+        self.doubts.lacks_leader && node.knows_council() && !node.has_origin_of_claim()
     }
 
     /// Whether the program has just found that the claim names the node with this id.
@@ -279,8 +284,7 @@ impl FoundingClaim {
         }
         self.known.note_council(node.council());
         let was_lost = self.known.former_voters.is_council_lost();
-        let has_claim = self.known.is_given_to(node.council().ended());
-        self.known.former_voters.update(now, node, has_claim);
+        self.known.former_voters.update(now, node);
         let is_newly_lost = self.known.former_voters.is_council_lost() && !was_lost;
         let remembers = node.knows_council() || node.remembering_member().is_some();
         let is_leaderless = remembers && node.leader(now, None).leader.is_none();
@@ -296,7 +300,10 @@ impl FoundingClaim {
                 self.note_run(now, *started_at);
                 self.note_claim(now, node, answer.entry, council_since, occasion);
             }
-            Some(_) => self.failures = self.failures.saturating_add(1),
+            Some(_) => {
+                self.failures = self.failures.saturating_add(1);
+                self.known.note_failure(node.council());
+            }
         }
         self.log_end(node);
         let answer = result.map(|it| it.answer);
@@ -304,7 +311,7 @@ impl FoundingClaim {
             it.is_ok_and(|it| it.entry.founder == node.status().own.id)
                 && now >= self.may_found_until
         });
-        let gives_next = self.update_giving(now, node, answer.map(|it| it.is_ok()));
+        let gives_next = self.update_giving(node, answer.map(|it| it.is_ok()));
         let begins_repair = self.known.standing == Standing::Outdated && !was_outdated;
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
@@ -380,20 +387,20 @@ impl FoundingClaim {
     /// that has just ended. Returns whether the program has to run at once.
     fn update_giving<const N: usize>(
         &mut self,
-        now: Instant,
         node: &mut Node<N>,
         has_succeeded: Option<bool>,
     ) -> bool {
         let is_shutting_down = node.is_shutting_down();
-        self.has_failed_at_shutdown |= is_shutting_down && has_succeeded == Some(false);
-        let holds = !self.has_failed_at_shutdown
-            && self.known.may_be_unused(node.council(), !self.has_begun)
-            && node.leader(now, None).leader.is_some();
+        if is_shutting_down && has_succeeded == Some(false) {
+            self.failures_at_shutdown = self.failures_at_shutdown.saturating_add(1);
+        }
+        let holds = self.failures_at_shutdown < ATTEMPTS
+            && self.known.may_be_unused(node.council(), !self.has_begun);
         // The node has to know this before its shutdown begins.
         node.set_holds_unused_claim(holds);
         let is_giving = holds && is_shutting_down;
         let was_giving = core::mem::replace(&mut self.is_giving, is_giving);
-        is_giving && (!was_giving || has_succeeded.is_some())
+        is_giving && (!was_giving || has_succeeded == Some(true))
     }
 
     /// Whether this node has left without a successor. Only such a node logs why the claim remains. If another node

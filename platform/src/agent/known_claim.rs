@@ -28,6 +28,8 @@ pub(super) struct KnownClaim {
     former_offered_id: u64,
     /// The node has restarted since its offer, and founds no council with it: see [`Offer::only_gives`].
     only_gives: bool,
+    /// The program has failed when it had to write the first mark.
+    has_failed_to_replace: bool,
     pub(super) former_voters: FormerVoters,
     /// The founder in the first claim that this node has read for a council.
     first_founder: u64,
@@ -81,6 +83,7 @@ impl KnownClaim {
         offered_id: 0,
         former_offered_id: 0,
         only_gives: false,
+        has_failed_to_replace: false,
         former_voters: FormerVoters::NONE,
         first_founder: 0,
         first_read_for: 0,
@@ -159,7 +162,7 @@ impl KnownClaim {
         let is_own = self.entry.founder != 0
             && !self.only_gives
             && [self.offered_id, self.former_offered_id].contains(&self.entry.founder);
-        let is_abandoned = self.is_given_to(ended) && self.former_voters.is_council_lost();
+        let is_abandoned = self.names_forgotten(ended) && self.former_voters.is_council_lost();
         is_free || ended.is_some() && is_own || is_abandoned || self.names_founder_of(ended)
     }
 
@@ -170,11 +173,6 @@ impl KnownClaim {
                 && it.is_founded_by(self.entry.founder)
                 && !self.entry.replaces(it.mark())
         })
-    }
-
-    /// Whether the entry was given to the forgotten council, and no leader has changed it.
-    pub(super) fn is_given_to(&self, forgotten: Option<EndedCouncil>) -> bool {
-        self.names_forgotten(forgotten) && ClaimMark::shows_removal(self.entry.founder)
     }
 
     /// Whether the entry is that of this council, and shows no end of it.
@@ -233,6 +231,15 @@ impl KnownClaim {
             && founder != 0
             && !node.council().has_claimant(founder)
             && node.has_first_release_founder(now, founder)
+    }
+
+    /// The program has failed. The store may not allow it to replace an entry, so the next run only reads that.
+    pub(super) fn note_failure(&mut self, council: &Council) {
+        let lacks_mark = council.has_claimant(self.entry.founder) && self.entry.mark().is_none();
+        if lacks_mark && self.standing == Standing::Outdated && !self.has_failed_to_replace {
+            (self.standing, self.has_failed_to_replace) = (Standing::Fitting, true);
+            self.own_mark = None;
+        }
     }
 
     /// The entry that a member of this council writes if the store has none, and the outdated entry that it may also
@@ -301,14 +308,14 @@ impl KnownClaim {
     }
 
     /// A node may read its first claim for a council only after an outage, when the claim may be a later one. Then the
-    /// cluster id has to tell which claim the council has had.
+    /// cluster id or the mark has to tell which claim the council has had.
     fn note_first_reading<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let council = node.council();
         let is_in_doubt =
             || node.end_check_since().is_some() || node.leader(now, None).leader.is_none();
         if let Some(claimant) = council.claimant()
             && self.first_founder(council) == 0
-            && node.has_origin_of_claim()
+            && (node.has_origin_of_claim() || node.is_marked(self.entry.founder))
             && is_in_doubt()
         {
             self.restore_first_founder(claimant, claimant);
@@ -423,10 +430,13 @@ impl KnownClaim {
             if is_recovered(council.record().cluster) { 0 } else { node.first_term().generation() };
         let generation = self.entry.mark().map_or(unmarked, ClaimMark::generation);
         let may_mark = council.has_vote() && council.has_council();
-        // Otherwise a snapshot of the founder's disk from before the founding could use the claim again.
+        // Otherwise a snapshot of the founder's disk from before the founding could use the claim again. That is no
+        // reason to delay a leader, or to try for ever.
         let mut voters = council.record().state.configuration.voters();
-        let hides_founder =
-            self.entry.mark().is_none() && voters.any(|voter| voter.id != self.entry.founder);
+        let hides_founder = self.entry.mark().is_none()
+            && voters.any(|voter| voter.id != self.entry.founder)
+            && !self.has_failed_to_replace
+            && node.end_check_since().is_none();
         if self.entry.replaces(council.mark()) {
             Standing::Replaced
         } else if may_mark

@@ -1,6 +1,6 @@
 //! The commands about the leader and its voters: `leader`, `voters`, `transfer`, `config`, `recover`.
 
-use super::client::{ask, content_type, get, push_argument, send_change, show, start_request};
+use super::client::{ask, content_type, get, push_argument, show, start_request};
 use super::leadership::says_yes;
 use super::options::{Options, Value};
 use super::{Failure, client, write};
@@ -42,6 +42,9 @@ pub(super) fn voters(options: &Options) -> Result<(), Failure> {
     show(options, &start_request(&mut [0; client::REQUEST_BYTES], "GET /v1/voters"))
 }
 
+/// With slow disks, the agent answers a request for a transfer after up to 30 s.
+const TRANSFER_TIMEOUT_SECS: u16 = 35;
+
 pub(super) fn transfer(options: &Options) -> Result<(), Failure> {
     let node = options.operands().next();
     // `midge transfer "$NODE"` gives an empty name if `NODE` is not set.
@@ -50,7 +53,17 @@ pub(super) fn transfer(options: &Options) -> Result<(), Failure> {
             "NODE: `` is empty; name a voter, or leave out NODE to let the leader choose"
         )));
     }
-    send_change(options, "POST /v1/transfer?to=", node.unwrap_or_default())
+    let mut space = [0; client::REQUEST_BYTES];
+    let mut request = start_request(&mut space, "");
+    push_argument(&mut request, "POST /v1/transfer?to=", trim(node.unwrap_or_default()));
+    client::ask_with_body(
+        options,
+        &request,
+        client::TEXT,
+        &[],
+        TRANSFER_TIMEOUT_SECS,
+        &mut client::report,
+    )
 }
 
 /// Runs `config get` and `config set`. If one of the given values is invalid, `config set` changes nothing.

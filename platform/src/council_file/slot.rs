@@ -176,8 +176,8 @@ impl StoredVoters {
         stored
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Voter> {
-        self.0.iter().filter(|voter| voter.id != 0)
+    pub(crate) fn as_slice(&self) -> &[Voter] {
+        &self.0[..self.0.iter().take_while(|voter| voter.id != 0).count()]
     }
 
     fn encode(&self, bytes: &mut [u8]) {

@@ -15,6 +15,26 @@ pub(crate) struct Transfer {
     pub(crate) until: Instant,
 }
 
+/// A version that a leader has proposed to check the disks before a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct DiskCheck {
+    pub(crate) version: Version,
+    /// The node id of the successor for which the leader waits.
+    pub(crate) successor: u64,
+    pub(crate) begun_at: Instant,
+    /// When the transfer was last wanted.
+    pub(crate) wanted_at: Instant,
+}
+
+impl DiskCheck {
+    const NONE: Self = Self {
+        version: Version::ZERO,
+        successor: 0,
+        begun_at: Instant::ZERO,
+        wanted_at: Instant::ZERO,
+    };
+}
+
 /// What a node stores about its own leadership. While the node does not lead, these values have no meaning.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Leadership {
@@ -41,8 +61,7 @@ pub(crate) struct Leadership {
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
     transfer: Option<Transfer>,
-    /// The last version that this node has proposed to check the disks before a transfer, and when it has done so.
-    pub(crate) disk_check: (Version, Instant),
+    pub(crate) disk_check: DiskCheck,
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
     /// `Node::EMPTY`.
     end_check: EndCheck,
@@ -71,7 +90,7 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         transfer: None,
-        disk_check: (Version::ZERO, Instant::ZERO),
+        disk_check: DiskCheck::NONE,
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },
         is_checking_end: false,
     };

@@ -27,6 +27,8 @@ pub(crate) struct Peer {
     pub(crate) turns: u8,
     /// How often this node has transferred its leadership to it, since this node began to leave.
     pub(crate) transfers: u8,
+    /// The successor of this leader reaches it.
+    pub(crate) is_linked: bool,
     /// The number of the newest heartbeat of this term that it has acknowledged; 0 = none.
     pub(crate) number: u64,
     /// The version of its replicated state, as it last told this node.
@@ -80,6 +82,7 @@ impl Peer {
             has_voted: false,
             turns: 0,
             transfers: 0,
+            is_linked: false,
             number: 0,
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
@@ -186,6 +189,17 @@ impl Peers {
             let Peer { voter, gossip, transfers, .. } = *peer;
             *peer = Peer { gossip, transfers, ..Peer::new(voter) };
         }
+    }
+
+    pub(crate) fn note_link(&mut self, id: u64) {
+        if let Some(peer) = self.get_mut(id) {
+            peer.is_linked = true;
+        }
+    }
+
+    /// The voter `id` is the successor from now on.
+    pub(crate) fn start_links(&mut self, id: u64) {
+        self.peers.iter_mut().for_each(|peer| peer.is_linked = peer.voter.id == id);
     }
 
     pub(crate) fn note_transfer(&mut self, id: u64) {

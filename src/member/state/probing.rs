@@ -11,6 +11,8 @@ pub(crate) struct Probing {
     /// Whether the last probe has failed.
     pub(crate) has_last_probe_failed: bool,
     pub(crate) round_trip: RoundTrip,
+    /// The number in the last ack of a member.
+    pub(crate) last_ack: Token,
     /// The numbers of the probes that failed most recently. If an answer to one of them still arrives, this node or its
     /// network is slow.
     failed: [Option<Token>; REMEMBERED],
@@ -22,6 +24,7 @@ impl Probing {
         probe: Probe::NONE,
         has_last_probe_failed: false,
         round_trip: RoundTrip::UNKNOWN,
+        last_ack: Token([0; 4]),
         failed: [None; REMEMBERED],
         next_failed: 0,
     };

@@ -174,7 +174,7 @@ impl Announcements {
         self.remember_own_record(protocols, now);
     }
 
-    /// A founder stores the council that a live member remembers, so that it founds no other one when that member is
+    /// Stores the council that a live member remembers, so that nobody founds another one when that member is
     /// gone. Returns whether it has done so. It does not store a first version, which its founder may give up.
     pub(in crate::node) fn adopt_memory<const N: usize>(
         &mut self,
@@ -192,6 +192,12 @@ impl Announcements {
         protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
         self.remember_own_record(protocols, now);
         protocols.council.awaits_state()
+    }
+
+    /// Whether the remembered council was founded with the founding claim.
+    pub(in crate::node) fn remembers_claimant(&self) -> bool {
+        let Announcement { cluster, id, .. } = self.memory.announcement;
+        cluster & OF_CLAIMANT != 0 && !id.term.has_generation_from_0()
     }
 
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {

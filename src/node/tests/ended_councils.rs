@@ -637,13 +637,18 @@ fn member_gives_up_a_council_of_the_first_release_for_a_founder_that_waits() {
     cluster.hosts[0].node.give_up_council_for_waiting_founder(cluster.now, founder);
     assert!(cluster.hosts[0].node.knows_council(), "the claim may be from a backup");
     cluster.id = Some(founder);
-    cluster.start(4, None);
-    cluster.run(5_000);
-    cluster.hosts[1].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
-    cluster.run(30_000);
+    cluster.start_with_claim(4);
+    let found_again_and_again = |cluster: &mut Cluster| {
+        for _ in 0..6 {
+            cluster.run(5_000);
+            // The node refuses when it has founded the council.
+            let _ = cluster.hosts[1].node.found_by_claim(cluster.now, Constants::DEFAULT);
+        }
+    };
+    found_again_and_again(&mut cluster);
     assert_eq!(cluster.leader(), None);
     cluster.hosts[0].node.give_up_council_for_waiting_founder(cluster.now, founder);
-    cluster.run(30_000);
+    found_again_and_again(&mut cluster);
     assert_eq!(cluster.known_leaders(), [Some(address(4)); 2]);
 }
 

@@ -210,7 +210,7 @@ fn holder_of_a_new_claim_founds_a_council_although_a_voter_remembers_a_lost_one(
         assert_eq!(lost.voters(0).len(), 3);
         let mut cluster = Cluster { id: Some(!CLAIMANT | 1 << 63), ..Cluster::new() };
         cluster.start(3, lost.hosts[2].disk.as_ref());
-        let founder = cluster.start(11, None);
+        let founder = cluster.start_with_claim(11);
         cluster.run(20_000);
         assert_eq!(cluster.hosts[founder].node.remembering_member(), Some(address(3)));
         cluster.found_at_once(founder);
@@ -425,9 +425,9 @@ fn elected_node_makes_nobody_a_voter_before_it_leads() {
         let at = cluster.start(host.address.octets()[15], host.disk.as_ref());
         cluster.hosts[at].node.set_checks_end(true);
     }
-    cluster.start(9, None);
+    cluster.start_with_claim(9);
     let elected = |cluster: &Cluster| {
-        cluster.hosts.iter().position(|host| host.node.end_check_since().is_some())
+        cluster.hosts[..2].iter().position(|host| host.node.end_check_since().is_some())
     };
     cluster.run_until("a node is elected", |cluster| elected(cluster).is_some());
     cluster.run(9_000);

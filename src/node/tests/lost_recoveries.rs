@@ -166,7 +166,7 @@ fn holder_of_a_new_claim_exceeds_the_tokens_that_a_member_remembers() {
         let (mut cluster, disk, last) = after_lost_recovery();
         cluster.id = Some(u64::MAX);
         cluster.start(5, disk.as_ref());
-        let founder = cluster.start(11, None);
+        let founder = cluster.start_with_claim(11);
         if founds_after_ms > 0 {
             cluster.run(founds_after_ms);
         }
@@ -199,7 +199,7 @@ fn restarted_founder_exceeds_the_tokens_that_a_member_remembers() {
 fn listed_founders_exceed_the_tokens_that_one_of_them_has_heard_of() {
     let (mut cluster, disk, last) = after_lost_recovery();
     cluster.id = Some(1 << 40);
-    cluster.start(11, None);
+    cluster.start_with_claim(11);
     cluster.id = None;
     cluster.start(5, disk.as_ref());
     cluster.run(5_000);

@@ -230,6 +230,30 @@ fn founder_stores_the_council_that_a_member_remembers() {
     assert!(cluster.token(founder) > record.term.token());
 }
 
+/// The member that remembers the council is gone when the founder starts. That council was founded with a list.
+#[test]
+fn new_node_passes_on_the_council_that_a_member_has_remembered() {
+    let mut listed = Cluster::new();
+    let list = [1, 2, 3].map(|host| {
+        listed.start(host, None);
+        address(host)
+    });
+    for host in &mut listed.hosts {
+        host.node.found_with(listed.now, &list, Constants::DEFAULT).unwrap();
+    }
+    listed.run(10_000);
+    let mut cluster = Cluster { nodes_started: 50, ..Cluster::new() };
+    cluster.start(12, None);
+    cluster.start(3, listed.hosts[2].disk.as_ref());
+    cluster.run(5_000);
+    cluster.remove(1);
+    cluster.run(60_000);
+    let founder = cluster.start(11, None);
+    cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), None);
+}
+
 #[test]
 fn founder_that_stores_no_remembered_council_founds_a_second_one() {
     assert_needed(Rule::AdoptRememberedCouncil, founder_stores_the_council_that_a_member_remembers);
@@ -250,22 +274,20 @@ fn founder_at_the_address_of_the_first_voter_waits_for_a_voter_of_the_first_rele
     let now = cluster.now;
     let node = &mut cluster.hosts[founder].node;
     let remembered = Announcement::of_record(&record, first);
-    node.handle_announcement(now, address(3), remembered);
     node.found(now, Constants::DEFAULT).unwrap();
+    node.handle_announcement(now, address(3), remembered);
     cluster.run(60_000);
     assert_eq!(cluster.leader(), None);
     assert_eq!(cluster.hosts[founder].node.remembering_member(), Some(address(3)));
 }
 
-/// The founder learns of a second council long after the first one. It has to give the voters of the second council the
-/// full time to elect a leader, too.
+/// The founder learns of the first version of a second council long after the first one. It has to give the voters of
+/// the second council the full time to elect a leader, too.
 #[test]
 fn founder_waits_for_the_voters_of_each_council_that_it_has_heard_of() {
-    let first = old_record();
-    let mut other = Cluster::led_by(5);
-    other.start(6, None);
-    other.run(10_000);
-    let second = other.hosts[1].disk.clone().unwrap();
+    let first = first_record();
+    let second =
+        Record { cluster: first.cluster ^ 1 << 40, ..first.clone() }.without_vote(77).unwrap();
     let mut cluster = Cluster::new();
     cluster.nodes_started = 80;
     let founder = cluster.start(11, None);

@@ -40,13 +40,63 @@ fn leader_that_could_stay_leads_until_the_disks_can_store_an_election() {
 }
 
 #[test]
-fn second_request_for_a_transfer_succeeds_with_disks_that_are_too_slow_for_the_first() {
+fn request_for_a_transfer_waits_for_slow_disks() {
+    for at in [0, 1] {
+        let mut cluster = with_voters(3);
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(10));
+        assert_eq!(ask_for_transfer(&mut cluster, at), Outcome::Done);
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    }
+}
+
+#[test]
+fn check_for_a_refused_transfer_permits_no_later_one() {
     let mut cluster = with_voters(3);
-    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(4));
+    for _ in 0..2 {
+        cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
+        assert_eq!(ask_for_transfer(&mut cluster, 0), Outcome::Busy);
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+        cluster.run(5_000);
+    }
+}
+
+/// Only a new version shows that the disk has failed.
+#[test]
+fn leader_with_a_failed_disk_gives_way_only_if_the_others_reach_each_other() {
+    let mut cluster = with_voters(3);
+    cluster.walls = [[2, 3]].into();
+    cluster.hosts[0].disk_hangs = true;
     assert_eq!(ask_for_transfer(&mut cluster, 0), Outcome::Busy);
+    cluster.run(120_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.walls.clear();
+    cluster.run(10_000);
+    assert!(cluster.leader().is_some_and(|at| at != 0));
+}
+
+#[test]
+fn leader_that_leaves_goes_on_leading_while_the_disks_of_the_others_stall() {
+    let mut cluster = with_voters(3);
+    cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
+    cluster.hosts[0].node.leave(cluster.now);
     cluster.run(20_000);
-    assert_eq!(ask_for_transfer(&mut cluster, 0), Outcome::Done);
-    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert_eq!(cluster.hosts[0].node.council().role(), Role::Leader);
+    cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+    cluster.run_and_exit(10_000);
+    assert!(cluster.hosts.len() == 2 && cluster.leader().is_some());
+}
+
+/// The voter that stays and the spare members have become too distant for a transfer, and for a second vote.
+#[test]
+fn leader_that_leaves_makes_another_voter_the_only_one_if_transfers_fail() {
+    let mut cluster = with_voters(3);
+    (4..=9).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(40_000);
+    cluster.distant = [1, 2].map(|host| (host, Duration::from_millis(700))).into();
+    cluster.near = [[1, 2]].into();
+    cluster.hosts[..2].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run_and_exit(200_000);
+    assert!(cluster.hosts.len() == 7 && cluster.leader().is_some());
 }
 
 /// The follower with the only fast disk reaches no other follower. Or no follower does, so none can be elected.
@@ -78,6 +128,10 @@ fn rules_of_transfers_are_needed() {
     assert_needed(
         Rule::CheckDisksBeforeTransfer,
         leader_that_could_stay_leads_until_the_disks_can_store_an_election,
+    );
+    assert_needed(
+        Rule::CheckLinksBeforeTransfer,
+        leader_with_a_failed_disk_gives_way_only_if_the_others_reach_each_other,
     );
     assert_needed(
         Rule::TryOtherSuccessors,

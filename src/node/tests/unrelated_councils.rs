@@ -186,7 +186,11 @@ fn founder_joins_the_council_that_the_other_founders_have_joined() {
         for host in &mut cluster.hosts {
             host.node.found_with(cluster.now, &list, Constants::DEFAULT).unwrap();
         }
-        cluster.run(10_000);
+        // Right after its first commit, the leader proposes a second version.
+        cluster.distant = [1, 2, 3].map(|host| (host, Duration::from_millis(20))).into();
+        cluster.run_until("a first version", |it| {
+            it.hosts[0].disk.as_ref().is_some_and(|disk| disk.state.id.term != Term::ZERO)
+        });
         let records = cluster.hosts.iter().map(|host| host.disk.clone().unwrap());
         let [first, others @ ..] = &records.collect::<List<Record>>()[..] else { panic!() };
         assert_eq!((first.state.id.seq, others.len()), (1, 2));

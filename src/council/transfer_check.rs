@@ -1,0 +1,77 @@
+//! A leader needs no disks to go on leading, but an election does. So before a transfer, the leader proposes a version,
+//! and waits until the voters that would elect its successor have stored it (rule 12 of `docs/council.md`).
+
+use super::local::DiskCheck;
+use super::{ChangeError, Council, NOBODY, Now, Role, Rule, Version};
+use crate::time::{Duration, Instant};
+
+/// A check lapses if nobody has wanted the transfer for this long. A disk may have failed since then.
+const LIFETIME: Duration = Duration::from_secs(3);
+
+/// If any voter may take over, the leader waits this long for the disk of the one that it prefers.
+const PREFERENCE_TIME: Duration = Duration::from_secs(5);
+
+impl Council {
+    /// Begins or continues the check for a transfer to the voter `to`, or to any voter if `to` is [`NOBODY`]. Returns
+    /// the successor when the check has passed, and `None` until then.
+    ///
+    /// # Errors
+    /// A [`ChangeError`]; nothing has changed.
+    pub(crate) fn prepare_transfer(
+        &mut self,
+        now: &Now,
+        to: u64,
+    ) -> Result<Option<u64>, ChangeError> {
+        let Some(check) = self.open_check(now.mono) else {
+            let successor = self.check_transfer(now, to)?;
+            if !self.follows(Rule::CheckDisksBeforeTransfer) {
+                return Ok(Some(successor));
+            }
+            self.renew_version(now)?;
+            let (version, at) = (self.record.state.id, now.mono);
+            self.leadership.disk_check =
+                DiskCheck { version, successor, begun_at: at, wanted_at: at };
+            self.peers.start_links(successor);
+            return Ok(None);
+        };
+        self.leadership.disk_check.wanted_at = now.mono;
+        let is_preferred = to == NOBODY && now.mono.since(check.begun_at) < PREFERENCE_TIME;
+        let successor =
+            match self.check_transfer(now, if is_preferred { check.successor } else { to }) {
+                Ok(successor) => successor,
+                Err(ChangeError::Busy | ChangeError::NotReady) => return Ok(None),
+                Err(error) => return Err(error),
+            };
+        if successor != check.successor {
+            self.leadership.disk_check.successor = successor;
+            self.peers.start_links(successor);
+        }
+        // If the successor fails, a leader with a disk is elected again.
+        let needs_links = !self.is_durable() && self.follows(Rule::CheckLinksBeforeTransfer);
+        let can_vote = |id| {
+            self.has_newest(id)
+                && self.is_answering(now.mono, id)
+                && (!needs_links || self.peers.get(id).is_some_and(|peer| peer.is_linked))
+        };
+        Ok(self.has_quorum(&can_vote).then_some(successor))
+    }
+
+    fn open_check(&self, now: Instant) -> Option<DiskCheck> {
+        let check = self.leadership.disk_check;
+        let is_open = self.role == Role::Leader
+            && check.version == self.record.state.id
+            && now.since(check.wanted_at) < LIFETIME;
+        is_open.then_some(check)
+    }
+
+    /// The version of the check and the node id of the successor, while the disk of this leader lacks that version.
+    pub(crate) fn links_to_check(&self, now: Instant) -> Option<(Version, u64)> {
+        let check = self.open_check(now).filter(|_| !self.is_durable())?;
+        Some((check.version, check.successor))
+    }
+
+    /// That successor has reached the voter `id`.
+    pub(crate) fn note_link(&mut self, id: u64) {
+        self.peers.note_link(id);
+    }
+}
