@@ -288,3 +288,15 @@ fn lease_that_is_too_short_for_the_clocks_is_refused() {
         );
     }
 }
+
+#[test]
+fn node_without_a_leader_handles_all_requests_that_are_due_at_once() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    cluster.run(100);
+    for _ in 0..4 {
+        cluster.hosts[0].node.ask(cluster.now, LeaderRequest::Confirm { for_ms: 0 }).unwrap();
+    }
+    cluster.deliver_datagrams();
+    assert!(cluster.hosts[0].node.requests.poll_timeout() > cluster.now);
+}
