@@ -53,11 +53,9 @@ impl Council {
         self.doubt.is_open().then(|| core::mem::replace(&mut self.doubt, Doubt::NONE).ended)
     }
 
-    /// The claim names this council. The other node may go on telling of the end, which this node then ignores.
+    /// The claim names this council. Another node may go on telling of an end, which this node then ignores.
     pub(crate) fn dismiss_doubted_end(&mut self, now: Instant) {
-        if self.doubt.is_open() {
-            self.doubt = Doubt { until: now + TELLING_TIME, ..Doubt::NONE };
-        }
+        self.doubt = Doubt { until: now + TELLING_TIME, ..Doubt::NONE };
     }
 
     /// A member has written the claim of this council after a removal. Another node may still tell of an end that it

@@ -53,7 +53,12 @@ impl Council {
                 && self.is_answering(now.mono, id)
                 && (!needs_links || self.peers.get(id).is_some_and(|peer| peer.is_linked))
         };
-        Ok(self.has_quorum(&can_vote).then_some(successor))
+        let has_passed = self.has_quorum(&can_vote);
+        if !has_passed && needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME {
+            // A disk may fail before the link works again, so the next call begins a new check.
+            self.leadership.disk_check.version = Version::ZERO;
+        }
+        Ok(has_passed.then_some(successor))
     }
 
     fn open_check(&self, now: Instant) -> Option<DiskCheck> {

@@ -149,8 +149,9 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
-    /// Call this before [`pass_end_check`](Self::pass_end_check) if the claim names the founder of this node's council,
-    /// and has no mark that replaces the council. Another node may have inferred its end from an earlier claim.
+    /// Call this if the claim names the founder of this node's council, and has no mark that replaces the council.
+    /// Another node may have inferred its end from an earlier claim. If this node [needs the
+    /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
     pub fn dismiss_told_end(&mut self, now: Instant) {
         self.protocols.council.dismiss_doubted_end(now);
     }
@@ -260,15 +261,24 @@ impl<const N: usize> Node<N> {
         let Record { cluster, term, .. } = *council.record();
         // The sender may have inferred the end from the claim of a member, perhaps of this very node. That member may
         // have given the claim to the council since then.
-        let may_live_on =
-            || ended.is_inferred() && (!council.has_vote() || self.may_ignore_claim(now));
+        // But the next founder may wait for a member that remembers the council, and cannot read the claim.
+        let has_no_other_news = || {
+            !council.checks_end() && self.announcements.known_leader(&self.protocols, now).is_none()
+        };
+        let believes =
+            || (council.has_vote() || has_no_other_news()) && !self.may_ignore_claim(now);
+        let may_live_on = || ended.is_inferred() && !believes();
         // In a later generation, this council has overtaken the one that has ended.
         cluster == ended.cluster && term.generation() <= ended.term.generation() && !may_live_on()
     }
 
     fn believe_end(&mut self, now: Instant, ended: EndedCouncil) {
+        // Nothing else would bring a member without a vote back if the news is outdated.
+        let is_final = self.protocols.council.has_vote() || !ended.is_inferred();
         self.learn_of_end(now, ended, NOBODY);
-        self.announcements.note_claimed_end(&ended);
+        if is_final {
+            self.announcements.note_claimed_end(&ended);
+        }
     }
 
     /// The claim has not shown that the news of an end is outdated, or the driver has not read it in time.

@@ -233,8 +233,12 @@ pub(super) fn update_voters<const N: usize>(
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
-        Step::Transfer(to) if is_urgent => council.transfer(&clocks, to),
+        // If the successor fails, a leader with a disk is elected again.
+        Step::Transfer(to) if is_urgent && council.poll_persist().is_none() => {
+            council.transfer(&clocks, to)
+        }
         Step::Transfer(to) => match council.prepare_transfer(&clocks, to) {
+            Ok(Some(to)) if is_urgent => council.transfer(&clocks, to),
             Ok(Some(to)) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
             waiting => waiting.map(drop),
         },
@@ -447,8 +451,10 @@ impl<const N: usize> Review<'_, N> {
         let voters = self.voters();
         let mut others = voters.iter().filter(|voter| voter.id != self.me() && self.is_well(voter));
         let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
-        let must_transfer =
-            gives_way || has_failed_disk && others.clone().count() > voters.len() / 2;
+        // Voters of the first release elect nobody if their disks are slow.
+        let electing =
+            others.clone().filter(|it| !self.protocols.swim.runs_first_release(it.address));
+        let must_transfer = gives_way || has_failed_disk && electing.count() > voters.len() / 2;
         // If no transfer has worked, the leader changes the voters itself.
         others.find(is_untried).filter(|_| must_transfer).map(|voter| voter.id)
     }

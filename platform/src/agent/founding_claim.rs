@@ -452,10 +452,12 @@ impl FoundingClaim {
             Standing::Foreign | Standing::Replaced => !self.is_awaited,
         };
         // Only a program that started during the inquiry knows whether the council had ended by then.
-        if is_done && node.end_check_since().is_some_and(|since| self.read_at >= since) {
-            if self.known.confirms(node.council()) {
-                node.dismiss_told_end(now);
-            }
+        let is_current =
+            is_done && node.end_check_since().is_none_or(|since| self.read_at >= since);
+        if is_current && occasion.is_some() && self.known.confirms(node.council()) {
+            node.dismiss_told_end(now);
+        }
+        if is_current && node.end_check_since().is_some() {
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);
         }

@@ -11,6 +11,9 @@ use crate::api::LostClaim;
 use crate::council_file::Offer;
 use crate::logger::say;
 
+/// A voter tries this often to hide the founder's id. With the pause after a failure, that takes about five minutes.
+const MARK_ATTEMPTS: u8 = 60;
+
 pub(super) struct KnownClaim {
     /// The entry that this node has read last.
     pub(super) entry: Entry,
@@ -28,8 +31,8 @@ pub(super) struct KnownClaim {
     former_offered_id: u64,
     /// The node has restarted since its offer, and founds no council with it: see [`Offer::only_gives`].
     only_gives: bool,
-    /// The program has failed when it had to write the first mark.
-    has_failed_to_replace: bool,
+    /// How often the program has failed when it had to write the first mark.
+    failed_marks: u8,
     pub(super) former_voters: FormerVoters,
     /// The founder in the first claim that this node has read for a council.
     first_founder: u64,
@@ -83,7 +86,7 @@ impl KnownClaim {
         offered_id: 0,
         former_offered_id: 0,
         only_gives: false,
-        has_failed_to_replace: false,
+        failed_marks: 0,
         former_voters: FormerVoters::NONE,
         first_founder: 0,
         first_read_for: 0,
@@ -236,8 +239,8 @@ impl KnownClaim {
     /// The program has failed. The store may not allow it to replace an entry, so the next run only reads that.
     pub(super) fn note_failure(&mut self, council: &Council) {
         let lacks_mark = council.has_claimant(self.entry.founder) && self.entry.mark().is_none();
-        if lacks_mark && self.standing == Standing::Outdated && !self.has_failed_to_replace {
-            (self.standing, self.has_failed_to_replace) = (Standing::Fitting, true);
+        if lacks_mark && self.standing == Standing::Outdated && self.failed_marks < MARK_ATTEMPTS {
+            (self.standing, self.failed_marks) = (Standing::Fitting, self.failed_marks + 1);
             self.own_mark = None;
         }
     }
@@ -435,7 +438,7 @@ impl KnownClaim {
         let mut voters = council.record().state.configuration.voters();
         let hides_founder = self.entry.mark().is_none()
             && voters.any(|voter| voter.id != self.entry.founder)
-            && !self.has_failed_to_replace
+            && self.failed_marks < MARK_ATTEMPTS
             && node.end_check_since().is_none();
         if self.entry.replaces(council.mark()) {
             Standing::Replaced

@@ -80,7 +80,8 @@ impl<const N: usize> Api<'_, N> {
                 Err(next) => return next,
             };
         if outcome == Outcome::Busy {
-            let why = "another change is under way, or too few voters can store an election; see midge voters, and try again";
+            let why = "another change is under way, or the voters could not elect a successor now: their disks or \
+                       links may have failed. See midge voters, and try again";
             reply.error(status_of(outcome), content, &why);
             return Next::Done;
         } else if outcome != Outcome::Done {

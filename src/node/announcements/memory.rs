@@ -194,10 +194,10 @@ impl Announcements {
         protocols.council.awaits_state()
     }
 
-    /// Whether the remembered council was founded with the founding claim.
+    /// Whether the remembered council was founded with the founding claim for certain.
     pub(in crate::node) fn remembers_claimant(&self) -> bool {
         let Announcement { cluster, id, .. } = self.memory.announcement;
-        cluster & OF_CLAIMANT != 0 && !id.term.has_generation_from_0()
+        cluster & OF_CLAIMANT != 0 && !is_recovered(cluster) && !id.term.has_generation_from_0()
     }
 
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {

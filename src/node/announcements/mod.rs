@@ -150,7 +150,10 @@ impl Announcements {
             && has_live_leader(protocols, &announcement);
         let has_ended =
             self.ended.includes(cluster, id.term) || self.ended.is_after(cluster, id.term);
-        if has_ended && !is_led {
+        // A node that has believed the leader there also has to learn when that leadership is over.
+        let is_retraction =
+            is_leaderless && self.latest.is_some() && self.latest.cluster == cluster;
+        if has_ended && !is_led && !is_retraction {
             return;
         }
         self.told.note(protocols.council.record().cluster, &announcement);

@@ -74,6 +74,27 @@ fn leader_with_a_failed_disk_gives_way_only_if_the_others_reach_each_other() {
     assert!(cluster.leader().is_some_and(|at| at != 0));
 }
 
+/// One follower leaves, or its disk fails before the link between the followers works again.
+#[test]
+fn leader_with_a_failed_disk_stays_if_the_others_could_not_elect() {
+    for leaves in [true, false] {
+        let mut cluster = with_voters(3);
+        cluster.walls = [[2, 3]].into();
+        cluster.hosts[0].disk_hangs = true;
+        assert_eq!(ask_for_transfer(&mut cluster, 0), Outcome::Busy);
+        cluster.run(40_000);
+        if leaves {
+            cluster.hosts[1].node.leave(cluster.now);
+        } else {
+            cluster.hosts[1].disk_hangs = true;
+            cluster.run(10_000);
+            cluster.walls.clear();
+        }
+        cluster.run_and_exit(200_000);
+        assert_eq!(cluster.leader(), Some(0), "{leaves}");
+    }
+}
+
 #[test]
 fn leader_that_leaves_goes_on_leading_while_the_disks_of_the_others_stall() {
     let mut cluster = with_voters(3);
