@@ -83,6 +83,12 @@ pub(crate) const fn is_of_other_claimant(cluster: u64, claimant: u64) -> bool {
     cluster & OF_CLAIMANT != 0 && origin(cluster) != origin(claimant)
 }
 
+/// Whether the council with this cluster id and term has its origin from the founding claim. A council of the first
+/// release may have the bit by chance, and gets a generation from the clock when it is recovered.
+pub(crate) fn has_origin_of_claim(cluster: u64, term: Term) -> bool {
+    cluster & OF_CLAIMANT != 0 && !is_recovered(cluster) && !term.has_generation_from_0()
+}
+
 /// The cluster id of a council that the node `id` founds with the founding claim. Both ids have the same upper half, so
 /// every voter can tell whether a claim belongs to its council.
 pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
@@ -132,14 +138,6 @@ impl Council {
             || has_changed && *cluster != 0 && !self.has_claimant(founder))
             && !state.configuration.contains(founder);
         is_other.then(|| self.as_inferred_end())
-    }
-
-    /// See [`Node::has_origin_of_claim`](crate::Node::has_origin_of_claim). A council of the first release may have the
-    /// bit by chance, and gets a generation from the clock when it is recovered.
-    pub(crate) fn has_origin_of_claim(&self, first_term: Term) -> bool {
-        let Record { cluster, term, .. } = *self.record.get();
-        let first = if first_term == Term::ZERO { term } else { first_term };
-        cluster & OF_CLAIMANT != 0 && !is_recovered(cluster) && !first.has_generation_from_0()
     }
 
     /// Whether this node knows a council that the first release has founded.

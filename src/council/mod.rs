@@ -68,7 +68,9 @@ pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, vot
 pub use configuration::{Configuration, Voter, Voters};
 pub(crate) use doubt::TELLING_TIME;
 pub use ended::EndedCouncil;
-pub(crate) use ended::{OF_CLAIMANT, cluster_of_claimant, is_of_other_claimant};
+pub(crate) use ended::{
+    OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant,
+};
 pub use inquiry::Inquiry;
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};

@@ -11,6 +11,7 @@ use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
+    has_origin_of_claim,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -205,10 +206,10 @@ impl<const N: usize> Node<N> {
         if !self.is_started() {
             return false;
         }
+        let first_term = self.earliest_known_term();
         let Self { protocols, announcements, .. } = self;
         let council = &protocols.council;
-        let Record { cluster, term, .. } = *council.record();
-        let first_term = if self.first_term == Term::ZERO { term } else { self.first_term };
+        let cluster = council.record().cluster;
         let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| {
@@ -380,7 +381,16 @@ impl<const N: usize> Node<N> {
     /// Then a claim of another origin is a later one, even if this node has never read that of its council.
     #[must_use]
     pub fn has_origin_of_claim(&self) -> bool {
-        self.protocols.council.has_origin_of_claim(self.first_term)
+        has_origin_of_claim(self.protocols.council.record().cluster, self.earliest_known_term())
+    }
+
+    /// The [`first_term`](Self::first_term), or the present term if this node has no version.
+    fn earliest_known_term(&self) -> Term {
+        if self.first_term == Term::ZERO {
+            self.protocols.council.record().term
+        } else {
+            self.first_term
+        }
     }
 
     /// Whether the `founder` in a founding claim has a [mark](ClaimMark) for certain. Then it is no node's id.

@@ -194,7 +194,6 @@ fn look_for_successor<const N: usize>(
         let has_other_voters = council.record().state.configuration.old_set().len() > 1;
         if has_other_voters && !council.is_other_voter_leaving() {
             let clocks = protocols.clocks(now);
-            // If the transfer is refused, the next run tries again.
             let council = &mut protocols.council;
             // A node that only stops has already checked the disks of the voters.
             let to = if is_leaving {
@@ -203,6 +202,7 @@ fn look_for_successor<const N: usize>(
                 Ok(Some(NOBODY))
             };
             if let Ok(Some(to)) = to {
+                // If the transfer is refused, the next run tries again.
                 let _ = council.transfer(&clocks, to);
             }
         }

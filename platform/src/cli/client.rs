@@ -238,12 +238,22 @@ pub(super) fn list_argument(
 }
 
 /// Sends a request that changes something, and prints the answer.
-#[inline(never)]
 pub(super) fn send_change(options: &Options, start: &str, value: &str) -> Result<(), Failure> {
+    send_change_within(TIMEOUT_SECS, options, start, value)
+}
+
+/// Like [`send_change`], but waits for each piece of the answer for `timeout_secs` at most.
+#[inline(never)]
+pub(super) fn send_change_within(
+    timeout_secs: u16,
+    options: &Options,
+    start: &str,
+    value: &str,
+) -> Result<(), Failure> {
     let mut space = [0; REQUEST_BYTES];
     let mut request = start_request(&mut space, "");
     push_argument(&mut request, start, trim(value));
-    ask(options, &request, TEXT, &mut report)
+    ask_with_body(options, &request, TEXT, &[], timeout_secs, &mut report)
 }
 
 /// Prints what a command has changed. The command goes on even if nobody reads the output.

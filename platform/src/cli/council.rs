@@ -53,17 +53,8 @@ pub(super) fn transfer(options: &Options) -> Result<(), Failure> {
             "NODE: `` is empty; name a voter, or leave out NODE to let the leader choose"
         )));
     }
-    let mut space = [0; client::REQUEST_BYTES];
-    let mut request = start_request(&mut space, "");
-    push_argument(&mut request, "POST /v1/transfer?to=", trim(node.unwrap_or_default()));
-    client::ask_with_body(
-        options,
-        &request,
-        client::TEXT,
-        &[],
-        TRANSFER_TIMEOUT_SECS,
-        &mut client::report,
-    )
+    let node = node.unwrap_or_default();
+    client::send_change_within(TRANSFER_TIMEOUT_SECS, options, "POST /v1/transfer?to=", node)
 }
 
 /// Runs `config get` and `config set`. If one of the given values is invalid, `config set` changes nothing.

@@ -133,8 +133,7 @@ fn upgraded_nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
 /// A new node has made a claim, but has then heard of the cluster, and has joined it instead of founding one.
 #[test]
 fn node_that_joins_instead_of_founding_replaces_its_claim() {
-    let store =
-        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let store = store_that_delays_answers();
     let mut council = store.found();
     let own = marked_claim(&store.claim(), council.leader_after(0).token);
     join_with_an_unused_claim(&store, &mut council);
@@ -145,8 +144,7 @@ fn node_that_joins_instead_of_founding_replaces_its_claim() {
 /// As above, but the cluster is lost by then. Its members take the new node for a real founder.
 #[test]
 fn node_that_has_joined_a_lost_cluster_founds_the_next_one_with_its_claim() {
-    let store =
-        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let store = store_that_delays_answers();
     let mut council = store.found();
     let token = council.leader_after(0).token;
     join_with_an_unused_claim(&store, &mut council);
@@ -159,8 +157,7 @@ fn node_that_has_joined_a_lost_cluster_founds_the_next_one_with_its_claim() {
 /// As above, but the cluster lives, and the new node restarts before the command has answered.
 #[test]
 fn node_that_joins_instead_of_founding_replaces_its_claim_after_a_restart() {
-    let store =
-        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let store = store_that_delays_answers();
     let mut council = store.found();
     let own = marked_claim(&store.claim(), council.leader_after(0).token);
     join_with_an_unused_claim(&store, &mut council);
@@ -174,8 +171,7 @@ fn node_that_joins_instead_of_founding_replaces_its_claim_after_a_restart() {
 /// As above, but the new node leaves.
 #[test]
 fn node_that_joins_instead_of_founding_replaces_its_claim_before_it_leaves() {
-    let store =
-        Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"));
+    let store = store_that_delays_answers();
     let mut council = store.found();
     let own = marked_claim(&store.claim(), council.leader_after(0).token);
     join_with_an_unused_claim(&store, &mut council);
@@ -265,6 +261,11 @@ fn cluster_survives_a_voter_that_has_read_an_unused_claim() {
 
 /// The id of a node that has made a claim.
 const OTHER_FOUNDER: &str = "8123456789abcdef";
+
+/// The command does its work, but answers only when the [marker](Store::hanging_marker) is gone.
+fn store_that_delays_answers() -> Store {
+    Store::new(&format!("{REPLACING_COMMAND}while [ -e \"$0.hangs\" ]; do sleep 0.1; done"))
+}
 
 /// A fourth node makes a claim, and joins the cluster while the command hangs.
 fn join_with_an_unused_claim(store: &Store, council: &mut Council) {

@@ -7,7 +7,7 @@ use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
     Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
-    is_of_other_claimant, is_recovered,
+    has_origin_of_claim, is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -197,7 +197,7 @@ impl Announcements {
     /// Whether the remembered council was founded with the founding claim for certain.
     pub(in crate::node) fn remembers_claimant(&self) -> bool {
         let Announcement { cluster, id, .. } = self.memory.announcement;
-        cluster & OF_CLAIMANT != 0 && !is_recovered(cluster) && !id.term.has_generation_from_0()
+        has_origin_of_claim(cluster, id.term)
     }
 
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
