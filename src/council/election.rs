@@ -7,6 +7,7 @@
 //! - the successor to which a leader transfers its leadership;
 //! - a leader that needs a higher term.
 
+use super::first_release::LeaderlessTerms;
 use super::local::{Answer, LastLeader, OwnVote};
 use super::promise::Promise;
 use super::reconfigure::ROUND_TRIPS_A_LEASE;
@@ -88,7 +89,9 @@ impl Council {
         }
         let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
         let would_vote = self.would_vote(now, message, version, false) && can_store_vote;
-        let granted = would_vote && !self.defers(now, message.from.id);
+        let granted = would_vote
+            && !self.defers(now, message.from.id)
+            && !self.holds_back(now.mono, message.from.id, version);
         if granted {
             self.avoid_split_vote(now, message.from.id);
         }
@@ -120,7 +123,7 @@ impl Council {
     /// still be writing the votes that decide the present term.
     fn awaits_votes_until(&self) -> Instant {
         let is_open = !self.has_heard_leader_of_term();
-        let until = self.election.own_vote.patient_until();
+        let until = self.election.own_vote.patient_until().max(self.awaits_first_release_until());
         until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
     }
 
@@ -338,6 +341,7 @@ impl Council {
         self.record.change(|record| (record.term, record.voted_for) = (term, me));
         self.role = Role::Candidate;
         self.election.start(now.mono);
+        self.count_leaderless_term(now.mono);
         self.change = VoterChange::NONE;
         self.peers.clear_votes();
         self.request_votes(now);
@@ -406,6 +410,7 @@ impl Council {
         let own = self.promises.report(now.mono);
         self.wait_for_promises(now, &own);
         self.election.win();
+        self.leaderless_terms = LeaderlessTerms::NONE;
         // If this node led before, a client may still rely on it. Its new voters may not know the promises from then.
         let is_to_me = own.holder == self.settings.me.id;
         let own = if is_to_me { own.value.counted_from(now.mono) } else { Promise::NONE };
@@ -428,6 +433,7 @@ impl Council {
         self.step_down(now);
         if term > self.record.term {
             self.record.enter_term(term);
+            self.count_leaderless_term(now.mono);
         }
     }
 
@@ -484,6 +490,7 @@ impl Council {
         let heard_at = now.mono;
         self.election.follow(LastLeader { voter: leader, term, heard_at, since }, is_in_doubt);
         self.election.give_up();
+        self.leaderless_terms = LeaderlessTerms::NONE;
         let goes_on = is_in_doubt
             && self.role != Role::Candidate
             && self.may_become_candidate()

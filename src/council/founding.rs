@@ -24,6 +24,12 @@ impl Council {
         self.is_founding() || self.founds_alone && self.committed == Version::ZERO
     }
 
+    /// Whether the founder of a council with this version may still give it up. The first release never does, and its
+    /// terms begin at 1.
+    pub(crate) fn may_be_given_up(&self, version: Version) -> bool {
+        version.seq == 1 && !version.term.is_counted_from_1(self.least_term)
+    }
+
     /// Whether this node has founded its council alone since its start, and has followed no other leader.
     pub(crate) const fn has_founded_alone(&self) -> bool {
         self.founds_alone

@@ -12,6 +12,7 @@
 //! Where to read on:
 //!
 //! - `election`: how a leader is elected; `replication`: how the leader sends the replicated state to the voters
+//! - `first_release`: how voters elect beside a slow voter of the first release
 //! - `leader`: heartbeats, and how long a leadership lasts; `claim`: whether the node leads right now
 //! - `answers`: how a leader carries out requests; `reconfigure`: how voters and constants change
 //! - `transfer`: how a leader transfers its leadership; `transfer_check`: what it checks before that
@@ -46,6 +47,7 @@ mod deprecated;
 mod doubt;
 mod election;
 mod ended;
+mod first_release;
 mod founding;
 mod identity;
 mod inquiry;
@@ -99,6 +101,7 @@ use crate::address::Address;
 use crate::time::{Duration, Instant};
 use configuration::is_majority;
 use doubt::Doubt;
+use first_release::LeaderlessTerms;
 use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
     Participation, Peers, Removal, Replies, VoterChange,
@@ -188,6 +191,7 @@ pub struct Council {
     inquiry: OpenInquiry,
     removal: Removal,
     doubt: Doubt,
+    leaderless_terms: LeaderlessTerms,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -223,6 +227,7 @@ impl Council {
         inquiry: OpenInquiry::NONE,
         removal: Removal::NONE,
         doubt: Doubt::NONE,
+        leaderless_terms: LeaderlessTerms::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

@@ -61,6 +61,14 @@ impl Council {
         Ok(has_passed.then_some(successor))
     }
 
+    /// Whether this leader has stored a version that is not committed, although a quorum answers.
+    pub(crate) fn awaits_disks(&self, now: Instant) -> bool {
+        self.role == Role::Leader
+            && self.is_durable()
+            && self.committed < self.record.state.id
+            && self.has_quorum(&|id| self.is_answering(now, id))
+    }
+
     fn open_check(&self, now: Instant) -> Option<DiskCheck> {
         let check = self.leadership.disk_check;
         let is_open = self.role == Role::Leader

@@ -377,6 +377,28 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Call this when the founding claim is that of this node's council, which has had no leader for a while. Some
+    /// voters may [have forgotten](crate::council::Voter::has_forgotten) the council because of an earlier claim. If the live voters
+    /// are a majority only together with those, they forget it, too. Then one of them can found the next council.
+    pub fn give_up_half_forgotten_council(&mut self, now: Instant) {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let configuration = &council.record().state.configuration;
+        let voters = configuration.old_set();
+        // `forgetting` counts those that have forgotten the council, or would do so.
+        let (mut intact, mut forgetting) = (0, 0);
+        for voter in voters {
+            let Some(member) = swim.member(voter.address) else { continue };
+            let is_intact = member.is_live() && [voter.id, NOBODY].contains(&member.id);
+            let would_forget = is_intact && !swim.runs_first_release(voter.address);
+            intact += usize::from(is_intact);
+            forgetting += usize::from(would_forget || voter.has_forgotten(voters, member.id));
+        }
+        let half = voters.len() / 2;
+        if council.has_vote() && !configuration.is_joint() && intact <= half && forgetting > half {
+            self.learn_of_end(now, council.as_inferred_end(), NOBODY);
+        }
+    }
+
     /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.
     /// Then a claim of another origin is a later one, even if this node has never read that of its council.
     #[must_use]

@@ -554,6 +554,7 @@ impl<const N: usize> Node<N> {
         let is_due = self.protocols.council.poll_timeout().is_some_and(|due| due <= now);
         if is_due {
             self.protocols.follow_moved_voters(now, None);
+            self.protocols.note_first_release_voters();
             self.announcements.follow_successor(&mut self.protocols, now);
         }
         if is_due || self.lease_check_at <= now {

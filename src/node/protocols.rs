@@ -66,6 +66,11 @@ impl<const N: usize> Protocols<N> {
         self.council.set_least_term(Term::at_unix_secs(self.unix_secs(now)));
     }
 
+    /// Tells the council which voters run the first release.
+    pub(super) fn note_first_release_voters(&mut self) {
+        self.council.note_first_release(|voter| self.swim.runs_first_release(voter.address));
+    }
+
     /// Tells the council if this node was paused. The membership shows that, because it always has a timer.
     pub(super) fn notice_pause(&mut self, now: Instant) {
         if self.swim.poll_timeout().is_some_and(|due| now.since(due) >= PAUSE) {

@@ -27,8 +27,8 @@ const TIMEOUT_AFTER_LEASE: Duration = Duration::from_secs(20);
 /// Between two steps of the council, the leader may wait for this many writes of one learner after another.
 const WRITES_A_STEP: u32 = 4;
 
-/// A node whose vote the council still needs goes on waiting while the council makes [`Progress`]. But it
-/// waits at most this long in all, because the steps may lead nowhere.
+/// A node whose vote the council still needs goes on waiting while the council makes [`Progress`], or
+/// waits for disks. But it waits at most this long in all, because the steps may lead nowhere.
 const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
@@ -128,7 +128,10 @@ impl Shutdown {
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
-        let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
+        // Until their disks answer, the other voters could elect nobody.
+        let stuck_at =
+            if council.awaits_disks(now) { Instant::FAR_FUTURE } else { progress.ends_at() };
+        let while_needed = (until + extra).max(stuck_at.min(begun_at + longest));
         if let Self::Checking(_, check) = self {
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
             if now < while_needed && check.run(protocols, id_conflicts, now) {

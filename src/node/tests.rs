@@ -14,10 +14,12 @@ use crate::wire;
 
 mod address_families;
 mod broken_links;
+mod claim_marks;
 mod distant_voters;
 mod ended_councils;
 mod failed_disks;
 mod founders;
+mod inferred_ends;
 mod inquiries;
 mod known_leader;
 mod last_node;

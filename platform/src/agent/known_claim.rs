@@ -192,10 +192,11 @@ impl KnownClaim {
             && council.settled_mark().is_none()
     }
 
-    /// Whether this node has become a voter since its last reading, its generation has risen, or it has to do more
-    /// about a removal now.
+    /// Whether this node has got a mark to write since its last reading, and the entry lacked it. Or whether the node
+    /// has to do more about a removal now.
     pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
-        council.settled_mark().is_some_and(|mark| Some(mark) != self.own_mark)
+        let marked = self.entry.mark().filter(|_| council.has_claimant(self.entry.founder));
+        council.settled_mark().is_some_and(|mark| ![self.own_mark, marked].contains(&Some(mark)))
             || self.part_in_removal(council) > self.part_in_removal
     }
 
@@ -325,13 +326,15 @@ impl KnownClaim {
         }
     }
 
-    /// Call this when the council of this node has had no leader for a while. The node may forget it, so that the
-    /// founder in the entry founds the next one.
+    /// Call this when the council of this node has had no leader for a while. The node may forget it, so that
+    /// the next one can be founded.
     pub(super) fn give_up_leaderless<const N: usize>(&self, now: Instant, node: &mut Node<N>) {
         if self.may_found_instead(node.council()) {
             node.give_up_council_for_own_claim(now);
         } else if self.standing == Standing::Foreign && self.has_other_founder(node.council()) {
             node.give_up_council_for_waiting_founder(now, self.entry.founder);
+        } else if self.confirms(node.council()) {
+            node.give_up_half_forgotten_council(now);
         }
     }
 
@@ -433,11 +436,10 @@ impl KnownClaim {
             if is_recovered(council.record().cluster) { 0 } else { node.first_term().generation() };
         let generation = self.entry.mark().map_or(unmarked, ClaimMark::generation);
         let may_mark = council.has_vote() && council.has_council();
-        // Otherwise a snapshot of the founder's disk from before the founding could use the claim again. That is no
-        // reason to delay a leader, or to try for ever.
-        let mut voters = council.record().state.configuration.voters();
+        // Otherwise a snapshot of the founder's disk from before the founding could use the claim again, and voters of
+        // an earlier council might take it for their own. That is no reason to delay a leader, or to try for ever.
         let hides_founder = self.entry.mark().is_none()
-            && voters.any(|voter| voter.id != self.entry.founder)
+            && council.committed() != Version::ZERO
             && self.failed_marks < MARK_ATTEMPTS
             && node.end_check_since().is_none();
         if self.entry.replaces(council.mark()) {

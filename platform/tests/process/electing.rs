@@ -202,8 +202,13 @@ impl Council {
 
     /// Restarts all agents with the program of this build.
     pub(crate) fn upgrade(&mut self) {
+        self.upgrade_apart(self.agents.len());
+    }
+
+    /// The same for the first `count` agents. They get only each other as seeds.
+    pub(crate) fn upgrade_apart(&mut self, count: usize) {
         self.options.iter_mut().for_each(|options| options.program = crate::harness::binary());
-        self.restart_apart(self.agents.len());
+        self.restart_apart(count);
         // The last release logs its claims with another clock.
         self.before.iter_mut().for_each(String::clear);
     }

@@ -135,7 +135,7 @@ fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = Council::start(store.options(&hosts(1)));
     let token = council.leader_after(0).token;
-    store.wait_for_first_reading();
+    store.wait_until_read(&council.agents);
     let marked = claim_of_recovery(&store.claim(), 5, token + (1 << 40));
     store.put_claim(&marked);
     leave(&mut council, &[0]);

@@ -130,6 +130,28 @@ fn upgraded_nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
     join_next_cluster(&council, &[0, 1, 2]);
 }
 
+/// The former voters have never read their claim. Only its mark shows them that it is not theirs.
+#[test]
+fn nodes_that_are_upgraded_as_they_return_do_not_lead_beside_a_lone_founder() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = found_with_the_first_release(&store);
+    lose_all(&store, &mut council);
+    council.join(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents[3..]);
+    council.upgrade_apart(3);
+    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+}
+
+/// The store refuses the first two attempts.
+#[test]
+fn founder_marks_its_claim_although_the_store_fails_for_a_while() {
+    let fails = r#"if [ "$MIDGE_EVENT_KIND" = bootstrap_restore ] && [ -n "$MIDGE_EVENT_REPLACES" ]; then
+        echo >>"$0.tries"; [ "$(wc -l <"$0.tries")" -gt 2 ] || exit 1
+    fi"#;
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    store.wait_until_read(&Council::start(store.options(&hosts(1))).agents);
+}
+
 /// A new node has made a claim, but has then heard of the cluster, and has joined it instead of founding one.
 #[test]
 fn node_that_joins_instead_of_founding_replaces_its_claim() {
@@ -219,7 +241,6 @@ fn former_voter_takes_a_claim_that_was_given_to_its_forgotten_cluster() {
         let store = Store::new(REPLACING_COMMAND);
         let mut council = store.found();
         let (token, claim) = (council.leader_after(0).token, store.claim());
-        council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
         lose_all(&store, &mut council);
         store.put_claim(OTHER_FOUNDER);
         council.restart(&[0, 1, 2]);
@@ -241,13 +262,9 @@ fn former_voter_takes_a_claim_that_was_given_to_its_forgotten_cluster() {
 /// One voter has read the claim of another node, which has then given it to the cluster.
 #[test]
 fn cluster_survives_a_voter_that_has_read_an_unused_claim() {
-    let reads_earlier = format!(
-        "if grep -qxF \"$MIDGE_EVENT_ADDR\" \"$0.hangs\"; then echo {OTHER_FOUNDER}; exit; fi 2>/dev/null"
-    );
-    let store = Store::new(&format!("{reads_earlier}{REPLACING_COMMAND}"));
+    let store = store_with_an_earlier_claim_for_one_node();
     let mut council = store.found();
     let (token, id) = (council.leader_after(0).token, cluster_id(&council.agents[0]));
-    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
     council.agents.iter_mut().for_each(Agent::crash);
     fs::write(store.hanging_marker(), council.agents[0].addr()).unwrap();
     council.restart(&[0, 1, 2]);
@@ -257,6 +274,30 @@ fn cluster_survives_a_voter_that_has_read_an_unused_claim() {
     council.wait_for_three_live_voters();
     council.agents.iter().for_each(|agent| assert_eq!(cluster_id(agent), id));
     council.check_claims();
+}
+
+/// As above, but the third voter is off. So the other two can only found the next cluster.
+#[test]
+fn two_voters_lead_again_although_one_has_read_an_unused_claim() {
+    let store = store_with_an_earlier_claim_for_one_node();
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    council.agents.iter_mut().for_each(Agent::crash);
+    fs::write(store.hanging_marker(), council.agents[0].addr()).unwrap();
+    council.restart(&[0, 1]);
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    council.agents[1].wait_for_log(&["former_cluster=ended"]);
+    council.leader_after(token);
+    council.check_claims();
+}
+
+/// The node whose address is in the [marker](Store::hanging_marker) reads the claim of another founder.
+fn store_with_an_earlier_claim_for_one_node() -> Store {
+    let reads_earlier = format!(
+        "if grep -qxF \"$MIDGE_EVENT_ADDR\" \"$0.hangs\"; then echo {OTHER_FOUNDER}; exit; fi 2>/dev/null"
+    );
+    Store::new(&format!("{reads_earlier}{REPLACING_COMMAND}"))
 }
 
 /// The id of a node that has made a claim.

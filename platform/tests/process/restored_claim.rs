@@ -84,12 +84,12 @@ fn backup_of_the_last_node_founds_no_second_cluster() {
     let backup = fs::read(&file).unwrap();
     council.restart(&[0]);
     council.leader_after(token);
-    let founder = store.claim()[..16].to_string();
+    let origin = store.claim()[..8].to_string();
     council.agents[0].crash();
     fs::write(&file, backup).unwrap();
     council.restart(&[0]);
     let id = eventually("the node runs", || Ok(council.agents[0].get("/v1/status")?["id"].clone()));
-    assert!(id.as_str().is_some_and(|id| id.len() == 16 && id != founder), "{id}");
+    assert!(id.as_str().is_some_and(|id| id.len() == 16 && id[..8] != origin), "{id}");
 }
 
 /// The claim says that a later cluster has ended. But the store fails until the voters have led in later terms than

@@ -14,7 +14,7 @@ use crate::marked_claim::own_claim;
 /// A *claim command* is the program of `--bootstrap-cmd`, which reads and writes the claim. This one writes a claim if
 /// there is none, or if `MIDGE_EVENT_REPLACES` names the present one. The lock keeps two nodes from writing at the same
 /// time. If it only reads, the word `replaces` in the output tells the agent that the command can replace a claim. At
-/// its end, the command creates a file that is named after the kind of the run.
+/// its end, the command creates a file that is named after the kind of the run and the node.
 pub(crate) const REPLACING_COMMAND: &str = r#"
 if [ -n "${MIDGE_EVENT_ID-}" ]; then
     exec 9>"$0.lock"
@@ -27,7 +27,7 @@ if [ -n "${MIDGE_EVENT_ID-}" ]; then
 elif [ -e "$0.claim" ]; then
     echo "$(cat "$0.claim") replaces"
 fi
-: >"$0.$MIDGE_EVENT_KIND"
+: >"$0.$MIDGE_EVENT_KIND.$MIDGE_EVENT_ADDR"
 "#;
 
 /// A claim command that was written for an earlier release: it never replaces a claim.
@@ -78,12 +78,21 @@ fi"#;
         });
     }
 
-    /// Waits until the founder, the only node so far, has read its claim as a leader. Until then, it gives way to any
-    /// later mark that a test puts into the store.
-    pub(crate) fn wait_for_first_reading(&self) {
-        eventually("the leader has read its own claim", || {
-            fs::metadata(self.directory.path("store.bootstrap_restore")).map_err(|e| e.to_string())
+    /// Waits until the claim has its mark, and these agents have read it beside their leader. After that, they read the
+    /// claim only if a test gives them a reason.
+    pub(crate) fn wait_until_read(&self, agents: &[Agent]) {
+        let marked = eventually("the claim has a mark", || {
+            let claim = self.claim();
+            if claim.get(8..10) == Some("ff") { Ok(claim[..16].to_string()) } else { Err(claim) }
         });
+        for agent in agents {
+            let has_read =
+                self.directory.path(&format!("store.bootstrap_restore.{}", agent.addr()));
+            eventually("the agent reads the claim", || {
+                fs::metadata(&has_read).map_err(|e| e.to_string())
+            });
+            agent.wait_for_log(&[&format!("bootstrap_claim={marked}")]);
+        }
     }
 
     pub(crate) fn put_claim(&self, claim: &str) {
@@ -101,13 +110,13 @@ fi"#;
         voters_at(hosts, &[&command, &join, "--state-dir=STATE", "--on-term=leave"])
     }
 
-    /// Starts three agents, and waits until all of them vote, and the claim has its mark if the command can write one.
+    /// Starts three agents, and waits until all of them vote, and have read the mark if the command can write one.
     pub(crate) fn found(&self) -> Council {
         let council = Council::start(self.options(&hosts(3)));
         council.wait_for_voters(3);
         council.wait_for_three_live_voters();
         if fs::read_to_string(self.program()).unwrap().contains("MIDGE_EVENT_REPLACES") {
-            self.wait_for_claim(&marked_claim(&self.claim(), council.leader_after(0).token));
+            self.wait_until_read(&council.agents);
         }
         council
     }
@@ -478,7 +487,7 @@ fn last_node_says_that_it_keeps_the_claim_if_the_command_hangs() {
     let hangs = r#"[ "$MIDGE_EVENT_KIND" != bootstrap_read ] || sleep 60"#;
     let store = Store::new(&format!("{hangs}{REPLACING_COMMAND}"));
     let mut council = Council::start(store.options(&hosts(1)));
-    council.leader_after(0);
+    store.wait_until_read(&council.agents);
     let claim = store.claim();
     leave(&mut council, &[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=kept", "--bootstrap-cmd", "in time"]);
@@ -490,8 +499,7 @@ pub(crate) fn voter_and_member(store: &Store) -> Council {
     let mut options = store.options(&hosts(2));
     let member = options.split_off(1);
     let mut council = Council::start(options);
-    council.leader_after(0);
-    store.wait_for_first_reading();
+    store.wait_until_read(&council.agents);
     council.join(member);
     council.agents[0].wait_for_state(council.agents[1].addr(), "alive");
     council.agents[1].wait_for_log(&["event=leader "]);

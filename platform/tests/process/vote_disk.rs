@@ -11,7 +11,9 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::electing::{Council, hosts, voter, voters_at};
-use crate::harness::{Directory, Options, eventually, midge, request, run, skip, stderr, stdout};
+use crate::harness::{
+    Directory, Options, eventually, midge, released, request, run, skip, stderr, stdout,
+};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -51,32 +53,61 @@ fn voter_with_a_stalled_disk_does_not_vote() {
     council.check_claims();
 }
 
-/// Once the file `slow` exists, the library `slow_disk.c` makes each sync of a file take 2 s longer.
+/// Once [`slow_down`](Self::slow_down) was called, the library `slow_disk.c` makes each sync of a file take 2 s longer.
+struct SlowDisk(Directory);
+
+impl SlowDisk {
+    fn new() -> Self {
+        let directory = Directory::new();
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/slow_disk.c");
+        let library = directory.path("slow_disk.so");
+        let built =
+            Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(library).arg(source).status();
+        assert!(built.expect("a C compiler, which Rust also needs for linking").success());
+        Self(directory)
+    }
+
+    /// Options of a voter with this disk. `MIDGE_BIN` may name a static binary, which ignores `LD_PRELOAD`. So the
+    /// voter runs the binary that cargo has built.
+    fn voter(&self, more: &[&str]) -> Options {
+        let path = |name| self.0.path(name).to_str().expect("UTF-8").to_string();
+        Options {
+            program: env!("CARGO_BIN_EXE_midge").into(),
+            environment: vec![("LD_PRELOAD", path("slow_disk.so")), ("SLOW_DISK", path("slow"))],
+            ..voter(more)
+        }
+    }
+
+    fn slow_down(&self) {
+        fs::write(self.0.path("slow"), "").unwrap();
+    }
+}
+
+#[test]
+fn slow_voter_of_the_first_release_only_delays_an_election() {
+    let disk = SlowDisk::new();
+    let mut council = Council::found(1, DURABLE);
+    let join = vec![council.agents[0].addr().to_string()];
+    let old = Options { join: join.clone(), program: released().into(), ..disk.voter(DURABLE) };
+    council.join(vec![old, Options { join, ..voter(DURABLE) }]);
+    council.wait_for_voters(3);
+    council.wait_for_three_live_voters();
+    let token = council.leader_after(0).token;
+    disk.slow_down();
+    council.agents[0].crash();
+    assert_eq!(council.leader_after(token).agent, 2);
+}
+
 #[test]
 fn slow_disks_only_delay_an_election() {
-    let directory = Directory::new();
-    let (library, slow) = (directory.path("slow_disk.so"), directory.path("slow"));
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/slow_disk.c");
-    let built =
-        Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source).status();
-    assert!(built.expect("a C compiler, which Rust also needs for linking").success());
-    let path = |path: &Path| path.to_str().expect("UTF-8").to_string();
-    let environment = vec![("LD_PRELOAD", path(&library)), ("SLOW_DISK", path(&slow))];
-    // `MIDGE_BIN` may name a static binary, which ignores LD_PRELOAD. So this test runs the binary that cargo has
-    // built.
-    let program = Path::new(env!("CARGO_BIN_EXE_midge"));
-    let with = |more: &[&str]| Options {
-        program: program.into(),
-        environment: environment.clone(),
-        ..voter(more)
-    };
-    let mut council = Council::start(vec![with(&["--state-dir=STATE", "--bootstrap"])]);
+    let disk = SlowDisk::new();
+    let mut council = Council::start(vec![disk.voter(&["--state-dir=STATE", "--bootstrap"])]);
     let seed = council.agents[0].addr().to_string();
-    let join = || Options { join: vec![seed.clone()], ..with(DURABLE) };
+    let join = || Options { join: vec![seed.clone()], ..disk.voter(DURABLE) };
     council.join(vec![join(), join()]);
     council.wait_for_voters(3);
     let leader = council.leader_after(0);
-    fs::write(&slow, "").unwrap();
+    disk.slow_down();
     council.agents[leader.agent].crash();
     let next = council.leader_after(leader.token);
     let why =

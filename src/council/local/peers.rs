@@ -40,6 +40,7 @@ pub(crate) struct Peer {
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
+    pub(crate) runs_first_release: bool,
     /// It has lately not answered this leader as a member, which a peer that only writes to its disk would do.
     pub(crate) is_silent: bool,
     /// It belongs to another council.
@@ -89,6 +90,7 @@ impl Peer {
             records_true_time: false,
             is_leaving: false,
             gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
+            runs_first_release: false,
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,
@@ -154,6 +156,10 @@ impl Peers {
 
     pub(crate) fn note_gossip(&mut self, gossip: impl Fn(&Voter) -> Gossip) {
         self.peers.iter_mut().for_each(|peer| peer.gossip = gossip(&peer.voter));
+    }
+
+    pub(crate) fn note_first_release(&mut self, runs_it: impl Fn(&Voter) -> bool) {
+        self.peers.iter_mut().for_each(|peer| peer.runs_first_release = runs_it(&peer.voter));
     }
 
     pub(crate) fn relocate(&mut self, voter: &Voter) {

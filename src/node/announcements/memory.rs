@@ -175,15 +175,16 @@ impl Announcements {
     }
 
     /// Stores the council that a live member remembers, so that nobody founds another one when that member is
-    /// gone. Returns whether it has done so. It does not store a first version, which its founder may give up.
+    /// gone. Returns whether it has done so. It does not store a first version that its founder may give up.
     pub(in crate::node) fn adopt_memory<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
     ) -> bool {
         let Announcement { cluster, id, promise_ms, .. } = self.memory.announcement;
+        protocols.update_least_term(now);
         if self.remembering_member(protocols).is_none()
-            || id.seq == 1
+            || protocols.council.may_be_given_up(id)
             || !protocols.council.follows(Rule::AdoptRememberedCouncil)
         {
             return false;

@@ -254,6 +254,23 @@ fn new_node_passes_on_the_council_that_a_member_has_remembered() {
     assert_eq!(cluster.leader(), None);
 }
 
+/// The first release begins with term 1, and proposes no second version by itself. Half of its cluster ids look like
+/// those of a council with a founding claim, and a recovery gives them a generation from the clock.
+#[test]
+fn new_node_stores_a_remembered_council_that_the_first_release_has_founded() {
+    let recovered = Version { term: Term::at_unix_secs(IN_2027.as_micros() / 1_000_000), seq: 2 };
+    for (id, recovery) in [(Version { term: Term::ZERO.next(), seq: 1 }, 0), (recovered, 5)] {
+        let cluster_id = crate::council::OF_CLAIMANT | 7 << 32 | recovery;
+        let mut record = Record { cluster: cluster_id, term: id.term, ..old_record() };
+        record.state.id = id;
+        let mut cluster = Cluster { nodes_started: 50, now: IN_2027, ..Cluster::new() };
+        cluster.start(12, None);
+        cluster.start(3, Some(&record));
+        cluster.run(5_000);
+        assert_eq!(cluster.hosts[0].disk.as_ref().map(|it| it.cluster), Some(cluster_id), "{id:?}");
+    }
+}
+
 #[test]
 fn founder_that_stores_no_remembered_council_founds_a_second_one() {
     assert_needed(Rule::AdoptRememberedCouncil, founder_stores_the_council_that_a_member_remembers);

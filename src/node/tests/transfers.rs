@@ -97,14 +97,40 @@ fn leader_with_a_failed_disk_stays_if_the_others_could_not_elect() {
 
 #[test]
 fn leader_that_leaves_goes_on_leading_while_the_disks_of_the_others_stall() {
+    for stall_ms in [20_000, 150_000] {
+        let mut cluster = with_voters(3);
+        cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_and_exit(stall_ms);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (3, Some(0)));
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+        cluster.run_and_exit(10_000);
+        assert!(cluster.hosts.len() == 2 && cluster.leader().is_some(), "{stall_ms}");
+    }
+}
+
+#[test]
+fn leader_that_leaves_waits_for_stalled_disks_for_3_minutes_at_most() {
     let mut cluster = with_voters(3);
     cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
     cluster.hosts[0].node.leave(cluster.now);
-    cluster.run(20_000);
-    assert_eq!(cluster.hosts[0].node.council().role(), Role::Leader);
-    cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
-    cluster.run_and_exit(10_000);
-    assert!(cluster.hosts.len() == 2 && cluster.leader().is_some());
+    cluster.run_and_exit(185_000);
+    assert_eq!(cluster.hosts.len(), 2);
+}
+
+/// With slow disks, such voters would elect nobody.
+#[test]
+fn leader_with_a_failed_disk_does_not_give_way_to_voters_of_the_first_release() {
+    let mut cluster = Cluster { first_release: [2, 3].into(), ..Cluster::founded(0) };
+    (2..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(40_000);
+    cluster.hosts[0].disk_hangs = true;
+    let change = LeaderRequest::Change(Constants { promise_ms: 10_000, ..Constants::DEFAULT });
+    assert!(
+        matches!(cluster.ask(0, change), Reply::Answered(it, _) if it.outcome == Outcome::Done)
+    );
+    cluster.run(120_000);
+    assert_eq!(cluster.leader(), Some(0));
 }
 
 /// The voter that stays and the spare members have become too distant for a transfer, and for a second vote.
