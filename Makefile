@@ -71,7 +71,9 @@ test: test-workspace test-sim ## run every test: units, real processes, simulato
 test-workspace:
 	@.ci/setup base tests
 	@# Tests with real processes mostly wait, so more of them run than there are cores.
-	RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$(($$(nproc) * 6))} cargo test --workspace
+	@# Without `--tests`, cargo would also compile the examples, which no test runs.
+	RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$(($$(nproc) * 6))} cargo test --workspace --tests
+	cargo test --workspace --doc
 
 test-sim:
 	@.ci/setup base

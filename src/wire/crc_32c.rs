@@ -47,9 +47,8 @@ impl Crc32c {
     pub(super) fn update(&mut self, bytes: &[u8]) {
         // One XOR for four bytes takes fewer instructions than one for each byte.
         let (words, rest) = bytes.as_chunks::<4>();
-        let add_word = |crc, word: &[u8; 4]| {
-            (0..4).fold(crc ^ u32::from_le_bytes(*word), |crc, _| divide(crc))
-        };
+        let add_word =
+            |crc, word: &[u8; 4]| divide(divide(divide(divide(crc ^ u32::from_le_bytes(*word)))));
         let crc = words.iter().fold(self.0, add_word);
         self.0 = rest.iter().fold(crc, |crc, byte| divide(crc ^ u32::from(*byte)));
     }
