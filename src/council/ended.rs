@@ -55,9 +55,14 @@ impl EndedCouncil {
 
     /// Whether the council with this cluster id and term has ended before this one. This is so for a council in an
     /// earlier term whose founder held the founding claim: the next founder gets the claim only after that council, or
-    /// its successor by a forced recovery, has ended.
+    /// its successor by a forced recovery, has ended. The cluster id of a council of the first release does not show
+    /// whether it had the claim, so that one counts, too.
     pub(crate) fn is_after(&self, cluster: u64, term: Term) -> bool {
-        !self.is_inferred() && cluster & OF_CLAIMANT != 0 && term < self.term
+        let is_of_first_release =
+            term.has_generation_from_0() && !self.term.has_generation_from_0();
+        !self.is_inferred()
+            && (cluster & OF_CLAIMANT != 0 || is_of_first_release)
+            && term < self.term
     }
 
     /// Whether a council that already had this term seems to be founded after this one had ended: a founder begins

@@ -9,6 +9,9 @@ use crate::time::{Duration, Instant};
 /// After this many terms without a leader, this node assumes that a voter of the first release has a slow disk.
 const TERMS_IN_VAIN: u8 = 2;
 
+/// With each further term, this node waits twice as long for the vote of that voter, but only this many times.
+const DOUBLINGS: u8 = 2;
+
 /// That voter gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
 const HEAD_START: Duration = Duration::from_millis(1_500);
 
@@ -24,7 +27,8 @@ impl LeaderlessTerms {
 
     /// Until when the term must not rise; `None` if it may.
     fn held_until(self) -> Option<Instant> {
-        (self.count >= TERMS_IN_VAIN).then(|| self.last_at + CANDIDATE_TIME)
+        let doublings = self.count.checked_sub(TERMS_IN_VAIN)?.min(DOUBLINGS);
+        Some(self.last_at + CANDIDATE_TIME.times(1 << doublings))
     }
 }
 

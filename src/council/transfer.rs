@@ -142,8 +142,9 @@ impl Council {
     }
 
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
-    /// newest version of the replicated state. This node prefers a voter that is alive, then one that is not about to
-    /// stop or to leave, then one to which no transfer has failed, and then one that can grant locks.
+    /// newest version of the replicated state. This node prefers a voter that is alive, then one whose check has not
+    /// failed lately, then one that is not about to stop or to leave, then one to which no transfer has failed, and
+    /// then one that can grant locks.
     fn choose_successor(&self, now: &Now, to: u64) -> Option<u64> {
         let is_ready = |id: u64| {
             id != self.settings.me.id
@@ -156,7 +157,8 @@ impl Council {
         ready.min_by_key(|id| {
             self.peers.get(*id).map(|peer| {
                 let Gossip { seems_dead, is_stopping, lacks_locks } = peer.gossip;
-                (seems_dead, is_stopping, peer.is_leaving, peer.transfers, lacks_locks)
+                let is_going = (is_stopping, peer.is_leaving);
+                (seems_dead, peer.failed_check_at, is_going, peer.transfers, lacks_locks)
             })
         })
     }

@@ -29,8 +29,10 @@ impl Council {
             }
             self.renew_version(now)?;
             let (version, at) = (self.record.state.id, now.mono);
+            let last = self.leadership.disk_check;
+            let follows_late_one = last.follows_late_one && at.since(last.wanted_at) < LIFETIME;
             self.leadership.disk_check =
-                DiskCheck { version, successor, begun_at: at, wanted_at: at };
+                DiskCheck { version, successor, begun_at: at, wanted_at: at, follows_late_one };
             self.peers.start_links(successor);
             return Ok(None);
         };
@@ -54,11 +56,22 @@ impl Council {
                 && (!needs_links || self.peers.get(id).is_some_and(|peer| peer.is_linked))
         };
         let has_passed = self.has_quorum(&can_vote);
-        if !has_passed && needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME {
-            // A disk may fail before the link works again, so the next call begins a new check.
-            self.leadership.disk_check.version = Version::ZERO;
+        let is_late = needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME;
+        if !is_late || has_passed && check.follows_late_one {
+            return Ok(has_passed.then_some(successor));
         }
-        Ok(has_passed.then_some(successor))
+        // A disk may have failed since its write, so the next call begins a new check.
+        self.leadership.disk_check.version = Version::ZERO;
+        self.leadership.disk_check.follows_late_one = has_passed;
+        if !has_passed {
+            self.peers.note_failed_check(now.mono, successor);
+        }
+        Ok(None)
+    }
+
+    /// When the voter `id` has last failed to reach a quorum in a check; [`Instant::ZERO`] = never.
+    pub(crate) fn failed_check_at(&self, id: u64) -> Instant {
+        self.peers.get(id).map_or(Instant::ZERO, |peer| peer.failed_check_at)
     }
 
     /// Whether this leader has stored a version that is not committed, although a quorum answers.

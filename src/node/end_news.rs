@@ -9,14 +9,20 @@ use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term};
 use crate::limits::COUNCIL_PEERS;
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
+
+/// An inferred end may turn out to be wrong. So a node tells of it only for this long after it has read the claim,
+/// unless it has heard of the leader of another council.
+const CERTAIN_TIME: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
 pub(super) struct EndNews {
     /// The former cluster id of this node, and the term that the claim has.
     ended: EndedCouncil,
     until: Instant,
+    /// Until when this node is certain of that end, if it is inferred.
+    certain_until: Instant,
     /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
     last_term: Term,
     /// The nodes that have to be told of `last_term`: the leader of another council, and the member that has announced
@@ -32,6 +38,7 @@ impl EndNews {
     pub(super) const NONE: Self = Self {
         ended: EndedCouncil::NONE,
         until: Instant::ZERO,
+        certain_until: Instant::ZERO,
         last_term: Term::ZERO,
         behind: Vec::new(),
         leases_until: Instant::ZERO,
@@ -83,9 +90,15 @@ impl EndNews {
         claimed: Term,
         nodes: impl Iterator<Item = Address>,
     ) {
-        self.ended = EndedCouncil { term: claimed, ..own };
-        (self.last_term, self.until) = (own.term, now + TELLING_TIME);
+        self.confirm(now, EndedCouncil { term: claimed, ..own });
+        self.last_term = own.term;
         nodes.for_each(|node| self.tell(node));
+    }
+
+    /// The claim has just shown this end.
+    pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil) {
+        (self.ended, self.until, self.certain_until) =
+            (ended, now + TELLING_TIME, now + CERTAIN_TIME);
     }
 
     /// The claim names the council that this node has forgotten.
@@ -106,6 +119,9 @@ impl EndNews {
         if told.addresses.contains(&from) {
             self.note_voter(now, from, told.cluster);
         }
+        if told.leader().is_some() && told.cluster != self.ended.cluster {
+            self.certain_until = self.until;
+        }
         let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
         if let Some(leader) = told.leader().filter(|_| is_behind && self.ended.cluster != 0) {
             self.behind = [leader].into_iter().chain((from != leader).then_some(from)).collect();
@@ -114,7 +130,8 @@ impl EndNews {
 
     /// Notes that a node has spoken for the council with this cluster id.
     pub(super) fn note_voter(&mut self, now: Instant, voter: Address, cluster: u64) {
-        if cluster == self.ended.cluster && now < self.until {
+        let is_certain = !self.ended.is_inferred() || now < self.certain_until;
+        if cluster == self.ended.cluster && now < self.until && is_certain {
             self.tell(voter);
         }
     }

@@ -11,7 +11,7 @@ use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
-    has_origin_of_claim,
+    has_origin_of_claim, is_of_other_claimant,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -300,6 +300,14 @@ impl<const N: usize> Node<N> {
         self.announcements.note_unclaimed_end();
     }
 
+    /// Call this when the founding claim names any other founder, or has such a mark. If this node has inferred the end
+    /// of its council, it tells members of that council so for a few seconds more.
+    pub fn confirm_inferred_end(&mut self, now: Instant) {
+        if let Some(ended) = self.protocols.council.ended().filter(EndedCouncil::is_inferred) {
+            self.end_news.confirm(now, ended);
+        }
+    }
+
     /// Another node has ended the council. Lost voters of it may have a leader all the same, so this node tells them,
     /// and leaves the clients of that leader time before it founds the next council.
     fn learn_of_end(&mut self, now: Instant, ended: EndedCouncil, founder: u64) {
@@ -397,6 +405,13 @@ impl<const N: usize> Node<N> {
         if council.has_vote() && !configuration.is_joint() && intact <= half && forgetting > half {
             self.learn_of_end(now, council.as_inferred_end(), NOBODY);
         }
+    }
+
+    /// Whether the council that a [member remembers](Self::remembering_member) was founded with another claim than the
+    /// `ended` one. Then it is no successor of that council.
+    #[must_use]
+    pub fn remembers_other_claimant(&self, ended: &EndedCouncil) -> bool {
+        is_of_other_claimant(self.announcements.remembered_cluster(), ended.cluster)
     }
 
     /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.

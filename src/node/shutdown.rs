@@ -7,7 +7,7 @@ use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
-use super::voters::possible_voter;
+use super::voters::{must_not_vote, possible_voter};
 use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -124,14 +124,15 @@ impl Shutdown {
         };
         let council = &protocols.council;
         progress.observe(council, now);
+        if council.awaits_disks(now) || is_leaving && has_busy_disk(protocols) {
+            // The council is not stuck if the disk works again.
+            progress.stepped_at = now;
+        }
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
-        // Until their disks answer, the other voters could elect nobody.
-        let stuck_at =
-            if council.awaits_disks(now) { Instant::FAR_FUTURE } else { progress.ends_at() };
-        let while_needed = (until + extra).max(stuck_at.min(begun_at + longest));
+        let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
         if let Self::Checking(_, check) = self {
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
             if now < while_needed && check.run(protocols, id_conflicts, now) {
@@ -181,6 +182,19 @@ impl Shutdown {
         protocols.swim.leave(now);
         false
     }
+}
+
+/// Whether a disk is writing that the replacement of this voter may need. An only voter may need that of any member.
+fn has_busy_disk<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    let is_unready = |address| {
+        swim.condition(address).is_unready() && swim.member(address).is_some_and(|it| it.is_live())
+    };
+    let may_take_over =
+        |(_, it): (usize, Member<'_>)| !it.own && is_unready(it.address) && !must_not_vote(&it);
+    council.poll_persist().is_some()
+        || council.record().state.configuration.voters().any(|it| is_unready(it.address))
+        || council.is_only_voter() && swim.members(0).any(may_take_over)
 }
 
 /// Takes the next step that lets another node take over from this one.

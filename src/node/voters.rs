@@ -122,7 +122,7 @@ fn is_present<const N: usize>(protocols: &Protocols<N>, now: Instant, voter: &Vo
         && swim.member(voter.address).is_some_and(|member| member.state != State::Left)
 }
 
-fn must_not_vote(member: &Member<'_>) -> bool {
+pub(super) fn must_not_vote(member: &Member<'_>) -> bool {
     tag(member.tags, "voter") == Some("never")
 }
 
@@ -440,23 +440,43 @@ impl<const N: usize> Review<'_, N> {
             return None;
         }
         let has_failed_disk = self.watch.is_useless(self.now, self.me());
+        let Protocols { council, swim, .. } = self.protocols;
+        // While a voter leaves, there is no time to check the same voters again and again.
         let is_untried = |voter: &&Voter| {
-            voter.id != self.me() && !self.protocols.council.has_failed_as_successor(voter.id)
+            !council.has_failed_as_successor(voter.id)
+                && (!self.is_urgent || council.failed_check_at(voter.id) == Instant::ZERO)
         };
-        if self.is_urgent && has_failed_disk && self.voters().iter().any(|it| is_untried(&it)) {
+        // Voters of the first release elect nobody if their disks are slow.
+        let elects = |voter: &&Voter| !swim.runs_first_release(voter.address);
+        let half = self.voters().len() / 2;
+        let others = self.voters().iter().filter(|voter| voter.id != self.me());
+        let can_elect = others.clone().filter(elects).count() > half;
+        if self.is_urgent
+            && has_failed_disk
+            && can_elect
+            && others.clone().any(|it| is_untried(&it))
+        {
             // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
             // replacement.
             return Some(NOBODY);
         }
-        let voters = self.voters();
-        let mut others = voters.iter().filter(|voter| voter.id != self.me() && self.is_well(voter));
+        let well = others.filter(|voter| self.is_well(voter));
         let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
-        // Voters of the first release elect nobody if their disks are slow.
-        let electing =
-            others.clone().filter(|it| !self.protocols.swim.runs_first_release(it.address));
-        let must_transfer = gives_way || has_failed_disk && electing.count() > voters.len() / 2;
+        let must_transfer =
+            gives_way || has_failed_disk && well.clone().filter(elects).count() > half;
         // If no transfer has worked, the leader changes the voters itself.
-        others.find(is_untried).filter(|_| must_transfer).map(|voter| voter.id)
+        let untried = well.filter(is_untried).map(|voter| voter.id);
+        untried.min_by_key(|id| council.failed_check_at(*id)).filter(|_| must_transfer)
+    }
+
+    /// Whether a voter leaves, the disk of this leader has failed, and no other voter reaches a quorum. Then no node
+    /// could be elected, so the leader makes another one the only voter.
+    fn has_no_electable_voter(&self) -> bool {
+        let mut others = self.voters().iter().filter(|voter| voter.id != self.me());
+        self.is_urgent
+            && !self.is_only_voter()
+            && self.watch.is_useless(self.now, self.me())
+            && others.all(|it| self.protocols.council.failed_check_at(it.id) != Instant::ZERO)
     }
 
     /// The voters that should replace the present ones, if there are better ones.
@@ -472,7 +492,8 @@ impl<const N: usize> Review<'_, N> {
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
-        if self.stopping_voter == Some(me) && self.is_only_voter() {
+        if self.stopping_voter == Some(me) && self.is_only_voter() || self.has_no_electable_voter()
+        {
             // One learner is enough, and may be at any distance. The successor has time to add more voters.
             return successors(1);
         }

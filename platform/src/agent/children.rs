@@ -4,7 +4,7 @@
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
 //!   leader, more often at first if there is no council, once when this node has learned of a council with a leader,
-//!   and when `founding_claim.rs` needs the claim for another reason, such as before this node leads or leaves.
+//!   and when `founding_claim` needs the claim for another reason, such as before this node leads or leaves.
 //! - `--on-leader` and `--on-event`, the hooks, run for events.
 //! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
 //!

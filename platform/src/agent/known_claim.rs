@@ -178,6 +178,15 @@ impl KnownClaim {
         })
     }
 
+    /// Whether the entry has the id of a founder, and nothing shows whether that one has founded this node's council.
+    pub(super) fn names_unknown_founder<const N: usize>(&self, node: &Node<N>) -> bool {
+        let founder = self.entry.founder;
+        founder != 0
+            && !node.is_marked(founder)
+            && !node.council().has_claimant(founder)
+            && founder == self.first_founder(node.council())
+    }
+
     /// Whether the entry is that of this council, and shows no end of it.
     pub(super) fn confirms(&self, council: &Council) -> bool {
         council.has_claimant(self.entry.founder) && !self.entry.replaces(council.mark())
@@ -276,6 +285,11 @@ impl KnownClaim {
         entry: Entry,
         occasion: Option<Occasion>,
     ) {
+        // No backup explains that: the founder has a council now.
+        let has_got_mark = self.names_unknown_founder(node)
+            && node.is_marked(entry.founder)
+            && entry.mark().is_some_and(|it| it.written_into(self.entry.founder) == entry.founder);
+        let occasion = occasion.map(|it| if has_got_mark { Occasion::Doubt } else { it });
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -285,6 +299,8 @@ impl KnownClaim {
         node.note_mark(founder);
         if occasion.is_some() && self.names_forgotten(node.council().ended()) {
             node.withdraw_inferred_end(self.former_voters.addresses());
+        } else if occasion.is_some() && founder != 0 {
+            node.confirm_inferred_end(now);
         }
         if occasion.is_some() {
             self.note_first_reading(now, node);

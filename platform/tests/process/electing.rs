@@ -170,12 +170,15 @@ impl Council {
         });
     }
 
-    /// From its next start on, the agent runs without `--state-dir` and without the founding options.
+    /// From its next start on, the agent runs without the founding options.
+    pub(crate) fn remove_founding_options(&mut self, agent: usize) {
+        self.options[agent].more.retain(|option| !option.starts_with("--bootstrap"));
+    }
+
+    /// The same, and also without `--state-dir`.
     pub(crate) fn remove_state_options(&mut self, agent: usize) {
-        let is_removed = |option: &String| {
-            option.starts_with("--state-dir") || option.starts_with("--bootstrap")
-        };
-        self.options[agent].more.retain(|option| !is_removed(option));
+        self.remove_founding_options(agent);
+        self.options[agent].more.retain(|option| !option.starts_with("--state-dir"));
     }
 
     /// Suspends the only voter for longer than its lease, and changes its seeds meanwhile. A new seed might belong to a

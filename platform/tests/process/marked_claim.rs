@@ -205,3 +205,17 @@ fn founder_that_hears_of_the_end_founds_the_next_cluster() {
     store.remove_claim();
     council.leader_after(token);
 }
+
+/// The member cannot read the claim, and remembers a lost cluster whose generation is ahead of the clock.
+#[test]
+fn member_of_a_lost_cluster_only_delays_the_founding_after_an_end() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = voter_and_member(&store);
+    let token = council.leader_after(0).token;
+    council.agents.iter_mut().for_each(Agent::crash);
+    store.put_claim(&format!("ended-8123456700000000-{:016x}", token - (1 << 40)));
+    council.remove_founding_options(1);
+    council.restart(&[1]);
+    council.join(new_node(&store, council.agents[1].addr()));
+    assert_eq!(council.leader_after(token).agent, 2);
+}

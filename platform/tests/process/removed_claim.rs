@@ -142,6 +142,22 @@ fn nodes_that_are_upgraded_as_they_return_do_not_lead_beside_a_lone_founder() {
     council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
 }
 
+/// The voter has never read its claim, and finds that of a node which has not founded its cluster yet.
+#[test]
+fn leader_gives_way_when_the_claim_of_an_unknown_founder_gets_a_mark() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut options = store.options(&hosts(1));
+    options[0].program = released().into();
+    let mut council = Council::start(options);
+    council.agents[0].wait_for_log(&["event=leader "]);
+    store.put_claim(OTHER_FOUNDER);
+    council.upgrade();
+    let token = council.leader_after(0).token;
+    council.agents[0].wait_for_log(&[&format!("bootstrap_claim={OTHER_FOUNDER}")]);
+    store.put_claim(&marked_claim(OTHER_FOUNDER, token));
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+}
+
 /// The store refuses the first two attempts.
 #[test]
 fn founder_marks_its_claim_although_the_store_fails_for_a_while() {

@@ -494,6 +494,20 @@ fn last_node_says_that_it_keeps_the_claim_if_the_command_hangs() {
     assert_eq!(store.claim(), claim);
 }
 
+/// The store applies the write of the mark only when the last node has read the claim.
+#[test]
+fn last_node_gives_the_claim_back_although_its_mark_arrives_late() {
+    let delays = r#"case $MIDGE_EVENT_KIND in
+        bootstrap_restore) echo "$MIDGE_EVENT_ID" >"$0.hangs"; exit 1 ;;
+        bootstrap_end) [ ! -e "$0.hangs" ] || mv "$0.hangs" "$0.claim" ;;
+    esac"#;
+    let store = Store::new(&format!("{delays}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&["event=command_failed", "bootstrap_restore"]);
+    leave(&mut council, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+}
+
 /// Starts two nodes, of which only the first one votes.
 pub(crate) fn voter_and_member(store: &Store) -> Council {
     let mut options = store.options(&hosts(2));

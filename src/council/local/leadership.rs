@@ -24,6 +24,8 @@ pub(crate) struct DiskCheck {
     pub(crate) begun_at: Instant,
     /// When the transfer was last wanted.
     pub(crate) wanted_at: Instant,
+    /// The check before this one has passed, but so late that a disk may have failed meanwhile.
+    pub(crate) follows_late_one: bool,
 }
 
 impl DiskCheck {
@@ -32,6 +34,7 @@ impl DiskCheck {
         successor: 0,
         begun_at: Instant::ZERO,
         wanted_at: Instant::ZERO,
+        follows_late_one: false,
     };
 }
 

@@ -29,6 +29,8 @@ pub(crate) struct Peer {
     pub(crate) transfers: u8,
     /// The successor of this leader reaches it.
     pub(crate) is_linked: bool,
+    /// When it has last failed to reach a quorum as that successor; [`Instant::ZERO`] = never.
+    pub(crate) failed_check_at: Instant,
     /// The number of the newest heartbeat of this term that it has acknowledged; 0 = none.
     pub(crate) number: u64,
     /// The version of its replicated state, as it last told this node.
@@ -84,6 +86,7 @@ impl Peer {
             turns: 0,
             transfers: 0,
             is_linked: false,
+            failed_check_at: Instant::ZERO,
             number: 0,
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
@@ -206,6 +209,12 @@ impl Peers {
     /// The voter `id` is the successor from now on.
     pub(crate) fn start_links(&mut self, id: u64) {
         self.peers.iter_mut().for_each(|peer| peer.is_linked = peer.voter.id == id);
+    }
+
+    pub(crate) fn note_failed_check(&mut self, now: Instant, id: u64) {
+        if let Some(peer) = self.get_mut(id) {
+            peer.failed_check_at = now;
+        }
     }
 
     pub(crate) fn note_transfer(&mut self, id: u64) {

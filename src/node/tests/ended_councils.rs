@@ -294,3 +294,24 @@ impl Cluster {
         elected(self).unwrap()
     }
 }
+
+/// Host 3 was off while its council and the next one ended. It cannot read the claim.
+#[test]
+fn memory_of_a_council_of_the_first_release_does_not_delay_a_founding_after_an_end() {
+    let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
+    record.cluster &= !crate::council::OF_CLAIMANT;
+    let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
+    cluster.start(3, Some(&record));
+    let founder = cluster.start_with_claim(4);
+    cluster.run(5_000);
+    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+    let node = &mut cluster.hosts[founder].node;
+    assert_eq!(node.remembering_member(), Some(address(3)));
+    assert!(node.note_ended_council(
+        cluster.now,
+        EndedCouncil { cluster: 1 << 63 | 7 << 32, term },
+        0
+    ));
+    cluster.run(30_000);
+    assert_eq!(cluster.hosts[founder].node.remembering_member(), None);
+}

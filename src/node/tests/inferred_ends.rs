@@ -257,3 +257,25 @@ fn node_that_has_forgotten_its_council_learns_when_the_leadership_there_is_over(
     cluster.run(30_000);
     assert_eq!(cluster.known_leaders(), [None; 2]);
 }
+
+/// Host 1 forgets the council while it is cut off. The other voters cannot read the claim.
+#[test]
+fn node_tells_of_an_inferred_end_only_soon_after_it_has_read_the_claim() {
+    for reads_again in [false, true] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let node = &mut cluster.hosts[0].node;
+        assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), 7));
+        cluster.hosts[0].cut = true;
+        cluster.run(15_000);
+        if reads_again {
+            cluster.hosts[0].node.confirm_inferred_end(cluster.now);
+        }
+        cluster.hosts[0].cut = false;
+        let leader = cluster.leader().unwrap();
+        let (from, told) =
+            (cluster.hosts[leader].address, cluster.hosts[leader].node.announcement().clone());
+        cluster.hosts[0].node.end_news.note_announcement(cluster.now, from, &told);
+        cluster.run(20_000);
+        assert_eq!(cluster.leader().is_none(), reads_again);
+    }
+}

@@ -74,9 +74,10 @@ fn leader_with_a_failed_disk_gives_way_only_if_the_others_reach_each_other() {
     assert!(cluster.leader().is_some_and(|at| at != 0));
 }
 
-/// One follower leaves, or its disk fails before the link between the followers works again.
+/// One follower leaves, or its disk fails before the link between the followers works again. In the first case, the
+/// other follower becomes the only voter.
 #[test]
-fn leader_with_a_failed_disk_stays_if_the_others_could_not_elect() {
+fn leader_with_a_failed_disk_does_not_leave_an_election_to_voters_that_cannot_hold_it() {
     for leaves in [true, false] {
         let mut cluster = with_voters(3);
         cluster.walls = [[2, 3]].into();
@@ -90,8 +91,12 @@ fn leader_with_a_failed_disk_stays_if_the_others_could_not_elect() {
             cluster.run(10_000);
             cluster.walls.clear();
         }
-        cluster.run_and_exit(200_000);
-        assert_eq!(cluster.leader(), Some(0), "{leaves}");
+        cluster.run_and_exit(20_000);
+        for _ in 0..180 {
+            cluster.run_and_exit(1_000);
+            let leader = cluster.leader().map(|at| cluster.hosts[at].address);
+            assert_eq!(leader, Some(address(if leaves { 3 } else { 1 })));
+        }
     }
 }
 
@@ -118,19 +123,84 @@ fn leader_that_leaves_waits_for_stalled_disks_for_3_minutes_at_most() {
     assert_eq!(cluster.hosts.len(), 2);
 }
 
+/// The disks of these hosts stall while both followers leave, or the only voter does.
+#[test]
+fn voters_that_leave_wait_for_stalled_disks() {
+    for (others, leaving, stalled) in
+        [(2, 1..3, 0..3), (2, 1..3, 1..3), (2, 0..2, 0..3), (1, 0..1, 1..2)]
+    {
+        let mut cluster = Cluster::founded(others);
+        cluster.run(40_000);
+        cluster.hosts[stalled.clone()].iter_mut().for_each(|host| host.disk_hangs = true);
+        cluster.hosts[leaving].iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run_and_exit(60_000);
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+        cluster.run_and_exit(30_000);
+        assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)), "{others} {stalled:?}");
+    }
+}
+
+impl Cluster {
+    /// The disk of the leader, host 1, fails, and the other voters commit a change without it.
+    fn fail_disk_of_leader(&mut self) {
+        self.hosts[0].disk_hangs = true;
+        let change = LeaderRequest::Change(Constants {
+            promise_ms: 10_000,
+            ..self.hosts[0].node.council().record().state.constants
+        });
+        assert!(
+            matches!(self.ask(0, change), Reply::Answered(it, _) if it.outcome == Outcome::Done)
+        );
+    }
+}
+
+/// The only follower that stays does not reach those that leave.
+#[test]
+fn leader_with_a_failed_disk_checks_other_successors_while_voters_leave() {
+    for (voters, known_ms) in [(5, 8_000), (5, 0), (3, 8_000)] {
+        let mut cluster = with_voters(voters);
+        (6..=7).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(40_000);
+        cluster.walls = (3..=voters).map(|host| [2, host]).collect();
+        cluster.fail_disk_of_leader();
+        cluster.run(known_ms);
+        cluster.hosts[2..voters.into()].iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run_and_exit(60_000);
+        assert!(cluster.hosts.len() == 4 && cluster.leader().is_some(), "{voters} {known_ms}");
+    }
+}
+
+/// The disk of host 2 fails while the check waits for that of host 3.
+#[test]
+fn leader_with_a_failed_disk_repeats_a_check_that_has_passed_late() {
+    let mut cluster = with_voters(3);
+    cluster.fail_disk_of_leader();
+    cluster.hosts[2].disk_hangs = true;
+    let version = cluster.hosts[0].node.council().record().state.id;
+    cluster.run_until("a check", |it| it.hosts[1].disk.as_ref().unwrap().state.id > version);
+    cluster.hosts[1].disk_hangs = true;
+    cluster.run(10_000);
+    cluster.hosts[2].disk_hangs = false;
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
 /// With slow disks, such voters would elect nobody.
 #[test]
 fn leader_with_a_failed_disk_does_not_give_way_to_voters_of_the_first_release() {
-    let mut cluster = Cluster { first_release: [2, 3].into(), ..Cluster::founded(0) };
-    (2..=3).for_each(|host| _ = cluster.start(host, None));
-    cluster.run(40_000);
-    cluster.hosts[0].disk_hangs = true;
-    let change = LeaderRequest::Change(Constants { promise_ms: 10_000, ..Constants::DEFAULT });
-    assert!(
-        matches!(cluster.ask(0, change), Reply::Answered(it, _) if it.outcome == Outcome::Done)
-    );
-    cluster.run(120_000);
-    assert_eq!(cluster.leader(), Some(0));
+    for leaves in [false, true] {
+        let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded(0) };
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(40_000);
+        cluster.fail_disk_of_leader();
+        if leaves {
+            cluster.hosts[2].node.leave(cluster.now);
+        }
+        for _ in 0..60 {
+            cluster.run_and_exit(1_000);
+            assert_eq!(cluster.leader(), Some(0), "{leaves}");
+        }
+    }
 }
 
 /// The voter that stays and the spare members have become too distant for a transfer, and for a second vote.

@@ -1,15 +1,18 @@
 //! The founding claim: an entry in a store that all nodes share. It names the one node that may found the cluster. The
 //! agent reads and writes the entry through the program of `--bootstrap-cmd`. [`claim_entry`](super::claim_entry) has
 //! its format, and [`known_claim`](super::known_claim) what an entry means for the council of this node.
-//!
-//! The last node of a cluster *gives the claim back*: it replaces its entry by `ended-CLUSTER-TOKEN`, so that other
-//! nodes can found the next cluster. The section "Ending" of `docs/council.md` has the steps.
+
+mod giving_back;
+mod run;
 
 use log::Level;
-use midge::council::{Constants, EndedCouncil, Role};
+use midge::council::{Constants, Role};
 use midge::{Duration, Instant, Node};
 
-use super::claim_entry::{Answer, Entry, NO_ENTRY};
+use self::giving_back::{Step, may_give_back};
+use self::run::{END, FOUND, RESTORE};
+pub(super) use self::run::{Run, RunResult};
+use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
@@ -32,71 +35,12 @@ const FOUNDING_TIME: Duration = Duration::from_secs(1);
 /// If the program has failed this many times in a row, a node leaves without giving the claim back.
 const ATTEMPTS: u8 = 5;
 
-/// Why the program runs: values of `MIDGE_EVENT_KIND`, which `docs/operations.md` explains.
-const FOUND: &str = "bootstrap";
-const READ: &str = "bootstrap_read";
-const CHECK: &str = "bootstrap_check";
-const RESTORE: &str = "bootstrap_restore";
-const END: &str = "bootstrap_end";
-
-/// What the program has to do when it runs next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Run {
-    /// The value of `MIDGE_EVENT_KIND`.
-    pub(super) kind: &'static str,
-    /// The entry that the program writes; `None` = it only reads the present one.
-    pub(super) new_entry: Option<Entry>,
-    /// The program writes only if the store has no entry, or exactly this one.
-    pub(super) replaces: Entry,
-}
-
-impl Run {
-    /// Reads the entry, and whether the program can replace it.
-    const READ: Self = Self { kind: READ, new_entry: None, replaces: NO_ENTRY };
-    /// Only reads the entry.
-    const CHECK: Self = Self { kind: CHECK, ..Self::READ };
-
-    /// Whether a run of this kind writes nothing.
-    pub(super) fn only_reads(kind: &str) -> bool {
-        matches!(kind, READ | CHECK)
-    }
-
-    /// Whether a run of this kind may write the id of this node.
-    pub(super) fn founds(kind: &str) -> bool {
-        kind == FOUND
-    }
-}
-
-/// How a run of the program has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RunResult {
-    /// That of the [`Run`].
-    pub(super) kind: &'static str,
-    pub(super) started_at: Instant,
-    /// What the program printed; `Err` = it has failed.
-    pub(super) answer: Result<Answer, ()>,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
     No,
     /// Not yet. The agent calls [`due`](FoundingClaim::due) again in a second.
     Soon,
     Now(Run),
-}
-
-/// The steps in which the last node gives the claim back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// This node is not the last one.
-    None,
-    Read,
-    /// The node has ended the council. It waits until its disk has stored the end, and until the last client lease is
-    /// over.
-    End,
-    Replace,
-    /// The node has replaced the claim, or keeps it.
-    Done,
 }
 
 pub(super) struct FoundingClaim {
@@ -261,7 +205,10 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: node.status().own.id, ended: told });
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
-                let may_replace = !is_remembered && self.known.may_be_replaced(ended);
+                let is_of_lost_claim = self.known.entry.founder == 0
+                    && told.is_some_and(|it| node.remembers_other_claimant(&it));
+                let may_replace =
+                    (!is_remembered || is_of_lost_claim) && self.known.may_be_replaced(ended);
                 let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
                 Due::Now(Run { kind: FOUND, new_entry, replaces })
             }
@@ -320,49 +267,8 @@ impl FoundingClaim {
         if begins_to_leave {
             self.failures = 0;
         }
-        match (self.step, result.map(|it| (it.kind, it.answer))) {
-            (Step::None, _) if node.last_of_council(now).is_some() => {
-                (self.step, self.failures) = (Step::Read, 0);
-            }
-            // If the entry names this node, other nodes wait for its council. So this node founds the council first.
-            (Step::None, _) if leaves && !self.may_name(node.status().own.id) => {
-                if self.known.names_founder_of(node.council().ended()) {
-                    self.step = Step::End;
-                } else {
-                    if self.has_begun {
-                        log_kept("--bootstrap-cmd has failed", AWAITED);
-                    } else if self.known.names_successor_of(node.council().ended()) {
-                        log_kept("other nodes may still run", WHEN_TO_REMOVE);
-                    }
-                    self.finish(node);
-                }
-            }
-            // If the program has failed, the step is still `Replace`, and the program runs again.
-            (Step::Replace, Some((END, Ok(_)))) => self.finish(node),
-            (Step::Done, _) => {}
-            (step, _) if node.has_left() => {
-                let is_last = self.is_last_to_leave(node);
-                self.step = Step::Done;
-                if is_last && step != Step::None {
-                    log_kept("--bootstrap-cmd has not replaced it in time", WHEN_TO_REMOVE);
-                } else if is_last && node.knows_council() {
-                    log_kept("other nodes may still run", WHEN_TO_REMOVE);
-                } else if is_last {
-                    log_kept("this node has not founded the cluster in time", AWAITED);
-                }
-            }
-            (Step::Read, Some((READ, result))) if !node.status().leaving => {
-                self.end_council(now, node, result);
-            }
-            // Since the end of its council, this node has heard of another one, which may need the claim. An operator
-            // may have recovered the ended council by force, without this node.
-            (Step::End, _) | (Step::Replace, Some(_)) if !may_give_back(node) => {
-                log_kept("other nodes may still run", WHEN_TO_REMOVE);
-                self.finish(node);
-            }
-            (Step::End, _) if node.ended_council(now).is_some() => self.step = Step::Replace,
-            _ => {}
-        }
+        let is_marked_late = self.is_marked_late(node, before.1);
+        self.take_step(now, node, result, is_marked_late);
         let may_found =
             self.step == Step::None && self.known.may_be_replaced(node.council().ended());
         has_new_doubts
@@ -371,6 +277,7 @@ impl FoundingClaim {
             || before.0 != self.step && matches!(self.step, Step::Read | Step::Replace)
             || before.1 != self.known.entry && may_found
             || is_newly_lost
+            || is_marked_late
             || is_late && !node.knows_council()
             || gives_next
     }
@@ -401,21 +308,6 @@ impl FoundingClaim {
         let is_giving = holds && is_shutting_down;
         let was_giving = core::mem::replace(&mut self.is_giving, is_giving);
         is_giving && (!was_giving || has_succeeded == Some(true))
-    }
-
-    /// Whether this node has left without a successor. Only such a node logs why the claim remains. If another node
-    /// leads, the cluster still needs the claim.
-    fn is_last_to_leave<const N: usize>(&self, node: &Node<N>) -> bool {
-        let council = node.council();
-        let has_ended = matches!(self.step, Step::End | Step::Replace);
-        let is_founder = !node.knows_council()
-            && (self.has_begun || self.known.entry.founder == node.status().own.id);
-        has_ended || is_founder || council.role() == Role::Leader || council.is_only_voter()
-    }
-
-    /// Whether the entry names the node with this id, or may do so.
-    fn may_name(&self, id: u64) -> bool {
-        self.known.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
     }
 
     /// Why the program has just run with this kind.
@@ -528,8 +420,13 @@ impl FoundingClaim {
         // An operator may have removed a claim that another council had. And this node may lead by now.
         let may_have_changed =
             self.known.loss(node).is_some() && now.since(self.read_at) >= patience(node);
+        // The founder may still found a council, and mark the claim then. Mostly it is that of this council, and gone.
+        let age = self.read_at.since(council_since);
+        let may_get_mark = node.council().role() == Role::Leader
+            && self.known.names_unknown_founder(node)
+            && now.since(self.read_at) >= patience(node).max(age.scale(1, 4));
         let is_outdated = self.known.standing == Standing::Outdated;
-        (is_unread || may_be_from_backup || may_have_changed || is_outdated)
+        (is_unread || may_be_from_backup || may_have_changed || may_get_mark || is_outdated)
             && node.council().claimant().is_some()
             && node.leader(now, None).leader.is_some()
     }
@@ -538,81 +435,10 @@ impl FoundingClaim {
     fn lacks_leader<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
         self.leaderless_since.is_some_and(|since| now.since(since) >= patience(node))
     }
-
-    /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the
-    /// program has read.
-    fn end_council<const N: usize>(
-        &mut self,
-        now: Instant,
-        node: &mut Node<N>,
-        result: Result<Answer, ()>,
-    ) {
-        let has_failed = result.is_err();
-        let read = result.unwrap_or_default();
-        let founder = read.entry.founder;
-        // A recovered council marks the claim before it leads. But a backup may lack the mark.
-        let may_have_successor = |council: EndedCouncil| {
-            read.entry.replaces(council.mark())
-                || self.known.is_outdated()
-                    && !council.is_founded_by(founder)
-                    && node.may_be_cut_off()
-        };
-        self.step = match node.last_of_council(now) {
-            // Another node has joined, and takes over.
-            None => Step::None,
-            Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
-            Some(council) if may_have_successor(council) => {
-                log_kept("other nodes may still run", WHEN_TO_REMOVE);
-                return self.finish(node);
-            }
-            Some(council)
-                if read.can_replace
-                    && (council.is_founded_by(founder) || self.known.is_outdated()) =>
-            {
-                self.has_ended = node.end_council(now);
-                Step::End
-            }
-            Some(_) => {
-                // Without an entry, there is nothing to give back.
-                if founder != 0 || has_failed {
-                    let why = if has_failed {
-                        "--bootstrap-cmd has failed"
-                    } else if read.can_replace {
-                        "it is not the claim of this cluster, or an earlier version of midge founded the cluster"
-                    } else {
-                        "--bootstrap-cmd cannot replace it"
-                    };
-                    log_kept(why, WHEN_TO_REMOVE);
-                }
-                return self.finish(node);
-            }
-        };
-    }
-
-    fn finish<const N: usize>(&mut self, node: &mut Node<N>) {
-        self.step = Step::Done;
-        node.set_ends_council(false);
-    }
 }
 
 /// After this time, a node reads the claim if it knows no leader, or if another council had the claim. The time differs
 /// between nodes, so that they do not all read it at once.
 fn patience<const N: usize>(node: &Node<N>) -> Duration {
     PATIENCE + Duration::from_millis(node.status().own.id % PATIENCE_JITTER_MS)
-}
-
-/// Whether no other node needs the claim, as far as this node knows. Its council has ended.
-fn may_give_back<const N: usize>(node: &Node<N>) -> bool {
-    node.council().ended().is_some() && node.remembering_member().is_none()
-}
-
-/// When to remove the claim if the cluster had other nodes.
-const WHEN_TO_REMOVE: &str =
-    "Remove the claim only if no node still runs, and none will return with its --state-dir";
-
-/// When to remove the claim if it names this node, and no cluster exists.
-const AWAITED: &str = "If other nodes wait for this one, remove the claim";
-
-fn log_kept(why: &str, advice: &str) {
-    say(Level::Info, format_args!("bootstrap_claim=kept note=\"{why}. {advice}\""));
 }

@@ -1,0 +1,179 @@
+//! The last node of a cluster *gives the claim back*: it replaces its entry by `ended-CLUSTER-TOKEN`, so that other
+//! nodes can found the next cluster. The section "Ending" of `docs/council.md` has the steps.
+
+use log::Level;
+use midge::council::{EndedCouncil, Role};
+use midge::{Instant, Node};
+
+use super::run::{END, READ, RunResult};
+use super::{ATTEMPTS, FoundingClaim};
+use crate::agent::claim_entry::{Answer, Entry};
+use crate::logger::say;
+
+/// The steps in which the last node gives the claim back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// This node is not the last one.
+    None,
+    Read,
+    /// The node has ended the council. It waits until its disk has stored the end, and until the last client lease is
+    /// over.
+    End,
+    Replace,
+    /// The node has replaced the claim, or keeps it.
+    Done,
+}
+
+impl FoundingClaim {
+    /// Whether the replacement has lost against an earlier write of the mark. `replaced` is the entry that it expected.
+    pub(super) fn is_marked_late<const N: usize>(&self, node: &Node<N>, replaced: Entry) -> bool {
+        self.step == Step::Replace
+            && self.known.entry != replaced
+            && self.known.names_founder_of(node.council().ended())
+    }
+
+    /// Takes the next [`Step`]. `result` is that of a run that has just ended.
+    pub(super) fn take_step<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        result: Option<RunResult>,
+        is_marked_late: bool,
+    ) {
+        match (self.step, result.map(|it| (it.kind, it.answer))) {
+            (Step::None, _) if node.last_of_council(now).is_some() => {
+                (self.step, self.failures) = (Step::Read, 0);
+            }
+            // If the entry names this node, other nodes wait for its council. So this node founds the council first.
+            (Step::None, _) if self.leaves_as_founder && !self.may_name(node.status().own.id) => {
+                if self.known.names_founder_of(node.council().ended()) {
+                    self.step = Step::End;
+                } else {
+                    if self.has_begun {
+                        log_kept("--bootstrap-cmd has failed", AWAITED);
+                    } else if self.known.names_successor_of(node.council().ended()) {
+                        log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                    }
+                    self.finish(node);
+                }
+            }
+            // If the program has failed, the step is still `Replace`, and the program runs again.
+            (Step::Replace, Some((END, Ok(_)))) if is_marked_late => {}
+            (Step::Replace, Some((END, Ok(_)))) => {
+                if self.known.names_founder_of(node.council().ended()) {
+                    log_kept("--bootstrap-cmd has not replaced it", WHEN_TO_REMOVE);
+                }
+                self.finish(node);
+            }
+            (Step::Done, _) => {}
+            (step, _) if node.has_left() => {
+                let is_last = self.is_last_to_leave(node);
+                self.step = Step::Done;
+                if is_last && step != Step::None {
+                    log_kept("--bootstrap-cmd has not replaced it in time", WHEN_TO_REMOVE);
+                } else if is_last && node.knows_council() {
+                    log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                } else if is_last {
+                    log_kept("this node has not founded the cluster in time", AWAITED);
+                }
+            }
+            (Step::Read, Some((READ, result))) if !node.status().leaving => {
+                self.end_council(now, node, result);
+            }
+            // Since the end of its council, this node has heard of another one, which may need the claim. An operator
+            // may have recovered the ended council by force, without this node.
+            (Step::End, _) | (Step::Replace, Some(_)) if !may_give_back(node) => {
+                log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                self.finish(node);
+            }
+            (Step::End, _) if node.ended_council(now).is_some() => self.step = Step::Replace,
+            _ => {}
+        }
+    }
+
+    /// Whether this node has left without a successor. Only such a node logs why the claim remains. If another node
+    /// leads, the cluster still needs the claim.
+    fn is_last_to_leave<const N: usize>(&self, node: &Node<N>) -> bool {
+        let council = node.council();
+        let has_ended = matches!(self.step, Step::End | Step::Replace);
+        let is_founder = !node.knows_council()
+            && (self.has_begun || self.known.entry.founder == node.status().own.id);
+        has_ended || is_founder || council.role() == Role::Leader || council.is_only_voter()
+    }
+
+    /// Whether the entry names the node with this id, or may do so.
+    fn may_name(&self, id: u64) -> bool {
+        self.known.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
+    }
+
+    /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the
+    /// program has read.
+    fn end_council<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        result: Result<Answer, ()>,
+    ) {
+        let has_failed = result.is_err();
+        let read = result.unwrap_or_default();
+        let founder = read.entry.founder;
+        // A recovered council marks the claim before it leads. But a backup may lack the mark.
+        let may_have_successor = |council: EndedCouncil| {
+            read.entry.replaces(council.mark())
+                || self.known.is_outdated()
+                    && !council.is_founded_by(founder)
+                    && node.may_be_cut_off()
+        };
+        self.step = match node.last_of_council(now) {
+            // Another node has joined, and takes over.
+            None => Step::None,
+            Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
+            Some(council) if may_have_successor(council) => {
+                log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                return self.finish(node);
+            }
+            Some(council)
+                if read.can_replace
+                    && (council.is_founded_by(founder) || self.known.is_outdated()) =>
+            {
+                self.has_ended = node.end_council(now);
+                Step::End
+            }
+            Some(_) => {
+                // Without an entry, there is nothing to give back.
+                if founder != 0 || has_failed {
+                    let why = if has_failed {
+                        "--bootstrap-cmd has failed"
+                    } else if read.can_replace {
+                        "it is not the claim of this cluster, or an earlier version of midge founded the cluster"
+                    } else {
+                        "--bootstrap-cmd cannot replace it"
+                    };
+                    log_kept(why, WHEN_TO_REMOVE);
+                }
+                return self.finish(node);
+            }
+        };
+    }
+
+    fn finish<const N: usize>(&mut self, node: &mut Node<N>) {
+        self.step = Step::Done;
+        node.set_ends_council(false);
+    }
+}
+
+/// Whether no other node needs the claim, as far as this node knows. Its council has ended.
+pub(super) fn may_give_back<const N: usize>(node: &Node<N>) -> bool {
+    node.council().ended().is_some() && node.remembering_member().is_none()
+}
+
+/// When to remove the claim if the cluster had other nodes.
+const WHEN_TO_REMOVE: &str =
+    "Remove the claim only if no node still runs, and none will return with its --state-dir";
+
+/// When to remove the claim if it names this node, and no cluster exists.
+const AWAITED: &str = "If other nodes wait for this one, remove the claim";
+
+fn log_kept(why: &str, advice: &str) {
+    say(Level::Info, format_args!("bootstrap_claim=kept note=\"{why}. {advice}\""));
+}
