@@ -7,7 +7,6 @@
 //! - the successor to which a leader transfers its leadership;
 //! - a leader that needs a higher term.
 
-use super::first_release::LeaderlessTerms;
 use super::local::{Answer, LastLeader, OwnVote};
 use super::promise::Promise;
 use super::reconfigure::ROUND_TRIPS_A_LEASE;
@@ -123,7 +122,7 @@ impl Council {
     /// still be writing the votes that decide the present term.
     fn awaits_votes_until(&self) -> Instant {
         let is_open = !self.has_heard_leader_of_term();
-        let until = self.election.own_vote.patient_until().max(self.awaits_first_release_until());
+        let until = self.election.own_vote.patient_until();
         until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
     }
 
@@ -215,9 +214,18 @@ impl Council {
             self.restart_election_timeout(now);
         }
         if self.election.candidate_since().is_some() && message.term == self.record.term {
+            self.end_hold(now);
             self.resolve_split_vote(now, candidate, version);
         }
         self.reply(message, self.record.term, Answer::Vote(granted));
+    }
+
+    /// A voter has not voted for this candidate. So it no longer waits for a voter of the first release.
+    fn end_hold(&mut self, now: &Now) {
+        if now.mono < self.awaits_first_release_until() {
+            self.leaderless_terms.note_contest();
+            self.restart_election_timeout(now);
+        }
     }
 
     /// Another `candidate` is in the same term as this one, so maybe neither is elected. The one with the greater id
@@ -264,6 +272,11 @@ impl Council {
         {
             self.wait_for_promises(now, report);
             self.count_votes(now);
+        } else if report.is_none()
+            && self.role == Role::Candidate
+            && message.term == self.record.term
+        {
+            self.end_hold(now);
         }
     }
 
@@ -410,7 +423,6 @@ impl Council {
         let own = self.promises.report(now.mono);
         self.wait_for_promises(now, &own);
         self.election.win();
-        self.leaderless_terms = LeaderlessTerms::NONE;
         // If this node led before, a client may still rely on it. Its new voters may not know the promises from then.
         let is_to_me = own.holder == self.settings.me.id;
         let own = if is_to_me { own.value.counted_from(now.mono) } else { Promise::NONE };
@@ -490,7 +502,6 @@ impl Council {
         let heard_at = now.mono;
         self.election.follow(LastLeader { voter: leader, term, heard_at, since }, is_in_doubt);
         self.election.give_up();
-        self.leaderless_terms = LeaderlessTerms::NONE;
         let goes_on = is_in_doubt
             && self.role != Role::Candidate
             && self.may_become_candidate()
@@ -529,7 +540,10 @@ impl Council {
             let is_random = self.follows(Rule::WaitByChance);
             let timeout = if is_random { self.election.random_timeout(shortest) } else { shortest };
             if self.may_become_candidate() {
-                let start = now.mono.max(self.awaits_votes_until());
+                let mut start = now.mono.max(self.awaits_votes_until());
+                if !self.has_heard_leader_of_term() {
+                    start = start.max(self.awaits_first_release_until());
+                }
                 timeout_at = (start + timeout).max(self.election.earliest_at());
             }
         }

@@ -53,16 +53,13 @@ impl EndedCouncil {
         ClaimMark::of(self.cluster, self.term)
     }
 
-    /// Whether the council with this cluster id and term has ended before this one. This is so for a council in an
-    /// earlier term whose founder held the founding claim: the next founder gets the claim only after that council, or
-    /// its successor by a forced recovery, has ended. The cluster id of a council of the first release does not show
-    /// whether it had the claim, so that one counts, too.
+    /// Whether the council with this cluster id and term has ended before this one: the next founder gets the claim
+    /// only after a council, or its successor by a forced recovery, has ended or is lost. A recovered council may be
+    /// ahead of the clock's generation. Then the number of its term shows when it has begun.
     pub(crate) fn is_after(&self, cluster: u64, term: Term) -> bool {
-        let is_of_first_release =
-            term.has_generation_from_0() && !self.term.has_generation_from_0();
-        !self.is_inferred()
-            && (cluster & OF_CLAIMANT != 0 || is_of_first_release)
-            && term < self.term
+        let has_begun_before =
+            origin(cluster) != origin(self.cluster) && term.number() < self.term.number();
+        !self.is_inferred() && (term < self.term || has_begun_before)
     }
 
     /// Whether a council that already had this term seems to be founded after this one had ended: a founder begins
@@ -145,8 +142,9 @@ impl Council {
         is_other.then(|| self.as_inferred_end())
     }
 
-    /// Whether this node knows a council that the first release has founded.
-    pub(crate) fn is_of_first_release(&self) -> bool {
+    /// Whether this node knows a council that the first release has founded, and that is still in such a generation.
+    #[must_use]
+    pub fn is_of_first_release(&self) -> bool {
         self.record.cluster != 0 && self.record.term.has_generation_from_0()
     }
 

@@ -1,34 +1,37 @@
 //! The election timeout of a voter of the first release runs while its disk writes. With a slow disk, that voter begins
 //! term after term, and never has a vote on disk in time. So after a few terms without a leader, a voter of a later
-//! release keeps the term from rising. The section "Slow disks" of `docs/council.md` has the rule.
+//! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
-use super::election::CANDIDATE_TIME;
-use super::{Council, NOBODY, Version, Voter};
+use super::{Council, NOBODY, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
 /// After this many terms without a leader, this node assumes that a voter of the first release has a slow disk.
 const TERMS_IN_VAIN: u8 = 2;
 
-/// With each further term, this node waits twice as long for the vote of that voter, but only this many times.
-const DOUBLINGS: u8 = 2;
+/// That voter may have to finish a write before it stores its vote, and each write may take 10 s.
+const HOLD: Duration = Duration::from_secs(21);
 
-/// That voter gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
+/// It gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
 const HEAD_START: Duration = Duration::from_millis(1_500);
 
-/// The terms that this node has entered beside a voter of the first release, since it last knew an elected node.
+/// The terms that this node has entered beside a voter of the first release, since the last commit that it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LeaderlessTerms {
+    /// The term of that commit.
+    since: Term,
     count: u8,
+    /// When this node has entered the last one.
     last_at: Instant,
+    /// The votes of that term may be split, so there is no reason to wait for them.
+    is_contested: bool,
 }
 
 impl LeaderlessTerms {
-    pub(super) const NONE: Self = Self { count: 0, last_at: Instant::ZERO };
+    pub(super) const NONE: Self =
+        Self { since: Term::ZERO, count: 0, last_at: Instant::ZERO, is_contested: false };
 
-    /// Until when the term must not rise; `None` if it may.
-    fn held_until(self) -> Option<Instant> {
-        let doublings = self.count.checked_sub(TERMS_IN_VAIN)?.min(DOUBLINGS);
-        Some(self.last_at + CANDIDATE_TIME.times(1 << doublings))
+    pub(super) const fn note_contest(&mut self) {
+        self.is_contested = true;
     }
 }
 
@@ -41,22 +44,40 @@ impl Council {
     /// Call this when the term of this node has risen.
     pub(super) fn count_leaderless_term(&mut self, now: Instant) {
         if self.peers.iter().any(|peer| peer.runs_first_release) {
-            let count = self.leaderless_terms.count.saturating_add(1);
-            self.leaderless_terms = LeaderlessTerms { count, last_at: now };
+            let (since, count) = (self.committed.term, self.terms_in_vain().saturating_add(1));
+            self.leaderless_terms =
+                LeaderlessTerms { since, count, last_at: now, is_contested: false };
         }
     }
 
-    /// Until when this node waits for a voter of the first release to vote in the present term. It waits only if it
-    /// has voted itself.
-    pub(super) fn awaits_first_release_until(&self) -> Option<Instant> {
-        self.leaderless_terms.held_until().filter(|_| self.record.voted_for != NOBODY)
+    fn terms_in_vain(&self) -> u8 {
+        let LeaderlessTerms { since, count, .. } = self.leaderless_terms;
+        if since == self.committed.term { count } else { 0 }
+    }
+
+    /// Until when this node holds the present term; `None` if it does not.
+    fn held_until(&self) -> Option<Instant> {
+        (self.terms_in_vain() >= TERMS_IN_VAIN).then(|| self.leaderless_terms.last_at + HOLD)
+    }
+
+    /// Until when this node starts no election, so that a voter of the first release can vote in the present term. It
+    /// waits only if it has voted itself.
+    pub(super) fn awaits_first_release_until(&self) -> Instant {
+        let waits = self.record.voted_for != NOBODY && !self.leaderless_terms.is_contested;
+        self.held_until().filter(|_| waits).unwrap_or(Instant::ZERO)
     }
 
     /// Whether this node refuses a pre-vote because the `candidate` runs the first release. If that has a newer
     /// `version`, no other node may be able to win.
     pub(super) fn holds_back(&self, now: Instant, candidate: u64, version: Version) -> bool {
-        self.leaderless_terms.held_until().is_some_and(|until| now < until + HEAD_START)
+        self.held_until().is_some_and(|until| now < until + HEAD_START)
             && self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release)
             && version <= self.record.state.id
+    }
+
+    /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
+    /// last write was slow.
+    pub(crate) fn can_elect_alone(&self, id: u64) -> bool {
+        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.writes_quickly)
     }
 }

@@ -231,8 +231,10 @@ impl Council {
         let constants = &self.record.state.constants;
         let awaits_writes = self.awaits_first_writes();
         if awaits_writes && !self.leadership.has_had_lease() {
-            let heard_at =
-                |id| self.peers.get(id).map_or(Instant::FAR_FUTURE, |peer| peer.heard_at);
+            // While a voter of the first release writes, it answers only as a member.
+            let answering =
+                |id| self.peers.get(id).filter(|it| !it.runs_first_release || it.is_silent);
+            let heard_at = |id| answering(id).map_or(Instant::FAR_FUTURE, |peer| peer.heard_at);
             let answered_at = self.quorum_value(heard_at).unwrap_or(Instant::ZERO);
             let longest = elected_at + LONGEST_WRITE;
             let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);

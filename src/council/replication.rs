@@ -22,6 +22,7 @@ impl Council {
             peers.iter().for_each(|peer| configuration.relocate(&peer.voter));
             record.state.id = next;
         });
+        self.leadership.proposed_at = now.mono;
         self.update_peers();
         self.send_heartbeat(now);
         self.advance_commit(now);
@@ -186,6 +187,10 @@ impl Council {
         let number =
             if self.follows(Rule::AckOfNumber) { ack.number } else { lease.last_heartbeat() };
         let promised = lease.extends_to(number);
+        let quick = self.record.state.constants.election_timeout().scale(1, 2);
+        let is_prompt =
+            ack.id == self.record.state.id && now.mono.since(self.leadership.proposed_at) < quick;
+        self.peers.note_write(message.from.id, ack.id, is_prompt);
         if self.peers.receive_ack(now.mono, message.from.id, ack, promised) {
             self.advance_commit(now);
             self.advance_change(now);

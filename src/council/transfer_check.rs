@@ -11,6 +11,9 @@ const LIFETIME: Duration = Duration::from_secs(3);
 /// If any voter may take over, the leader waits this long for the disk of the one that it prefers.
 const PREFERENCE_TIME: Duration = Duration::from_secs(5);
 
+/// For how long a failed check counts. That is enough to check each voter, and to change the voters after that.
+const FAILURE_MEMORY: Duration = Duration::from_secs(60);
+
 impl Council {
     /// Begins or continues the check for a transfer to the voter `to`, or to any voter if `to` is [`NOBODY`]. Returns
     /// the successor when the check has passed, and `None` until then.
@@ -57,7 +60,9 @@ impl Council {
         };
         let has_passed = self.has_quorum(&can_vote);
         let is_late = needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME;
-        if !is_late || has_passed && check.follows_late_one {
+        // A leader that may stay does not bet on disks that are so slow.
+        let must_go = self.is_any_voter_leaving() || self.is_stopping();
+        if !is_late || has_passed && check.follows_late_one && must_go {
             return Ok(has_passed.then_some(successor));
         }
         // A disk may have failed since its write, so the next call begins a new check.
@@ -69,9 +74,10 @@ impl Council {
         Ok(None)
     }
 
-    /// When the voter `id` has last failed to reach a quorum in a check; [`Instant::ZERO`] = never.
-    pub(crate) fn failed_check_at(&self, id: u64) -> Instant {
-        self.peers.get(id).map_or(Instant::ZERO, |peer| peer.failed_check_at)
+    /// When the voter `id` has last failed to reach a quorum in a check; `None` if it has not done so lately.
+    pub(crate) fn failed_check_at(&self, now: Instant, id: u64) -> Option<Instant> {
+        let failed_at = self.peers.get(id)?.failed_check_at;
+        (failed_at != Instant::ZERO && now.since(failed_at) < FAILURE_MEMORY).then_some(failed_at)
     }
 
     /// Whether this leader has stored a version that is not committed, although a quorum answers.

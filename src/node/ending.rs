@@ -11,7 +11,7 @@ use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
-    has_origin_of_claim, is_of_other_claimant,
+    has_origin_of_claim,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -300,11 +300,17 @@ impl<const N: usize> Node<N> {
         self.announcements.note_unclaimed_end();
     }
 
-    /// Call this when the founding claim names any other founder, or has such a mark. If this node has inferred the end
-    /// of its council, it tells members of that council so for a few seconds more.
-    pub fn confirm_inferred_end(&mut self, now: Instant) {
-        if let Some(ended) = self.protocols.council.ended().filter(EndedCouncil::is_inferred) {
-            self.end_news.confirm(now, ended);
+    /// Call this when the founding claim names any other founder, or has such a mark. `has_end` = it also names an
+    /// ended council.
+    ///
+    /// If this node has inferred the end of its council, it tells members of that council so for a few seconds more.
+    /// If it has read an end that the claim no longer has, the founder may run the first release, and have lower terms.
+    /// So the node believes any leader again.
+    pub fn note_next_founder(&mut self, now: Instant, has_end: bool) {
+        match self.protocols.council.ended() {
+            Some(ended) if ended.is_inferred() => self.end_news.confirm(now, ended),
+            Some(_) if !has_end => self.announcements.note_unclaimed_end(),
+            _ => {}
         }
     }
 
@@ -407,13 +413,6 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Whether the council that a [member remembers](Self::remembering_member) was founded with another claim than the
-    /// `ended` one. Then it is no successor of that council.
-    #[must_use]
-    pub fn remembers_other_claimant(&self, ended: &EndedCouncil) -> bool {
-        is_of_other_claimant(self.announcements.remembered_cluster(), ended.cluster)
-    }
-
     /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.
     /// Then a claim of another origin is a later one, even if this node has never read that of its council.
     #[must_use]
@@ -503,18 +502,17 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Whether the first release has founded this node's council, and the `founder` in the founding claim is one of its
-    /// voters. Nothing else shows that such a claim belongs to the council.
+    /// Whether the `founder` in the founding claim is a voter of this node's council. If the first release has founded
+    /// that council, nothing else shows that such a claim belongs to it.
     #[must_use]
-    pub fn has_first_release_founder(&self, now: Instant, founder: u64) -> bool {
+    pub fn has_voter_as_founder(&self, now: Instant, founder: u64) -> bool {
         let council = &self.protocols.council;
         // Without a leader, a new founder may have the address of a lost voter that the announcement names.
         let is_announced = || {
             self.leader(now, None).leader.is_some()
                 && self.voters(now).iter().any(|voter| voter.id == founder && voter.is_live)
         };
-        council.is_of_first_release()
-            && (council.record().state.configuration.contains(founder) || is_announced())
+        council.record().state.configuration.contains(founder) || is_announced()
     }
 
     /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes

@@ -24,6 +24,9 @@ const EXTRA_TIMEOUT: Duration = Duration::from_secs(25);
 /// extra time lasts at least this much longer.
 const TIMEOUT_AFTER_LEASE: Duration = Duration::from_secs(20);
 
+/// A disk that has been busy for this long has stalled.
+const STALL: Duration = Duration::from_secs(5);
+
 /// Between two steps of the council, the leader may wait for this many writes of one learner after another.
 const WRITES_A_STEP: u32 = 4;
 
@@ -47,6 +50,8 @@ pub(super) struct Progress {
     writing_since: Option<Instant>,
     /// How long the last write has taken.
     write_time: Duration,
+    /// Since when a disk has been busy that the council may need.
+    busy_since: Option<Instant>,
 }
 
 impl Progress {
@@ -55,6 +60,7 @@ impl Progress {
         stepped_at: Instant::ZERO,
         writing_since: None,
         write_time: Duration::ZERO,
+        busy_since: None,
     };
 
     fn observe(&mut self, council: &Council, now: Instant) {
@@ -66,6 +72,14 @@ impl Progress {
             self.writing_since.get_or_insert(now);
         } else if let Some(since) = self.writing_since.take() {
             self.write_time = now.since(since);
+        }
+    }
+
+    /// A council that waits for a stalled disk is not stuck, because the disk may work again.
+    fn note_disks(&mut self, is_busy: bool, now: Instant) {
+        self.busy_since = is_busy.then(|| self.busy_since.unwrap_or(now));
+        if self.busy_since.is_some_and(|since| now.since(since) >= STALL) {
+            self.stepped_at = now;
         }
     }
 
@@ -124,10 +138,7 @@ impl Shutdown {
         };
         let council = &protocols.council;
         progress.observe(council, now);
-        if council.awaits_disks(now) || is_leaving && has_busy_disk(protocols) {
-            // The council is not stuck if the disk works again.
-            progress.stepped_at = now;
-        }
+        progress.note_disks(council.awaits_disks(now) || has_busy_disk(protocols, is_leaving), now);
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
@@ -184,17 +195,22 @@ impl Shutdown {
     }
 }
 
-/// Whether a disk is writing that the replacement of this voter may need. An only voter may need that of any member.
-fn has_busy_disk<const N: usize>(protocols: &Protocols<N>) -> bool {
+/// Whether a disk may be writing that the replacement of this voter needs. Voters that leave can be removed without a
+/// replacement, so they need a member without a vote only if there is no other voter.
+fn has_busy_disk<const N: usize>(protocols: &Protocols<N>, is_leaving: bool) -> bool {
     let Protocols { council, swim, .. } = protocols;
-    let is_unready = |address| {
-        swim.condition(address).is_unready() && swim.member(address).is_some_and(|it| it.is_live())
+    let needs_spare = !is_leaving || council.is_only_voter();
+    let leader = council.last_leader().map(|(leader, ..)| leader.address);
+    let is_busy = |(_, it): (usize, Member<'_>)| {
+        let is_needed = council.record().state.configuration.contains(it.id)
+            || needs_spare && !must_not_vote(&it);
+        // At a stop, a leader is also unready for other reasons. The first release never says that it writes.
+        let is_writing = swim.condition(it.address).is_unready()
+            && (is_leaving || leader != Some(it.address))
+            || is_leaving && council.is_only_voter() && swim.runs_first_release(it.address);
+        !it.own && it.is_live() && is_needed && is_writing
     };
-    let may_take_over =
-        |(_, it): (usize, Member<'_>)| !it.own && is_unready(it.address) && !must_not_vote(&it);
-    council.poll_persist().is_some()
-        || council.record().state.configuration.voters().any(|it| is_unready(it.address))
-        || council.is_only_voter() && swim.members(0).any(may_take_over)
+    council.poll_persist().is_some() || swim.members(0).any(is_busy)
 }
 
 /// Takes the next step that lets another node take over from this one.

@@ -440,21 +440,15 @@ impl<const N: usize> Review<'_, N> {
             return None;
         }
         let has_failed_disk = self.watch.is_useless(self.now, self.me());
-        let Protocols { council, swim, .. } = self.protocols;
-        // While a voter leaves, there is no time to check the same voters again and again.
-        let is_untried = |voter: &&Voter| {
-            !council.has_failed_as_successor(voter.id)
-                && (!self.is_urgent || council.failed_check_at(voter.id) == Instant::ZERO)
+        let council = &self.protocols.council;
+        let can_elect = |voters: &mut dyn Iterator<Item = &Voter>| {
+            voters.filter(|it| council.can_elect_alone(it.id)).count() > self.voters().len() / 2
         };
-        // Voters of the first release elect nobody if their disks are slow.
-        let elects = |voter: &&Voter| !swim.runs_first_release(voter.address);
-        let half = self.voters().len() / 2;
         let others = self.voters().iter().filter(|voter| voter.id != self.me());
-        let can_elect = others.clone().filter(elects).count() > half;
         if self.is_urgent
             && has_failed_disk
-            && can_elect
-            && others.clone().any(|it| is_untried(&it))
+            && can_elect(&mut others.clone())
+            && others.clone().any(|it| self.may_succeed(it))
         {
             // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
             // replacement.
@@ -462,21 +456,37 @@ impl<const N: usize> Review<'_, N> {
         }
         let well = others.filter(|voter| self.is_well(voter));
         let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
-        let must_transfer =
-            gives_way || has_failed_disk && well.clone().filter(elects).count() > half;
+        let must_transfer = gives_way || has_failed_disk && can_elect(&mut well.clone());
         // If no transfer has worked, the leader changes the voters itself.
-        let untried = well.filter(is_untried).map(|voter| voter.id);
-        untried.min_by_key(|id| council.failed_check_at(*id)).filter(|_| must_transfer)
+        let untried = well.filter(|it| self.may_succeed(it)).map(|voter| voter.id);
+        untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)
     }
 
-    /// Whether a voter leaves, the disk of this leader has failed, and no other voter reaches a quorum. Then no node
-    /// could be elected, so the leader makes another one the only voter.
+    /// Whether a transfer to this voter may work. While a voter leaves, there is no time to check one again.
+    fn may_succeed(&self, voter: &Voter) -> bool {
+        let council = &self.protocols.council;
+        let is_hopeless = || {
+            council.failed_check_at(self.now, voter.id).is_some()
+                || self.watch.is_useless(self.now, voter.id)
+                || !council.has_answered(
+                    self.now,
+                    voter.id,
+                    council.record().state.constants.lease(),
+                )
+        };
+        !council.has_failed_as_successor(voter.id) && !(self.is_urgent && is_hopeless())
+    }
+
+    /// Whether a voter leaves, the disk of this leader has failed, and the other voters could elect nobody. Then the
+    /// leader makes another node the only voter. Call this if there is no [next leader](Self::next_leader).
     fn has_no_electable_voter(&self) -> bool {
-        let mut others = self.voters().iter().filter(|voter| voter.id != self.me());
+        let council = &self.protocols.council;
+        let shows_it = |it: &Voter| {
+            council.failed_check_at(self.now, it.id).is_some() || !council.can_elect_alone(it.id)
+        };
         self.is_urgent
-            && !self.is_only_voter()
             && self.watch.is_useless(self.now, self.me())
-            && others.all(|it| self.protocols.council.failed_check_at(it.id) != Instant::ZERO)
+            && self.voters().iter().filter(|voter| voter.id != self.me()).any(shows_it)
     }
 
     /// The voters that should replace the present ones, if there are better ones.
@@ -492,8 +502,21 @@ impl<const N: usize> Review<'_, N> {
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
-        if self.stopping_voter == Some(me) && self.is_only_voter() || self.has_no_electable_voter()
-        {
+        if self.has_no_electable_voter() {
+            // A node of the first release may not be elected even as the only voter.
+            let swim = &self.protocols.swim;
+            let later_members = |see: &mut dyn FnMut(&PossibleVoter)| {
+                members(&mut |c| {
+                    if !swim.runs_first_release(c.voter.address) {
+                        see(c);
+                    }
+                });
+            };
+            if let Some(only) = choose_successors(me, voters, 1, self.eligible, &later_members) {
+                return Some(only);
+            }
+        }
+        if self.stopping_voter == Some(me) && self.is_only_voter() {
             // One learner is enough, and may be at any distance. The successor has time to add more voters.
             return successors(1);
         }

@@ -187,6 +187,17 @@ impl KnownClaim {
             && founder == self.first_founder(node.council())
     }
 
+    /// Whether the first claim that this node has read was not known to be its own, and a later release than the first
+    /// has replaced it by the `entry` of another council. Then that entry is not from a backup.
+    fn follows_unknown_founder<const N: usize>(&self, node: &Node<N>, entry: Entry) -> bool {
+        let council = node.council();
+        let first = self.first_founder(council);
+        [first, entry.founder].iter().all(|it| *it != 0 && !council.has_claimant(*it))
+            && first != entry.founder
+            && !node.is_marked(first)
+            && (node.is_marked(entry.founder) || entry.ended.is_some())
+    }
+
     /// Whether the entry is that of this council, and shows no end of it.
     pub(super) fn confirms(&self, council: &Council) -> bool {
         council.has_claimant(self.entry.founder) && !self.entry.replaces(council.mark())
@@ -243,7 +254,7 @@ impl KnownClaim {
         !self.is_outdated()
             && founder != 0
             && !node.council().has_claimant(founder)
-            && node.has_first_release_founder(now, founder)
+            && node.has_voter_as_founder(now, founder)
     }
 
     /// The program has failed. The store may not allow it to replace an entry, so the next run only reads that.
@@ -260,9 +271,13 @@ impl KnownClaim {
     pub(super) fn restoration<const N: usize>(&self, node: &Node<N>) -> Option<(Entry, Entry)> {
         let council = node.council();
         let claimant = council.claimant()?;
-        // The claim was also missing when this node made its own.
+        let is_offer_of_voter = !council.is_of_first_release()
+            && !council.has_claimant(self.entry.founder)
+            && council.record().state.configuration.contains(self.entry.founder);
+        // The claim was also missing when this node, or another voter, made its own.
         let shows_removal = self.standing != Standing::Outdated
             || self.is_unused_offer(self.entry.founder, council)
+            || is_offer_of_voter
             || ClaimMark::shows_removal(self.entry.founder) && !council.may_clear_removal();
         let founder = match node.mark_to_write() {
             None => claimant,
@@ -285,11 +300,8 @@ impl KnownClaim {
         entry: Entry,
         occasion: Option<Occasion>,
     ) {
-        // No backup explains that: the founder has a council now.
-        let has_got_mark = self.names_unknown_founder(node)
-            && node.is_marked(entry.founder)
-            && entry.mark().is_some_and(|it| it.written_into(self.entry.founder) == entry.founder);
-        let occasion = occasion.map(|it| if has_got_mark { Occasion::Doubt } else { it });
+        let is_later = self.follows_unknown_founder(node, entry);
+        let occasion = occasion.map(|it| if is_later { Occasion::Doubt } else { it });
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -300,7 +312,7 @@ impl KnownClaim {
         if occasion.is_some() && self.names_forgotten(node.council().ended()) {
             node.withdraw_inferred_end(self.former_voters.addresses());
         } else if occasion.is_some() && founder != 0 {
-            node.confirm_inferred_end(now);
+            node.note_next_founder(now, ended.is_some());
         }
         if occasion.is_some() {
             self.note_first_reading(now, node);
@@ -396,8 +408,7 @@ impl KnownClaim {
         let Entry { founder, ended } = self.entry;
         let council = node.council();
         if founder != 0 && council.claimant().is_some() && !council.has_claimant(founder) {
-            if self.has_no_council(founder, council) || node.has_first_release_founder(now, founder)
-            {
+            if self.has_no_council(founder, council) || node.has_voter_as_founder(now, founder) {
                 return Standing::Outdated;
             } else if occasion == Occasion::Precaution {
                 return Standing::Foreign;

@@ -43,6 +43,8 @@ impl DiskCheck {
 pub(crate) struct Leadership {
     pub(crate) lease: Lease,
     elected_at: Instant,
+    /// When this leader proposed its newest version.
+    pub(crate) proposed_at: Instant,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
     /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease without gaps.
@@ -84,6 +86,7 @@ impl Leadership {
     pub(crate) const NONE: Self = Self {
         lease: Lease::after(Promise::NONE, Promise::NONE),
         elected_at: Instant::ZERO,
+        proposed_at: Instant::ZERO,
         first_commit_at: Instant::ZERO,
         has_had_lease: false,
         lease_lowered_at: Instant::ZERO,

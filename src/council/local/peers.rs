@@ -43,6 +43,8 @@ pub(crate) struct Peer {
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
     pub(crate) runs_first_release: bool,
+    /// It has stored the last version that it has acknowledged well within an election timeout.
+    pub(crate) writes_quickly: bool,
     /// It has lately not answered this leader as a member, which a peer that only writes to its disk would do.
     pub(crate) is_silent: bool,
     /// It belongs to another council.
@@ -94,6 +96,7 @@ impl Peer {
             is_leaving: false,
             gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
             runs_first_release: false,
+            writes_quickly: false,
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,
@@ -195,8 +198,8 @@ impl Peers {
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.
     pub(crate) fn start_term(&mut self) {
         for peer in &mut self.peers {
-            let Peer { voter, gossip, transfers, .. } = *peer;
-            *peer = Peer { gossip, transfers, ..Peer::new(voter) };
+            let Peer { voter, gossip, transfers, runs_first_release, .. } = *peer;
+            *peer = Peer { gossip, transfers, runs_first_release, ..Peer::new(voter) };
         }
     }
 
@@ -271,6 +274,13 @@ impl Peers {
     /// A node has voted for this one. Returns `false` if that node is no peer.
     pub(crate) fn receive_vote(&mut self, id: u64) -> bool {
         self.get_mut(id).map(|peer| peer.has_voted = true).is_some()
+    }
+
+    /// Call this before [`receive_ack`](Self::receive_ack). `is_prompt` = the newest version was just proposed.
+    pub(crate) fn note_write(&mut self, id: u64, stored: Version, is_prompt: bool) {
+        if let Some(peer) = self.get_mut(id).filter(|peer| stored > peer.accepted) {
+            peer.writes_quickly = is_prompt;
+        }
     }
 
     /// A node has acknowledged a heartbeat. `promised` is the lease end of this heartbeat; `None` = the leader has

@@ -297,7 +297,7 @@ impl Cluster {
 
 /// Host 3 was off while its council and the next one ended. It cannot read the claim.
 #[test]
-fn memory_of_a_council_of_the_first_release_does_not_delay_a_founding_after_an_end() {
+fn memory_of_an_earlier_council_does_not_delay_a_founding_after_an_end() {
     let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
     record.cluster &= !crate::council::OF_CLAIMANT;
     let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
@@ -314,4 +314,19 @@ fn memory_of_a_council_of_the_first_release_does_not_delay_a_founding_after_an_e
     ));
     cluster.run(30_000);
     assert_eq!(cluster.hosts[founder].node.remembering_member(), None);
+}
+
+/// A founder of the first release replaces the whole claim, and begins with a lower term than the end there.
+#[test]
+fn node_believes_a_leader_with_a_lower_term_when_the_claim_no_longer_has_the_end() {
+    let mut cluster = Cluster::founded(0);
+    cluster.walls = [[1, 2]].into();
+    let at = cluster.start_with_claim(2);
+    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+    assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0));
+    cluster.hosts[at].node.note_next_founder(cluster.now, false);
+    cluster.walls.clear();
+    cluster.run(60_000);
+    assert_eq!(cluster.known_leaders(), [Some(address(1)); 2]);
 }

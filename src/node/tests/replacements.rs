@@ -108,14 +108,17 @@ fn voter_does_not_stay_if_the_quorum_does_not_need_it_or_nobody_can_take_its_pla
 
 /// The disk of the only spare member hangs.
 #[test]
-fn voter_stops_after_30_seconds_although_the_quorum_needs_it() {
+fn voter_stops_after_150_seconds_although_the_quorum_needs_it() {
     let mut cluster = Cluster::founded(2);
     cluster.run(10_000);
     cluster.add(4);
     cluster.hosts[3].disk_hangs = true;
     cluster.stop(3);
-    let ms = cluster.stop(2);
-    assert!((30_000..=30_100).contains(&ms), "{ms} ms");
+    let at = cluster.position(2);
+    cluster.hosts[at].node.stop(cluster.now);
+    cluster.run(149_900);
+    let ms = cluster.run_until("it may stop", |cluster| cluster.hosts[at].node.may_stop());
+    assert!((100..=200).contains(&ms), "{ms} ms");
 }
 
 /// The second voter that stops may be elected meanwhile. Five voters are wanted, but only three nodes may vote.

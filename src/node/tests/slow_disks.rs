@@ -189,8 +189,12 @@ fn only_voter_takes_its_change_back_before_it_stops_and_soon_enough_for_a_crash(
         let mut cluster = growing_council(lease_ms);
         cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
         if is_stopped {
+            let stopped_at = cluster.now;
             cluster.hosts[0].node.stop(cluster.now);
-            cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
+            while !cluster.hosts[0].node.may_stop() {
+                cluster.run(10);
+                assert!(cluster.now.since(stopped_at) < Duration::from_secs(180));
+            }
         } else {
             cluster.run(11_000);
         }

@@ -185,22 +185,58 @@ fn leader_with_a_failed_disk_repeats_a_check_that_has_passed_late() {
     assert_eq!(cluster.leader(), Some(0));
 }
 
-/// With slow disks, such voters would elect nobody.
+/// Host 2 runs the first release, and takes part in no election if its disk is slow. Host 3 may leave.
 #[test]
-fn leader_with_a_failed_disk_does_not_give_way_to_voters_of_the_first_release() {
-    for leaves in [false, true] {
+fn leader_with_a_failed_disk_gives_way_to_voters_of_the_first_release_only_if_they_are_fast() {
+    for (write_ms, leaves, stays) in [(600, false, true), (600, true, true), (0, false, false)] {
         let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded(0) };
         (2..=3).for_each(|host| _ = cluster.start(host, None));
         cluster.run(40_000);
+        cluster.hosts[1].write_time = Duration::from_millis(write_ms);
         cluster.fail_disk_of_leader();
         if leaves {
             cluster.hosts[2].node.leave(cluster.now);
         }
-        for _ in 0..60 {
-            cluster.run_and_exit(1_000);
-            assert_eq!(cluster.leader(), Some(0), "{leaves}");
-        }
+        cluster.run_and_exit(60_000);
+        assert_eq!(cluster.leader().map(|at| at == 0), Some(stays), "{write_ms} {leaves}");
     }
+}
+
+/// Host 2 reaches no other follower, hosts 3 and 4 leave, and host 5 is dead.
+#[test]
+fn leader_with_a_failed_disk_does_not_wait_for_a_dead_voter_to_succeed_it() {
+    let mut cluster = with_voters(5);
+    cluster.walls = (3..=5).map(|host| [2, host]).collect();
+    cluster.fail_disk_of_leader();
+    cluster.remove(4);
+    cluster.run(8_000);
+    cluster.hosts[2..].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run_and_exit(60_000);
+    assert!(cluster.hosts.len() == 2 && cluster.leader().is_some());
+}
+
+#[test]
+fn leader_with_a_failed_disk_does_not_give_way_to_very_slow_voters() {
+    let mut cluster = with_voters(3);
+    cluster.fail_disk_of_leader();
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(12));
+    let token = cluster.token(0);
+    cluster.run(120_000);
+    assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
+}
+
+/// The first release does not say that its disk is writing.
+#[test]
+fn only_voter_that_leaves_waits_for_a_stalled_successor_of_the_first_release() {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded(0) };
+    cluster.start(2, None);
+    cluster.run(40_000);
+    cluster.hosts[1].disk_hangs = true;
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_and_exit(60_000);
+    cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+    cluster.run_and_exit(30_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
 }
 
 /// The voter that stays and the spare members have become too distant for a transfer, and for a second vote.
