@@ -56,10 +56,17 @@ impl EndedCouncil {
     /// Whether the council with this cluster id and term has ended before this one: the next founder gets the claim
     /// only after a council, or its successor by a forced recovery, has ended or is lost. A recovered council may be
     /// ahead of the clock's generation. Then the number of its term shows when it has begun.
-    pub(crate) fn is_after(&self, cluster: u64, term: Term) -> bool {
+    ///
+    /// `uses_claim` = this fleet still founds its councils with the claim. Otherwise, that has to show in the cluster id.
+    pub(crate) fn is_after(&self, cluster: u64, term: Term, uses_claim: bool) -> bool {
         let has_begun_before =
             origin(cluster) != origin(self.cluster) && term.number() < self.term.number();
-        !self.is_inferred() && (term < self.term || has_begun_before)
+        let is_earlier = if uses_claim {
+            term < self.term || has_begun_before
+        } else {
+            term < self.term && cluster & OF_CLAIMANT != 0
+        };
+        is_earlier && !self.is_inferred()
     }
 
     /// Whether a council that already had this term seems to be founded after this one had ended: a founder begins

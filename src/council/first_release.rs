@@ -9,7 +9,7 @@ use crate::time::{Duration, Instant};
 const TERMS_IN_VAIN: u8 = 2;
 
 /// That voter may have to finish a write before it stores its vote, and each write may take 10 s.
-const HOLD: Duration = Duration::from_secs(21);
+pub(super) const HOLD: Duration = Duration::from_secs(21);
 
 /// It gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
 const HEAD_START: Duration = Duration::from_millis(1_500);
@@ -61,9 +61,11 @@ impl Council {
     }
 
     /// Until when this node starts no election, so that a voter of the first release can vote in the present term. It
-    /// waits only if it has voted itself.
+    /// waits only if it has voted itself, and not for such a voter, which soon gives its election up.
     pub(super) fn awaits_first_release_until(&self) -> Instant {
-        let waits = self.record.voted_for != NOBODY && !self.leaderless_terms.is_contested;
+        let candidate = self.record.voted_for;
+        let is_old = self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release);
+        let waits = candidate != NOBODY && !is_old && !self.leaderless_terms.is_contested;
         self.held_until().filter(|_| waits).unwrap_or(Instant::ZERO)
     }
 

@@ -1,5 +1,6 @@
 //! Rules 8 and 10 of `docs/council.md`: the heartbeats of a leader, and how long its leadership lasts.
 
+use super::first_release::HOLD;
 use super::local::Stage;
 use super::promise::{NO_TRUE_TIME, Promise};
 use super::{Constants, Council, LeaseEnd, NoClaim, Now, Round, Rule, Term, Voter};
@@ -232,9 +233,13 @@ impl Council {
         let awaits_writes = self.awaits_first_writes();
         if awaits_writes && !self.leadership.has_had_lease() {
             // While a voter of the first release writes, it answers only as a member.
-            let answering =
-                |id| self.peers.get(id).filter(|it| !it.runs_first_release || it.is_silent);
-            let heard_at = |id| answering(id).map_or(Instant::FAR_FUTURE, |peer| peer.heard_at);
+            let heard_at = |id| match self.peers.get(id) {
+                None => Instant::FAR_FUTURE,
+                Some(it) if it.runs_first_release && !it.is_silent => {
+                    it.heard_at.max(elected_at + HOLD)
+                }
+                Some(it) => it.heard_at,
+            };
             let answered_at = self.quorum_value(heard_at).unwrap_or(Instant::ZERO);
             let longest = elected_at + LONGEST_WRITE;
             let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);

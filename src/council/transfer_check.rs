@@ -56,12 +56,16 @@ impl Council {
         let can_vote = |id| {
             self.has_newest(id)
                 && self.is_answering(now.mono, id)
-                && (!needs_links || self.peers.get(id).is_some_and(|peer| peer.is_linked))
+                && (!needs_links
+                    || self.peers.get(id).is_some_and(|peer| peer.is_linked)
+                        && self.can_elect_alone(id))
         };
         let has_passed = self.has_quorum(&can_vote);
         let is_late = needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME;
-        // A leader that may stay does not bet on disks that are so slow.
-        let must_go = self.is_any_voter_leaving() || self.is_stopping();
+        // The leader bets on disks that are so slow only if the voters have to change.
+        let must_go = self.is_any_voter_leaving()
+            || self.is_stopping()
+            || self.peers.iter().any(|it| it.gossip.is_stopping || it.gossip.seems_dead);
         if !is_late || has_passed && check.follows_late_one && must_go {
             return Ok(has_passed.then_some(successor));
         }

@@ -90,15 +90,15 @@ impl EndNews {
         claimed: Term,
         nodes: impl Iterator<Item = Address>,
     ) {
-        self.confirm(now, EndedCouncil { term: claimed, ..own });
+        self.confirm(now, now, EndedCouncil { term: claimed, ..own });
         self.last_term = own.term;
         nodes.for_each(|node| self.tell(node));
     }
 
-    /// The claim has just shown this end.
-    pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil) {
+    /// The claim has shown this end at `seen_at`.
+    pub(super) fn confirm(&mut self, now: Instant, seen_at: Instant, ended: EndedCouncil) {
         (self.ended, self.until, self.certain_until) =
-            (ended, now + TELLING_TIME, now + CERTAIN_TIME);
+            (ended, now + TELLING_TIME, seen_at + CERTAIN_TIME);
     }
 
     /// The claim names the council that this node has forgotten.
@@ -130,8 +130,7 @@ impl EndNews {
 
     /// Notes that a node has spoken for the council with this cluster id.
     pub(super) fn note_voter(&mut self, now: Instant, voter: Address, cluster: u64) {
-        let is_certain = !self.ended.is_inferred() || now < self.certain_until;
-        if cluster == self.ended.cluster && now < self.until && is_certain {
+        if cluster == self.ended.cluster && now < self.until && self.is_certain(now) {
             self.tell(voter);
         }
     }
@@ -141,6 +140,10 @@ impl EndNews {
         if self.ended.cluster != 0 && self.has_leases(now) {
             self.tell(member);
         }
+    }
+
+    fn is_certain(&self, now: Instant) -> bool {
+        !self.ended.is_inferred() || now < self.certain_until
     }
 
     fn tell(&mut self, node: Address) {
@@ -163,9 +166,11 @@ impl EndNews {
         let own = protocols.own_address();
         self.to.retain(|to| *to != own);
         self.behind.retain(|to| *to != own);
-        let told = self.to.pop().map(|to| (to, self.ended.term));
-        let told = told.or_else(|| Some((self.behind.pop()?, self.last_term)));
-        let told = told.map(|(to, term)| (to, EndedCouncil { term, ..self.ended }));
+        // With another cluster id, the news ends no council, but still tells of the leases.
+        let cluster = self.ended.cluster ^ u64::from(!self.is_certain(now));
+        let told = self.to.pop().map(|to| (to, EndedCouncil { cluster, ..self.ended }));
+        let last = EndedCouncil { term: self.last_term, ..self.ended };
+        let told = told.or_else(|| Some((self.behind.pop()?, last)));
         let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };

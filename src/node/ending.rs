@@ -11,7 +11,7 @@ use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
-    has_origin_of_claim,
+    has_origin_of_claim, is_of_other_claimant,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -300,17 +300,21 @@ impl<const N: usize> Node<N> {
         self.announcements.note_unclaimed_end();
     }
 
-    /// Call this when the founding claim names any other founder, or has such a mark. `has_end` = it also names an
-    /// ended council.
-    ///
-    /// If this node has inferred the end of its council, it tells members of that council so for a few seconds more.
-    /// If it has read an end that the claim no longer has, the founder may run the first release, and have lower terms.
-    /// So the node believes any leader again.
-    pub fn note_next_founder(&mut self, now: Instant, has_end: bool) {
-        match self.protocols.council.ended() {
-            Some(ended) if ended.is_inferred() => self.end_news.confirm(now, ended),
-            Some(_) if !has_end => self.announcements.note_unclaimed_end(),
-            _ => {}
+    /// Call this when the founding claim was seen to name any other founder, or to have such a mark, at `seen_at`. If
+    /// this node has inferred the end of its council, it tells members of that council so, until 6 s after that.
+    pub fn confirm_inferred_end(&mut self, now: Instant, seen_at: Instant) {
+        if let Some(ended) = self.protocols.council.ended().filter(EndedCouncil::is_inferred) {
+            self.end_news.confirm(now, seen_at, ended);
+        }
+    }
+
+    /// Call this when the founding claim names a `founder` whose council is not known to have ended. `has_end` = it
+    /// also names an ended council. If that founder runs the first release, its terms are lower than that end. So this
+    /// node believes its leader all the same, and any leader if the claim no longer has the end.
+    pub fn note_next_founder(&mut self, founder: u64, has_end: bool) {
+        self.announcements.note_next_founder(founder);
+        if !has_end && self.protocols.council.ended().is_some_and(|it| !it.is_inferred()) {
+            self.announcements.note_unclaimed_end();
         }
     }
 
@@ -411,6 +415,13 @@ impl<const N: usize> Node<N> {
         if council.has_vote() && !configuration.is_joint() && intact <= half && forgetting > half {
             self.learn_of_end(now, council.as_inferred_end(), NOBODY);
         }
+    }
+
+    /// Whether the council that a [member remembers](Self::remembering_member) was founded with another claim than the
+    /// `ended` one. Then it is no successor of that council.
+    #[must_use]
+    pub fn remembers_other_claimant(&self, ended: &EndedCouncil) -> bool {
+        is_of_other_claimant(self.announcements.remembered_cluster(), ended.cluster)
     }
 
     /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.
@@ -548,7 +559,7 @@ impl<const N: usize> Node<N> {
                 self.tasks.founders = Founders::None;
             }
         }
-        announcements.note_end(now, ended);
+        announcements.note_end(&protocols.council, now, ended);
         self.follow_council(now);
     }
 }

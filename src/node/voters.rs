@@ -441,28 +441,30 @@ impl<const N: usize> Review<'_, N> {
         }
         let has_failed_disk = self.watch.is_useless(self.now, self.me());
         let council = &self.protocols.council;
-        let can_elect = |voters: &mut dyn Iterator<Item = &Voter>| {
-            voters.filter(|it| council.can_elect_alone(it.id)).count() > self.voters().len() / 2
-        };
         let others = self.voters().iter().filter(|voter| voter.id != self.me());
-        if self.is_urgent
-            && has_failed_disk
-            && can_elect(&mut others.clone())
-            && others.clone().any(|it| self.may_succeed(it))
-        {
+        if self.is_urgent && has_failed_disk && others.clone().any(|it| self.may_succeed(it)) {
             // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
             // replacement.
             return Some(NOBODY);
         }
         let well = others.filter(|voter| self.is_well(voter));
         let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
-        let must_transfer = gives_way || has_failed_disk && can_elect(&mut well.clone());
+        // A check shows whether a voter is still slow, but is a risk for the lease.
+        let electing =
+            well.clone().filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
+        let must_transfer =
+            gives_way || has_failed_disk && electing.count() > self.voters().len() / 2;
         // If no transfer has worked, the leader changes the voters itself.
         let untried = well.filter(|it| self.may_succeed(it)).map(|voter| voter.id);
         untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)
     }
 
-    /// Whether a transfer to this voter may work. While a voter leaves, there is no time to check one again.
+    /// Whether a voter leaves, or those that stop are a majority.
+    const fn do_voters_go(&self) -> bool {
+        self.is_urgent || self.is_at_stop
+    }
+
+    /// Whether a transfer to this voter may work. While voters go, there is no time to check one again.
     fn may_succeed(&self, voter: &Voter) -> bool {
         let council = &self.protocols.council;
         let is_hopeless = || {
@@ -474,19 +476,40 @@ impl<const N: usize> Review<'_, N> {
                     council.record().state.constants.lease(),
                 )
         };
-        !council.has_failed_as_successor(voter.id) && !(self.is_urgent && is_hopeless())
+        !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
-    /// Whether a voter leaves, the disk of this leader has failed, and the other voters could elect nobody. Then the
-    /// leader makes another node the only voter. Call this if there is no [next leader](Self::next_leader).
-    fn has_no_electable_voter(&self) -> bool {
-        let council = &self.protocols.council;
-        let shows_it = |it: &Voter| {
-            council.failed_check_at(self.now, it.id).is_some() || !council.can_elect_alone(it.id)
+    /// If voters go, the disk of this leader has failed, and the other voters could elect nobody, the leader makes
+    /// another node the only voter. Call this if there is no [next leader](Self::next_leader).
+    fn last_resort(&self, members: &ShowMembers<'_>) -> Option<Voters> {
+        let Protocols { council, swim, .. } = self.protocols;
+        let has_failed = |it: &Voter| council.failed_check_at(self.now, it.id).is_some();
+        if !self.do_voters_go()
+            || !self.watch.is_useless(self.now, self.me())
+            || !self.voters().iter().any(has_failed)
+        {
+            return None;
+        }
+        let stops = |it: &Voter| swim.condition(it.address).is_stopping();
+        let choose = |takes_first_release: bool| {
+            let fits = |it: &Voter| {
+                !stops(it) && (takes_first_release || !swim.runs_first_release(it.address))
+            };
+            let fitting = |see: &mut dyn FnMut(&PossibleVoter)| {
+                members(&mut |c| {
+                    if fits(&c.voter) {
+                        see(c);
+                    }
+                });
+            };
+            choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
         };
-        self.is_urgent
-            && self.watch.is_useless(self.now, self.me())
-            && self.voters().iter().filter(|voter| voter.id != self.me()).any(shows_it)
+        // With a slow disk, a node of the first release is not elected even as the only voter.
+        let stays = |it: &&Voter| {
+            !stops(it) && if it.id == self.me() { !self.is_leaving } else { self.is_well(it) }
+        };
+        let is_lost = self.voters().iter().filter(stays).count() <= self.voters().len() / 2;
+        choose(false).or_else(|| choose(is_lost))
     }
 
     /// The voters that should replace the present ones, if there are better ones.
@@ -502,19 +525,8 @@ impl<const N: usize> Review<'_, N> {
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
-        if self.has_no_electable_voter() {
-            // A node of the first release may not be elected even as the only voter.
-            let swim = &self.protocols.swim;
-            let later_members = |see: &mut dyn FnMut(&PossibleVoter)| {
-                members(&mut |c| {
-                    if !swim.runs_first_release(c.voter.address) {
-                        see(c);
-                    }
-                });
-            };
-            if let Some(only) = choose_successors(me, voters, 1, self.eligible, &later_members) {
-                return Some(only);
-            }
+        if let Some(only) = self.last_resort(&members) {
+            return Some(only);
         }
         if self.stopping_voter == Some(me) && self.is_only_voter() {
             // One learner is enough, and may be at any distance. The successor has time to add more voters.

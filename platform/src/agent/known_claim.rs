@@ -311,8 +311,6 @@ impl KnownClaim {
         node.note_mark(founder);
         if occasion.is_some() && self.names_forgotten(node.council().ended()) {
             node.withdraw_inferred_end(self.former_voters.addresses());
-        } else if occasion.is_some() && founder != 0 {
-            node.note_next_founder(now, ended.is_some());
         }
         if occasion.is_some() {
             self.note_first_reading(now, node);
@@ -337,6 +335,22 @@ impl KnownClaim {
         if has_changed {
             self.warn_of_end(now, node);
         }
+    }
+
+    /// Call this after [`handle_entry`](Self::handle_entry). The reading has begun at `read_at`.
+    pub(super) fn note_next_founder<const N: usize>(
+        &self,
+        now: Instant,
+        node: &mut Node<N>,
+        read_at: Instant,
+    ) {
+        let Entry { founder, ended } = self.entry;
+        if founder == 0 || self.names_forgotten(node.council().ended()) {
+            return;
+        }
+        node.note_next_founder(founder, ended.is_some());
+        // Without a mark, the holder may have given its claim away while the answer was on its way.
+        node.confirm_inferred_end(now, if node.is_marked(founder) { now } else { read_at });
     }
 
     /// A node may read its first claim for a council only after an outage, when the claim may be a later one. Then the

@@ -142,21 +142,6 @@ fn nodes_that_are_upgraded_as_they_return_do_not_lead_beside_a_lone_founder() {
     council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
 }
 
-/// The voter reads the claim of another node very late. By then, that node has given it to the cluster.
-#[test]
-fn voter_reads_the_claim_again_before_it_acts_on_a_late_answer() {
-    let is_late =
-        format!("if rm \"$0.hangs\" 2>/dev/null; then sleep 6; echo {OTHER_FOUNDER}; exit; fi");
-    let store = Store::new(&format!("{is_late}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
-    let (token, id) = (council.leader_after(0).token, cluster_id(&council.agents[0]));
-    fs::write(store.hanging_marker(), "").unwrap();
-    council.restart(&[0]);
-    council.leader_after(token);
-    assert_eq!(cluster_id(&council.agents[0]), id);
-}
-
 /// The voter has never read its claim, and finds that of a node which has not founded its cluster yet.
 #[test]
 fn leader_gives_way_when_the_claim_of_an_unknown_founder_gets_a_mark() {

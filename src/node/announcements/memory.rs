@@ -220,13 +220,31 @@ impl Announcements {
         self.is_end_claimed = false;
     }
 
+    /// The founding claim names this founder.
+    pub(in crate::node) const fn note_next_founder(&mut self, founder: u64) {
+        self.next_founder = founder;
+    }
+
+    /// Whether the announced council is the ended one, or has ended before it. The council of this node has not, nor
+    /// the one that the claim names.
+    pub(super) fn has_ended(&self, council: &Council, told: &Announcement) -> bool {
+        let (cluster, term) = (told.cluster, told.id.term);
+        let lives = cluster == council.record().cluster
+            || EndedCouncil { cluster, term }.is_founded_by(self.next_founder);
+        self.ended.includes(cluster, term)
+            || !lives && self.ended.is_after(cluster, term, council.checks_end())
+    }
+
     /// Notes that a council has ended. Also forgets all announcements, unless one of them is of a council that may
     /// still exist.
-    pub(in crate::node) fn note_end(&mut self, now: Instant, ended: EndedCouncil) {
-        let is_over = |told: &Announcement| {
-            let (cluster, term) = (told.cluster, told.id.term);
-            !told.is_some() || ended.includes(cluster, term) || ended.is_after(cluster, term)
-        };
+    pub(in crate::node) fn note_end(
+        &mut self,
+        council: &Council,
+        now: Instant,
+        ended: EndedCouncil,
+    ) {
+        (self.ended, self.next_founder) = (ended, NOBODY);
+        let is_over = |told: &Announcement| !told.is_some() || self.has_ended(council, told);
         if is_over(&self.latest) && is_over(&self.memory.announcement) {
             *self = Self { led_at: now, ..Self::NONE };
         }

@@ -72,6 +72,8 @@ pub(super) struct Announcements {
     ended: EndedCouncil,
     /// The founding claim says that this council has ended.
     is_end_claimed: bool,
+    /// The founder that the claim has named since then; [`NOBODY`] = none.
+    next_founder: u64,
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
@@ -107,6 +109,7 @@ impl Announcements {
         former_leader: Address::NONE,
         ended: EndedCouncil::NONE,
         is_end_claimed: false,
+        next_founder: NOBODY,
         intention: Intention::NONE,
         unrelated: UnrelatedCouncil::NONE,
         leaderless: LeaderlessCouncil::NONE,
@@ -148,8 +151,7 @@ impl Announcements {
         let is_led = !self.is_end_claimed
             && announcement.leader() == Some(from)
             && has_live_leader(protocols, &announcement);
-        let has_ended =
-            self.ended.includes(cluster, id.term) || self.ended.is_after(cluster, id.term);
+        let has_ended = self.has_ended(&protocols.council, &announcement);
         // A node that has believed the leader there also has to learn when that leadership is over.
         let is_retraction =
             is_leaderless && self.latest.is_some() && self.latest.cluster == cluster;

@@ -190,11 +190,12 @@ impl Announcements {
         protocols.switch_council(&clocks, cluster, term);
         protocols.council.remember_council(&clocks, cluster, term, promise_ms);
         let leader = self.successor.leader;
-        let Self { ended, is_end_claimed, .. } = *self;
+        let Self { ended, is_end_claimed, next_founder, .. } = *self;
         // As after a restart, this node tells of the council that it remembers. It may never reach the leader there,
         // and may be the only one from which other voters of the earlier council can hear of it.
         self.init(protocols, now);
-        (self.ended, self.is_end_claimed) = (ended, is_end_claimed);
+        (self.ended, self.is_end_claimed, self.next_founder) =
+            (ended, is_end_claimed, next_founder);
         // This node announces itself to the leader of the successor, which answers with its own announcement.
         self.send_announcement_to(leader);
     }

@@ -295,38 +295,42 @@ impl Cluster {
     }
 }
 
-/// Host 3 was off while its council and the next one ended. It cannot read the claim.
+/// Host 3 remembers a council with a lower term than the end. If the fleet no longer uses the claim, that council may
+/// be a later one.
 #[test]
-fn memory_of_an_earlier_council_does_not_delay_a_founding_after_an_end() {
-    let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
-    record.cluster &= !crate::council::OF_CLAIMANT;
-    let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
-    cluster.start(3, Some(&record));
-    let founder = cluster.start_with_claim(4);
-    cluster.run(5_000);
-    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
-    let node = &mut cluster.hosts[founder].node;
-    assert_eq!(node.remembering_member(), Some(address(3)));
-    assert!(node.note_ended_council(
-        cluster.now,
-        EndedCouncil { cluster: 1 << 63 | 7 << 32, term },
-        0
-    ));
-    cluster.run(30_000);
-    assert_eq!(cluster.hosts[founder].node.remembering_member(), None);
+fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
+    for uses_claim in [true, false] {
+        let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
+        record.cluster &= !crate::council::OF_CLAIMANT;
+        let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
+        let founder = cluster.start(4, None);
+        let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+        let node = &mut cluster.hosts[founder].node;
+        node.set_checks_end(uses_claim);
+        assert!(node.note_ended_council(cluster.now, ended, 0));
+        cluster.start(3, Some(&record));
+        cluster.run(30_000);
+        assert_eq!(cluster.hosts[founder].node.remembering_member().is_none(), uses_claim);
+    }
 }
 
-/// A founder of the first release replaces the whole claim, and begins with a lower term than the end there.
+/// A founder of the first release replaces the whole claim, and begins with a lower term than the end there. A later
+/// release may renew the claim, and add the end again.
 #[test]
-fn node_believes_a_leader_with_a_lower_term_when_the_claim_no_longer_has_the_end() {
-    let mut cluster = Cluster::founded(0);
-    cluster.walls = [[1, 2]].into();
-    let at = cluster.start_with_claim(2);
-    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
-    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
-    assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0));
-    cluster.hosts[at].node.note_next_founder(cluster.now, false);
-    cluster.walls.clear();
-    cluster.run(60_000);
-    assert_eq!(cluster.known_leaders(), [Some(address(1)); 2]);
+fn node_believes_the_leader_of_the_next_founder_although_its_term_is_lower() {
+    for is_renewed in [false, true] {
+        let mut cluster = Cluster::founded(0);
+        cluster.run(5_000);
+        cluster.walls = [[1, 2]].into();
+        let at = cluster.start_with_claim(2);
+        let founder = if is_renewed { cluster.cluster_id() } else { 9 };
+        let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+        assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0));
+        cluster.hosts[at].node.note_next_founder(founder, is_renewed);
+        cluster.walls.clear();
+        cluster.run(60_000);
+        assert_eq!(cluster.known_leaders(), [Some(address(1)); 2], "{is_renewed}");
+    }
 }

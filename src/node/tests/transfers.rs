@@ -225,6 +225,34 @@ fn leader_with_a_failed_disk_does_not_give_way_to_very_slow_voters() {
     assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
 }
 
+/// Both followers stop. They do not reach each other, or one has a slow disk, or one runs the first release and had a
+/// single slow write.
+#[test]
+fn leader_with_a_failed_disk_saves_the_council_when_the_other_voters_stop() {
+    for (is_cut, write_ms, is_old) in [(true, 0, false), (false, 6_000, false), (false, 0, true)] {
+        let first_release = if is_old { [2].into() } else { List::new() };
+        let mut cluster = Cluster { first_release, ..Cluster::founded(0) };
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(10_000);
+        (4..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(40_000);
+        cluster.walls.extend(is_cut.then_some([2, 3]));
+        cluster.hosts[1].write_time = Duration::from_millis(600);
+        cluster.fail_disk_of_leader();
+        cluster.hosts[1].write_time = Duration::from_millis(write_ms);
+        cluster.run(40_000);
+        cluster.hosts[1..3].iter_mut().for_each(|host| host.node.stop(cluster.now));
+        for _ in 0..1_400 {
+            cluster.run(100);
+            cluster.hosts.retain(|host| !host.node.may_stop());
+        }
+        assert!(
+            cluster.hosts.len() == 3 && cluster.leader().is_some(),
+            "{is_cut} {write_ms} {is_old}"
+        );
+    }
+}
+
 /// The first release does not say that its disk is writing.
 #[test]
 fn only_voter_that_leaves_waits_for_a_stalled_successor_of_the_first_release() {

@@ -10,7 +10,7 @@ use midge::council::{Constants, Role};
 use midge::{Duration, Instant, Node};
 
 use self::giving_back::{Step, may_give_back};
-use self::run::{CHECK, END, FOUND, RESTORE};
+use self::run::{END, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
 use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
@@ -205,7 +205,10 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: node.status().own.id, ended: told });
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
-                let may_replace = !is_remembered && self.known.may_be_replaced(ended);
+                let is_of_lost_claim = self.known.entry.founder == 0
+                    && told.is_some_and(|it| node.remembers_other_claimant(&it));
+                let may_replace =
+                    (!is_remembered || is_of_lost_claim) && self.known.may_be_replaced(ended);
                 let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
                 Due::Now(Run { kind: FOUND, new_entry, replaces })
             }
@@ -235,11 +238,7 @@ impl FoundingClaim {
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
-        let mut result = self.result.take();
-        let late = result.take_if(|it| self.may_be_outdated(now, node, it));
-        if let Some(late) = late {
-            self.run_time = now.since(late.started_at);
-        }
+        let result = self.result.take();
         match &result {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
@@ -278,36 +277,15 @@ impl FoundingClaim {
             || before.0 != self.step && matches!(self.step, Step::Read | Step::Replace)
             || before.1 != self.known.entry && may_found
             || is_newly_lost
-            || late.is_some()
             || is_marked_late
             || is_late && !node.knows_council()
             || gives_next
     }
 
-    fn is_prompt(&self, run_time: Duration) -> bool {
-        run_time <= PROMPT_RUN.max(self.run_time.times(2))
-    }
-
-    /// Whether a run has taken unusually long, and has found the claim of a node that may have given it to this node's
-    /// council since. Then this node reads the claim again before it forgets the council.
-    fn may_be_outdated<const N: usize>(
-        &self,
-        now: Instant,
-        node: &Node<N>,
-        result: &RunResult,
-    ) -> bool {
-        let council = node.council();
-        let may_be_unused = |it: u64| it != 0 && !node.is_marked(it) && !council.has_claimant(it);
-        matches!(result.kind, CHECK | RESTORE)
-            && council.has_council()
-            && !self.is_prompt(now.since(result.started_at))
-            && result.answer.is_ok_and(|it| may_be_unused(it.entry.founder))
-    }
-
     /// The run that began at `started_at` has just succeeded.
     fn note_run(&mut self, now: Instant, started_at: Instant) {
         let run_time = now.since(started_at);
-        let is_prompt = self.is_prompt(run_time);
+        let is_prompt = run_time <= PROMPT_RUN.max(self.run_time.times(2));
         self.may_found_until = if is_prompt { now + FOUNDING_TIME } else { Instant::ZERO };
         (self.read_at, self.run_time) = (started_at, run_time);
     }
@@ -355,6 +333,9 @@ impl FoundingClaim {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
         self.known.handle_entry(now, node, entry, occasion);
+        if occasion.is_some() {
+            self.known.note_next_founder(now, node, self.read_at);
+        }
         if occasion.is_some() && self.doubts.lacks_leader {
             self.known.give_up_leaderless(now, node);
         }
