@@ -53,20 +53,17 @@ impl EndedCouncil {
         ClaimMark::of(self.cluster, self.term)
     }
 
-    /// Whether the council with this cluster id and term has ended before this one: the next founder gets the claim
-    /// only after a council, or its successor by a forced recovery, has ended or is lost. A recovered council may be
-    /// ahead of the clock's generation. Then the number of its term shows when it has begun.
+    /// Whether the council with this cluster id and term has ended before this one. This is so for a council in an
+    /// earlier term whose founder held the founding claim: the next founder gets the claim only after that council, or
+    /// its successor by a forced recovery, has ended.
     ///
-    /// `uses_claim` = this fleet still founds its councils with the claim. Otherwise, that has to show in the cluster id.
+    /// The cluster id of another council does not show whether it had the claim, and its generation may be ahead of the
+    /// clock. If the fleet still `uses_claim`, the number of the term shows whether it has begun before this end.
     pub(crate) fn is_after(&self, cluster: u64, term: Term, uses_claim: bool) -> bool {
         let has_begun_before =
             origin(cluster) != origin(self.cluster) && term.number() < self.term.number();
-        let is_earlier = if uses_claim {
-            term < self.term || has_begun_before
-        } else {
-            term < self.term && cluster & OF_CLAIMANT != 0
-        };
-        is_earlier && !self.is_inferred()
+        let had_claim_before = has_origin_of_claim(cluster, term) && term < self.term;
+        !self.is_inferred() && (had_claim_before || uses_claim && has_begun_before)
     }
 
     /// Whether a council that already had this term seems to be founded after this one had ended: a founder begins

@@ -13,7 +13,7 @@ use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
 /// An inferred end may turn out to be wrong. So a node tells of it only for this long after it has read the claim,
-/// unless it has heard of the leader of another council.
+/// unless it has a sign of another council: a mark, or a leader.
 const CERTAIN_TIME: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
@@ -90,15 +90,15 @@ impl EndNews {
         claimed: Term,
         nodes: impl Iterator<Item = Address>,
     ) {
-        self.confirm(now, now, EndedCouncil { term: claimed, ..own });
+        self.confirm(now, EndedCouncil { term: claimed, ..own }, false);
         self.last_term = own.term;
         nodes.for_each(|node| self.tell(node));
     }
 
-    /// The claim has shown this end at `seen_at`.
-    pub(super) fn confirm(&mut self, now: Instant, seen_at: Instant, ended: EndedCouncil) {
-        (self.ended, self.until, self.certain_until) =
-            (ended, now + TELLING_TIME, seen_at + CERTAIN_TIME);
+    /// The claim has just shown this end. `is_marked` = another council has that claim.
+    pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil, is_marked: bool) {
+        (self.ended, self.until) = (ended, now + TELLING_TIME);
+        self.certain_until = if is_marked { self.until } else { now + CERTAIN_TIME };
     }
 
     /// The claim names the council that this node has forgotten.

@@ -11,7 +11,7 @@ use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
-    has_origin_of_claim, is_of_other_claimant,
+    has_origin_of_claim,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -300,11 +300,12 @@ impl<const N: usize> Node<N> {
         self.announcements.note_unclaimed_end();
     }
 
-    /// Call this when the founding claim was seen to name any other founder, or to have such a mark, at `seen_at`. If
-    /// this node has inferred the end of its council, it tells members of that council so, until 6 s after that.
-    pub fn confirm_inferred_end(&mut self, now: Instant, seen_at: Instant) {
+    /// Call this when the founding claim names any other `founder`, or has such a mark. If this node has inferred the
+    /// end of its council, it goes on telling members of that council so: for 60 s if the claim has a mark, and
+    /// otherwise for 6 s, because its holder may give it to that council.
+    pub fn confirm_inferred_end(&mut self, now: Instant, founder: u64) {
         if let Some(ended) = self.protocols.council.ended().filter(EndedCouncil::is_inferred) {
-            self.end_news.confirm(now, seen_at, ended);
+            self.end_news.confirm(now, ended, self.protocols.council.is_marked(founder));
         }
     }
 
@@ -396,8 +397,9 @@ impl<const N: usize> Node<N> {
     }
 
     /// Call this when the founding claim is that of this node's council, which has had no leader for a while. Some
-    /// voters may [have forgotten](crate::council::Voter::has_forgotten) the council because of an earlier claim. If the live voters
-    /// are a majority only together with those, they forget it, too. Then one of them can found the next council.
+    /// voters may [have forgotten](crate::council::Voter::has_forgotten) the council because of an earlier claim. If
+    /// the live voters are a majority only together with those, they forget it, too. Then one of them can found the
+    /// next council.
     pub fn give_up_half_forgotten_council(&mut self, now: Instant) {
         let Protocols { council, swim, .. } = &self.protocols;
         let configuration = &council.record().state.configuration;
@@ -415,13 +417,6 @@ impl<const N: usize> Node<N> {
         if council.has_vote() && !configuration.is_joint() && intact <= half && forgetting > half {
             self.learn_of_end(now, council.as_inferred_end(), NOBODY);
         }
-    }
-
-    /// Whether the council that a [member remembers](Self::remembering_member) was founded with another claim than the
-    /// `ended` one. Then it is no successor of that council.
-    #[must_use]
-    pub fn remembers_other_claimant(&self, ended: &EndedCouncil) -> bool {
-        is_of_other_claimant(self.announcements.remembered_cluster(), ended.cluster)
     }
 
     /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.

@@ -467,14 +467,11 @@ impl<const N: usize> Review<'_, N> {
     /// Whether a transfer to this voter may work. While voters go, there is no time to check one again.
     fn may_succeed(&self, voter: &Voter) -> bool {
         let council = &self.protocols.council;
+        let lease = council.record().state.constants.lease();
         let is_hopeless = || {
             council.failed_check_at(self.now, voter.id).is_some()
                 || self.watch.is_useless(self.now, voter.id)
-                || !council.has_answered(
-                    self.now,
-                    voter.id,
-                    council.record().state.constants.lease(),
-                )
+                || !council.has_answered(self.now, voter.id, lease)
         };
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
@@ -493,7 +490,13 @@ impl<const N: usize> Review<'_, N> {
         let stops = |it: &Voter| swim.condition(it.address).is_stopping();
         let choose = |takes_first_release: bool| {
             let fits = |it: &Voter| {
-                !stops(it) && (takes_first_release || !swim.runs_first_release(it.address))
+                // At a stop, all nodes may restart.
+                let keeps_vote = self.is_urgent
+                    || self.voters().contains(it)
+                    || swim.condition(it.address).keeps_record();
+                !stops(it)
+                    && keeps_vote
+                    && (takes_first_release || !swim.runs_first_release(it.address))
             };
             let fitting = |see: &mut dyn FnMut(&PossibleVoter)| {
                 members(&mut |c| {

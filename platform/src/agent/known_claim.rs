@@ -337,20 +337,14 @@ impl KnownClaim {
         }
     }
 
-    /// Call this after [`handle_entry`](Self::handle_entry). The reading has begun at `read_at`.
-    pub(super) fn note_next_founder<const N: usize>(
-        &self,
-        now: Instant,
-        node: &mut Node<N>,
-        read_at: Instant,
-    ) {
+    /// Call this after [`handle_entry`](Self::handle_entry), if that had an occasion.
+    pub(super) fn note_next_founder<const N: usize>(&self, now: Instant, node: &mut Node<N>) {
         let Entry { founder, ended } = self.entry;
         if founder == 0 || self.names_forgotten(node.council().ended()) {
             return;
         }
         node.note_next_founder(founder, ended.is_some());
-        // Without a mark, the holder may have given its claim away while the answer was on its way.
-        node.confirm_inferred_end(now, if node.is_marked(founder) { now } else { read_at });
+        node.confirm_inferred_end(now, founder);
     }
 
     /// A node may read its first claim for a council only after an outage, when the claim may be a later one. Then the

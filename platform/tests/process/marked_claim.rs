@@ -206,14 +206,14 @@ fn founder_that_hears_of_the_end_founds_the_next_cluster() {
     council.leader_after(token);
 }
 
-/// The member cannot read the claim, and remembers a lost cluster whose founder's clock was an hour ahead.
+/// The member cannot read the claim, and remembers a lost cluster whose generation is ahead of the clock.
 #[test]
 fn member_of_a_lost_cluster_does_not_prevent_the_founding_after_an_end() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = voter_and_member(&store);
     let token = council.leader_after(0).token;
     council.agents.iter_mut().for_each(Agent::crash);
-    store.put_claim(&format!("ended-8123456700000000-{:016x}", token - 3_600));
+    store.put_claim(&format!("ended-8123456700000000-{:016x}", token - (1 << 40) + 1_000));
     council.remove_founding_options(1);
     council.restart(&[1]);
     council.join(new_node(&store, council.agents[1].addr()));

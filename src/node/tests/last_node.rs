@@ -479,6 +479,7 @@ fn node_that_was_cut_off_while_two_councils_ended_forgets_their_leaders() {
     cluster.remove(0);
     cluster.run(20_000);
     let node = &mut cluster.hosts[0].node;
+    node.set_checks_end(true);
     assert!(node.note_ended_council(cluster.now, later, 0));
     assert!(!node.announcement().is_some());
     // A member that has missed both ends repeats the old announcement.

@@ -253,6 +253,20 @@ fn leader_with_a_failed_disk_saves_the_council_when_the_other_voters_stop() {
     }
 }
 
+#[test]
+fn leader_with_a_failed_disk_makes_no_member_without_a_disk_the_only_voter_at_a_stop() {
+    let mut cluster = with_voters(3);
+    cluster.diskless.push(4);
+    cluster.start(4, None);
+    cluster.run(40_000);
+    cluster.walls = [[2, 3]].into();
+    cluster.fail_disk_of_leader();
+    cluster.run(40_000);
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.stop(cluster.now));
+    cluster.run(60_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+}
+
 /// The first release does not say that its disk is writing.
 #[test]
 fn only_voter_that_leaves_waits_for_a_stalled_successor_of_the_first_release() {

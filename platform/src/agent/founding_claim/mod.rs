@@ -205,10 +205,7 @@ impl FoundingClaim {
                 let new_entry = Some(Entry { founder: node.status().own.id, ended: told });
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
-                let is_of_lost_claim = self.known.entry.founder == 0
-                    && told.is_some_and(|it| node.remembers_other_claimant(&it));
-                let may_replace =
-                    (!is_remembered || is_of_lost_claim) && self.known.may_be_replaced(ended);
+                let may_replace = !is_remembered && self.known.may_be_replaced(ended);
                 let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
                 Due::Now(Run { kind: FOUND, new_entry, replaces })
             }
@@ -334,7 +331,7 @@ impl FoundingClaim {
         let occasion = (self.read_at >= council_since).then_some(occasion);
         self.known.handle_entry(now, node, entry, occasion);
         if occasion.is_some() {
-            self.known.note_next_founder(now, node, self.read_at);
+            self.known.note_next_founder(now, node);
         }
         if occasion.is_some() && self.doubts.lacks_leader {
             self.known.give_up_leaderless(now, node);
