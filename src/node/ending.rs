@@ -300,22 +300,22 @@ impl<const N: usize> Node<N> {
         self.announcements.note_unclaimed_end();
     }
 
-    /// Call this when the founding claim names any other `founder`, or has such a mark. If this node has inferred the
-    /// end of its council, it goes on telling members of that council so: for 60 s if the claim has a mark, and
-    /// otherwise for 6 s, because its holder may give it to that council.
-    pub fn confirm_inferred_end(&mut self, now: Instant, founder: u64) {
-        if let Some(ended) = self.protocols.council.ended().filter(EndedCouncil::is_inferred) {
-            self.end_news.confirm(now, ended, self.protocols.council.is_marked(founder));
-        }
-    }
-
-    /// Call this when the founding claim names a `founder` whose council is not known to have ended. `has_end` = it
-    /// also names an ended council. If that founder runs the first release, its terms are lower than that end. So this
-    /// node believes its leader all the same, and any leader if the claim no longer has the end.
-    pub fn note_next_founder(&mut self, founder: u64, has_end: bool) {
+    /// Call this when the founding claim names any other `founder`, or has such a mark. `has_end` = it also names an
+    /// ended council.
+    ///
+    /// - If this node has inferred the end of its council, it goes on telling members of that council so: for 60 s if
+    ///   the claim has a mark, and otherwise for 6 s, because its holder may give it to that council.
+    /// - If that founder runs the first release, its terms are lower than an end that this node has read. So the node
+    ///   believes its leader all the same, and any leader if the claim no longer has the end.
+    pub fn note_next_founder(&mut self, now: Instant, founder: u64, has_end: bool) {
+        let council = &self.protocols.council;
         self.announcements.note_next_founder(founder);
-        if !has_end && self.protocols.council.ended().is_some_and(|it| !it.is_inferred()) {
-            self.announcements.note_unclaimed_end();
+        match council.ended() {
+            Some(ended) if ended.is_inferred() => {
+                self.end_news.confirm(now, ended, council.is_marked(founder));
+            }
+            Some(_) if !has_end => self.announcements.note_unclaimed_end(),
+            _ => {}
         }
     }
 

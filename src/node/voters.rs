@@ -508,11 +508,7 @@ impl<const N: usize> Review<'_, N> {
             choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
         };
         // With a slow disk, a node of the first release is not elected even as the only voter.
-        let stays = |it: &&Voter| {
-            !stops(it) && if it.id == self.me() { !self.is_leaving } else { self.is_well(it) }
-        };
-        let is_lost = self.voters().iter().filter(stays).count() <= self.voters().len() / 2;
-        choose(false).or_else(|| choose(is_lost))
+        choose(false).or_else(|| choose(self.are_too_few_staying(&stops)))
     }
 
     /// The voters that should replace the present ones, if there are better ones.
@@ -548,11 +544,18 @@ impl<const N: usize> Review<'_, N> {
     /// Whether the leader removes the voters that leave, without a replacement. These voters give up after a while. If
     /// the other voters are no majority, there is no time to try one slow learner after another.
     fn only_removes(&self) -> bool {
-        let stays = |voter: &&Voter| {
-            if voter.id == self.me() { !self.is_leaving } else { self.is_well(voter) }
+        self.is_urgent
+            && !self.is_only_voter()
+            && self.has_slow_learners
+            && self.are_too_few_staying(&|_| false)
+    }
+
+    /// Whether the voters that stay are no majority. Those that `is_excluded` do not count.
+    fn are_too_few_staying(&self, is_excluded: &dyn Fn(&Voter) -> bool) -> bool {
+        let stays = |it: &&Voter| {
+            !is_excluded(it) && if it.id == self.me() { !self.is_leaving } else { self.is_well(it) }
         };
-        let lacks_majority = self.voters().iter().filter(stays).count() <= self.voters().len() / 2;
-        self.is_urgent && !self.is_only_voter() && self.has_slow_learners && lacks_majority
+        self.voters().iter().filter(stays).count() <= self.voters().len() / 2
     }
 
     /// Whether a voter can stay one.

@@ -343,8 +343,7 @@ impl KnownClaim {
         if founder == 0 || self.names_forgotten(node.council().ended()) {
             return;
         }
-        node.note_next_founder(founder, ended.is_some());
-        node.confirm_inferred_end(now, founder);
+        node.note_next_founder(now, founder, ended.is_some());
     }
 
     /// A node may read its first claim for a council only after an outage, when the claim may be a later one. Then the

@@ -328,7 +328,7 @@ fn node_believes_the_leader_of_the_next_founder_although_its_term_is_lower() {
         let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
         let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
         assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0));
-        cluster.hosts[at].node.note_next_founder(founder, is_renewed);
+        cluster.hosts[at].node.note_next_founder(cluster.now, founder, is_renewed);
         cluster.walls.clear();
         cluster.run(60_000);
         assert_eq!(cluster.known_leaders(), [Some(address(1)); 2], "{is_renewed}");

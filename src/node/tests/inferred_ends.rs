@@ -268,7 +268,7 @@ fn node_tells_of_an_inferred_end_only_soon_after_it_has_read_the_claim() {
         cluster.hosts[0].cut = true;
         cluster.run(15_000);
         if reads_again {
-            cluster.hosts[0].node.confirm_inferred_end(cluster.now, 7);
+            cluster.hosts[0].node.note_next_founder(cluster.now, 7, false);
         }
         cluster.hosts[0].cut = false;
         let leader = cluster.leader().unwrap();
