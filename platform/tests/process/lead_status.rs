@@ -470,9 +470,11 @@ fn midge_itself_stays_in_memory_while_the_command_runs() {
         let parts: Vec<_> = parts.collect();
         assert!(!parts.is_empty(), "{maps}");
         for part in parts {
-            let field = |name| part.lines().find_map(|line| line.strip_prefix(name)).unwrap();
-            assert!(field("VmFlags:").contains(" lo "), "{part}");
-            assert_eq!(field("Rss:").trim(), field("Size:").trim(), "{part}");
+            let flags = part.lines().find_map(|line| line.strip_prefix("VmFlags:")).unwrap();
+            assert!(flags.contains(" lo "), "{part}");
+            // With `lf`, the kernel would lock only the pages that the process has used. Older kernels print `??` for
+            // this flag. `Rss` cannot show the difference: it also falls when the kernel splits a large page of a file.
+            assert!(!flags.contains(" lf ") && !flags.contains(" ?? "), "{part}");
         }
     }
 }
