@@ -43,11 +43,13 @@ mod moved_voters;
 mod parts;
 mod protocols;
 mod quorum_check;
+mod receiving;
 mod recovery;
 mod removal_news;
 mod reports;
 pub mod requests;
 mod seed_wait;
+mod sending;
 mod shutdown;
 mod tasks;
 #[cfg(test)]
@@ -58,17 +60,14 @@ mod voters;
 use crate::address::Address;
 use crate::config::{Config, ConfigError};
 pub use crate::council::Announcement;
-use crate::council::{
-    Answered, Answers, Body, Eligible, Inquiry, Now, Record, Refused, Role, SentRequest, Term,
-};
+use crate::council::{Answers, Eligible, Now, Record, Role, Term};
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::limits::MTU_BYTES;
-use crate::member::{FromMember, Receiver, Swim, receive};
+use crate::member::receive;
 use crate::reject::Reject;
 use crate::time::{Duration, Instant, TimeWindow};
 pub use crate::wire::Transmit;
-use crate::wire::{Outgoing, PartSection, Received, Token, council as codec, kind, leader};
 use announcements::Announcements;
 use clock::Reading;
 #[allow(deprecated, reason = "these are the names of the last release")]
@@ -88,7 +87,6 @@ use removal_news::RemovalNews;
 use reports::Reports;
 use requests::Requests;
 use tasks::Tasks;
-use voter_watch::DISK_STALL;
 
 /// A new leader checks whether the leases of earlier leaders have ended. This is the shortest time between two checks.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -361,174 +359,11 @@ impl<const N: usize> Node<N> {
     }
 }
 
-impl<const N: usize> Receiver<N> for Node<N> {
-    fn swim(&mut self) -> &mut Swim<N> {
-        &mut self.protocols.swim
-    }
-
-    fn handle_received(
-        &mut self,
-        now: Instant,
-        from: Address,
-        received: Received<'_>,
-    ) -> Result<(), Reject> {
-        self.receive_datagram(now, from, received).map(drop)
-    }
-}
-
 impl<const N: usize> Node<N> {
     fn is_started(&self) -> bool {
         let is_started = self.id().is_some();
         debug_assert!(is_started, "call Node::init first");
         is_started
-    }
-
-    /// Handles one datagram. Returns the datagram if it comes from a member, and has sections for other parts than
-    /// membership.
-    fn receive_datagram<'a>(
-        &mut self,
-        now: Instant,
-        from: Address,
-        received: Received<'a>,
-    ) -> Result<Option<FromMember<'a>>, Reject> {
-        self.now = now;
-        let received = self.protocols.swim.receive_datagram(now, from, received)?;
-        self.handle_introduction(now);
-        self.handle_stop(now);
-        self.link_check.note_ack(&mut self.protocols, now);
-        let Some(received) = received else { return Ok(None) };
-        for section in received.sections.of_part(codec::SECTION_TYPES) {
-            if !self.handle_section(now, &received, &section) {
-                self.refused_sections = self.refused_sections.wrapping_add(1);
-            }
-        }
-        self.follow_council(now);
-        Ok(Some(received))
-    }
-
-    /// Returns `false` if the section is malformed or refused.
-    fn handle_section(
-        &mut self,
-        now: Instant,
-        received: &FromMember<'_>,
-        section: &PartSection<'_>,
-    ) -> bool {
-        let from = received.sender;
-        match section.kind() {
-            kind::BEACON => {
-                let Some(announcement) = section.beacon() else { return false };
-                self.end_news.note_announcement(now, from, &announcement);
-                self.handle_announcement(now, from, announcement);
-                true
-            }
-            kind::ASK => {
-                let Some((token, kind)) = section.ask() else { return false };
-                let mut sections = received.sections.of_part(kind::CHANGE_FROM..=kind::CHANGE_FROM);
-                let constants = sections.next().map(|section| section.change_from());
-                // Malformed constants make the request malformed.
-                if constants == Some(None) {
-                    return false;
-                }
-                let request = SentRequest { kind, expected: constants.flatten() };
-                let clocks = self.protocols.clocks(now);
-                self.answers.handle_request(
-                    &mut self.protocols.council,
-                    &clocks,
-                    from,
-                    token,
-                    &request,
-                );
-                true
-            }
-            // This section belongs to the request (`ASK`) in the same datagram. The code for `ASK` uses its constants.
-            kind::CHANGE_FROM => section.change_from().is_some(),
-            kind::ANSWER => {
-                let Some((token, answer)) = section.answer() else { return false };
-                self.handle_answer(now, from, token, answer);
-                true
-            }
-            kind::INQUIRY => {
-                section.inquiry().is_some_and(|told| self.handle_inquiry(now, from, &told))
-            }
-            kind::ENDED => section
-                .ended()
-                .map(|(ended, leases_ms)| self.handle_ended(now, ended, leases_ms))
-                .is_some(),
-            _ => self.handle_message(now, from, section),
-        }
-    }
-
-    /// Returns `false` if the section is refused.
-    fn handle_inquiry(&mut self, now: Instant, from: Address, told: &Inquiry) -> bool {
-        self.end_news.note_voter(now, from, told.cluster);
-        let is_accepted = self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, told);
-        if let Some(term) = told.removal.filter(|_| is_accepted) {
-            self.protocols.update_least_term(now);
-            if self.protocols.council.handle_removal(now, told.from, term) {
-                self.removal_news.begin(now);
-            }
-        }
-        is_accepted
-    }
-
-    fn handle_announcement(&mut self, now: Instant, from: Address, announcement: Announcement) {
-        let Self { protocols, announcements, reports, .. } = self;
-        announcements.handle_announcement(protocols, reports, now, from, announcement);
-        // A founder does this in its tasks. With a claim, the store decides whether a remembered council is lost.
-        let is_bystander = matches!(self.tasks.founders, founding::Founders::None)
-            && protocols.council.record().cluster == 0;
-        if is_bystander && !protocols.council.checks_end() && !announcements.remembers_claimant() {
-            announcements.adopt_memory(protocols, now);
-        }
-    }
-
-    fn handle_answer(&mut self, now: Instant, from: Address, token: Token, answer: Answered) {
-        let next_token = self.protocols.swim.draw_token();
-        if self.requests.handle_answer(now, from, token, answer, next_token) {
-            self.announcements.note_not_leading(now, from);
-        }
-    }
-
-    /// Returns `false` if the message is malformed or refused.
-    fn handle_message(&mut self, now: Instant, from: Address, section: &PartSection<'_>) -> bool {
-        let own = self.protocols.own_address();
-        let Some(message) = section.decode(from, own) else { return false };
-        self.protocols.follow_sender(now, &message);
-        let clocks = self.protocols.clocks(now);
-        let council = &self.protocols.council;
-        let is_heartbeat =
-            matches!(message.body, Body::Append(_)) && message.to.id == council.me().id;
-        let is_exiting = || self.may_stop() || self.protocols.swim.status().leaving;
-        if is_heartbeat && !council.has_vote() && is_exiting() {
-            // The process is about to exit, and waits for no successor any more. So it must not get a vote now.
-            return true;
-        }
-        if is_heartbeat
-            && council.has_council()
-            && council.is_replaced_by(message.cluster, message.term)
-        {
-            // This node gets a new id, and the message is for the old one. The leader sends another message when it
-            // has learned the new id.
-            self.protocols.switch_council(&clocks, message.cluster, message.term);
-            return true;
-        }
-        self.protocols.council.set_disk_stalled(self.reports.unsaved_for(now) >= DISK_STALL);
-        let handled = self.protocols.council.handle_message(&clocks, &message);
-        match handled {
-            Err(Refused::OtherFounders) => {
-                self.reports.report(now, Event::OtherFounders { from });
-            }
-            // The candidate may have missed the gossip about this node's council. So this node sends the candidate an
-            // announcement.
-            Err(Refused::OtherCluster) if matches!(message.body, Body::PreVote { .. }) => {
-                self.announcements.send_announcement_to(from);
-            }
-            _ => {}
-        }
-        if handled.is_ok() && self.protocols.council.is_other_voter_leaving() {
-            self.tasks.schedule_soon(now);
-        }
-        handled.is_ok()
     }
 
     /// Updates what depends on the state of the council. Call this whenever that state may have changed.
@@ -563,25 +398,6 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Handles the details that a member has just sent, if there are any.
-    fn handle_introduction(&mut self, now: Instant) {
-        let introduced = self.protocols.swim.take_introduced();
-        if let Some(member) = introduced {
-            self.announcements.handle_introduction(&self.protocols, member);
-            self.end_news.note_member(now, member);
-        }
-        let is_shared = self.id_conflicts.check(&mut self.protocols, now, introduced);
-        if is_shared == Some(true) {
-            // The other member may be this node itself, at a former address that its machine still has. From now on,
-            // the node recognises its own datagrams, so the former address stops answering.
-            self.protocols.swim.advertise_always();
-        }
-        if let Some(is_shared) = is_shared {
-            self.protocols.council.set_id_shared(&self.protocols.clocks(now), is_shared);
-            self.follow_council(now);
-        }
-    }
-
     /// If this node leads, carries out its own requests to the leader. Returns whether the council may have changed.
     fn run_own_requests(&mut self, now: Instant) -> bool {
         let has_run = self.requests.run_as_leader(&mut self.protocols, &self.announcements, now);
@@ -599,47 +415,5 @@ impl<const N: usize> Node<N> {
             // If this request fails, the next round of the check makes another one.
             let _ = self.ask(now, requests::LeaderRequest::Transfer { to });
         }
-    }
-
-    /// Encodes the next datagram for the council; returns `false` if there is none.
-    fn encode_for_council(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
-        let has_message = self.protocols.council.has_message();
-        if has_message && self.encode_message(now, out) || self.encode_answer(now, out) {
-            return true;
-        }
-        let has_run = self.run_own_requests(now);
-        let Self { protocols, announcements, requests, .. } = self;
-        requests.encode_next(protocols, announcements, now, out)
-            // The requests that have just run may have caused a message.
-            || has_run && self.encode_message(now, out)
-            || self.announcements.encode_announcement(&mut self.protocols, now, out)
-            || self.end_news.encode_next(&mut self.protocols, now, out)
-            || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
-            || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
-            || self.link_check.encode_next(&mut self.protocols, now, out)
-    }
-
-    fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
-        let clocks = self.protocols.clocks(now);
-        let council = &mut self.protocols.council;
-        // A voter at this node's own address is an earlier node, which has stopped. Messages to it are dropped.
-        let own = council.me().address;
-        let mut messages = core::iter::from_fn(|| council.poll_message(&clocks));
-        let Some(message) = messages.find(|message| message.to.address != own) else {
-            return false;
-        };
-        self.protocols.swim.start_datagram(&message.to.address, out)
-            && codec::encode(&message, &mut out.builder)
-    }
-
-    fn encode_answer(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
-        if self.answers.is_empty() {
-            return false;
-        }
-        let clocks = self.protocols.clocks(now);
-        let next = self.answers.poll_answer(&mut self.protocols.council, &clocks);
-        let Some((to, token, answer)) = next else { return false };
-        self.protocols.swim.start_datagram(&to, out)
-            && leader::encode_answer(token, &answer, &mut out.builder)
     }
 }

@@ -223,7 +223,7 @@ fn look_for_successor<const N: usize>(
     let council = &protocols.council;
     if council.role() == Role::Leader {
         // Before a leader transfers its leadership, it replaces the other voters that leave. The only voter cannot
-        // transfer its leadership yet: `voters.rs` first makes other members voters.
+        // transfer its leadership yet: `voters` first makes other members voters.
         let has_other_voters = council.record().state.configuration.old_set().len() > 1;
         if has_other_voters && !council.is_other_voter_leaving() {
             let clocks = protocols.clocks(now);

@@ -6,11 +6,13 @@ use std::vec::Vec as List;
 use super::requests::Reply;
 use super::*;
 use crate::council::mutation::{self, assert_needed};
-use crate::council::{Configuration, Constants, Record, Role, Rule, State, Term, Version, Voter};
+use crate::council::{
+    Answered, Configuration, Constants, Record, Role, Rule, State, Term, Version, Voter,
+};
 use crate::member::ForgetError;
 use crate::node::Announcement;
 use crate::node::requests::{LeaderRequest, Outcome};
-use crate::wire;
+use crate::wire::{self, Token, kind};
 
 mod address_families;
 mod broken_links;
@@ -35,6 +37,7 @@ mod recovery;
 mod recovery_advice;
 mod recovery_news;
 mod recovery_obstacles;
+mod remembered_councils;
 mod replacements;
 mod requests;
 mod restarts;

@@ -1,0 +1,49 @@
+//! Encodes the datagrams of the council, in the order of their urgency.
+
+use super::Node;
+use crate::time::Instant;
+use crate::wire::{Outgoing, council as codec, leader};
+
+impl<const N: usize> Node<N> {
+    /// Encodes the next datagram for the council; returns `false` if there is none.
+    pub(super) fn encode_for_council(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
+        let has_message = self.protocols.council.has_message();
+        if has_message && self.encode_message(now, out) || self.encode_answer(now, out) {
+            return true;
+        }
+        let has_run = self.run_own_requests(now);
+        let Self { protocols, announcements, requests, .. } = self;
+        requests.encode_next(protocols, announcements, now, out)
+            // The requests that have just run may have caused a message.
+            || has_run && self.encode_message(now, out)
+            || self.announcements.encode_announcement(&mut self.protocols, now, out)
+            || self.end_news.encode_next(&mut self.protocols, now, out)
+            || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
+            || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
+            || self.link_check.encode_next(&mut self.protocols, now, out)
+    }
+
+    fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
+        let clocks = self.protocols.clocks(now);
+        let council = &mut self.protocols.council;
+        // A voter at this node's own address is an earlier node, which has stopped. Messages to it are dropped.
+        let own = council.me().address;
+        let mut messages = core::iter::from_fn(|| council.poll_message(&clocks));
+        let Some(message) = messages.find(|message| message.to.address != own) else {
+            return false;
+        };
+        self.protocols.swim.start_datagram(&message.to.address, out)
+            && codec::encode(&message, &mut out.builder)
+    }
+
+    fn encode_answer(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
+        if self.answers.is_empty() {
+            return false;
+        }
+        let clocks = self.protocols.clocks(now);
+        let next = self.answers.poll_answer(&mut self.protocols.council, &clocks);
+        let Some((to, token, answer)) = next else { return false };
+        self.protocols.swim.start_datagram(&to, out)
+            && leader::encode_answer(token, &answer, &mut out.builder)
+    }
+}

@@ -1,0 +1,54 @@
+//! How the leader replaces voters that stop. The section "Stopping" of `docs/council.md` has the rules.
+
+use super::Review;
+use crate::council::{Eligible, PossibleVoter, Rule, Voter};
+use crate::node::protocols::Protocols;
+
+impl<const N: usize> Review<'_, N> {
+    /// Voters that stop may never return. If the others are no majority, the leader replaces them one by one, but only
+    /// by members that keep their records: these may be the next to stop. The number of voters stays the same.
+    pub(super) fn plan_for_stops(&mut self) {
+        let Protocols { council, swim, .. } = self.protocols;
+        let stops = |voter: &&Voter| swim.condition(voter.address).is_stopping();
+        let majority = self.voters().len() / 2 + 1;
+        let staying = self.voters().iter().filter(|it| !stops(it) && self.is_well(it)).count();
+        if staying >= majority
+            || !self.voters().iter().any(|it| stops(&it))
+            || !council.follows(Rule::ReplaceStoppingVoters)
+        {
+            return;
+        }
+        // While a voter leaves, the leader has its own ways with failed learners.
+        (self.eligible, self.is_at_stop) = (&Eligible::AT_ONCE, !self.is_urgent);
+        let spares = || self.spares().filter(|c| self.is_durable_spare(c));
+        let (all, ready) = (spares().count(), spares().filter(|c| self.is_ready(c)).count());
+        self.has_enough_ready = self.is_at_stop && staying + ready >= majority;
+        // Silent voters, and those that leave, are replaced first.
+        if staying + all >= majority && self.voters().iter().all(|it| self.is_well(it)) {
+            // A voter that has already stopped goes first, because the others have to store the change.
+            let timeout = council.record().state.constants.election_timeout();
+            let rank =
+                |it: &&Voter| (it.id == self.me(), council.has_answered(self.now, it.id, timeout));
+            self.stopping_voter =
+                self.voters().iter().filter(stops).min_by_key(rank).map(|it| it.id);
+        }
+    }
+
+    /// The members that could get a vote.
+    pub(super) fn spares(&self) -> impl Iterator<Item = PossibleVoter> {
+        let members = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
+        members.filter(|c| c.is_suitable && c.answers && !self.voters().contains(&c.voter))
+    }
+
+    /// Whether nothing suggests that this member would fail as a learner.
+    pub(super) fn is_ready(&self, member: &PossibleVoter) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        !swim.condition(member.voter.address).is_unready()
+            && !council.has_failed_to_join(self.now, member.voter.id)
+    }
+
+    pub(super) fn is_durable_spare(&self, member: &PossibleVoter) -> bool {
+        !self.voters().contains(&member.voter)
+            && self.protocols.swim.condition(member.voter.address).keeps_record()
+    }
+}

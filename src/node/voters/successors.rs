@@ -1,0 +1,141 @@
+//! Who takes over from a leader that leaves, must not vote, or has a failed disk.
+
+use super::{Review, must_not_vote};
+use crate::council::{Eligible, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters};
+use crate::member::{Member, State};
+use crate::node::protocols::Protocols;
+
+impl<const N: usize> Review<'_, N> {
+    /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
+    /// member that stays may be cut off from this leader only. Each voter does this once.
+    pub(super) fn should_pass_on(&self, next: &Voters) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let would_be_alone = self.is_leaving && next.iter().all(|voter| voter.id == self.me());
+        let others = || swim.members_with_last_change().filter(|(member, _)| !member.own);
+        let may_stay = |member: &Member<'_>| {
+            let resigns = council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
+            member.is_live() && !resigns && !must_not_vote(member)
+        };
+        let is_reached = |member: &Member<'_>| {
+            let is_voter = council.record().state.configuration.contains(member.id);
+            !is_voter
+                && member.state == State::Alive
+                && council.have_failed_learners_answered(self.now)
+        };
+        let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
+        would_be_alone
+            && !self.watch.has_passed_on()
+            && others().any(|(member, _)| may_stay(&member) && !is_reached(&member))
+            && others().map(|row| self.describe(row)).any(can_lead)
+    }
+
+    /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
+    /// usually replaces the other voters that leave first, and then `shutdown.rs` transfers its leadership.
+    pub(super) fn next_leader(&self) -> Option<u64> {
+        // If this leader was elected again after it gave way, it does not interrupt the leadership again and again.
+        if self.is_only_voter() || !self.is_urgent && self.watch.has_just_given_way(self.now) {
+            return None;
+        }
+        let has_failed_disk = self.watch.is_useless(self.now, self.me());
+        let council = &self.protocols.council;
+        let others = self.voters().iter().filter(|voter| voter.id != self.me());
+        if self.is_urgent && has_failed_disk && others.clone().any(|it| self.may_succeed(it)) {
+            // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
+            // replacement.
+            return Some(NOBODY);
+        }
+        let well = others.filter(|voter| self.is_well(voter));
+        let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
+        // A check shows whether a voter is still slow, but is a risk for the lease.
+        let electing =
+            well.clone().filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
+        let must_transfer =
+            gives_way || has_failed_disk && electing.count() > self.voters().len() / 2;
+        // If no transfer has worked, the leader changes the voters itself.
+        let untried = well.filter(|it| self.may_succeed(it)).map(|voter| voter.id);
+        untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)
+    }
+
+    /// Whether a voter leaves, or those that stop are a majority.
+    const fn do_voters_go(&self) -> bool {
+        self.is_urgent || self.is_at_stop
+    }
+
+    /// Whether a transfer to this voter may work. While voters go, there is no time to check one again.
+    fn may_succeed(&self, voter: &Voter) -> bool {
+        let council = &self.protocols.council;
+        let lease = council.record().state.constants.lease();
+        let is_hopeless = || {
+            council.failed_check_at(self.now, voter.id).is_some()
+                || self.watch.is_useless(self.now, voter.id)
+                || !council.has_answered(self.now, voter.id, lease)
+        };
+        !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
+    }
+
+    /// If voters go, the disk of this leader has failed, and the other voters could elect nobody, the leader makes
+    /// another node the only voter. Call this if there is no [next leader](Self::next_leader).
+    pub(super) fn last_resort(&self, members: &ShowMembers<'_>) -> Option<Voters> {
+        let Protocols { council, swim, .. } = self.protocols;
+        let has_failed = |it: &Voter| council.failed_check_at(self.now, it.id).is_some();
+        if !self.do_voters_go()
+            || !self.watch.is_useless(self.now, self.me())
+            || !self.voters().iter().any(has_failed)
+        {
+            return None;
+        }
+        let stops = |it: &Voter| swim.condition(it.address).is_stopping();
+        let choose = |takes_first_release: bool| {
+            let fits = |it: &Voter| {
+                // At a stop, all nodes may restart.
+                let keeps_vote = self.is_urgent
+                    || self.voters().contains(it)
+                    || swim.condition(it.address).keeps_record();
+                !stops(it)
+                    && keeps_vote
+                    && (takes_first_release || !swim.runs_first_release(it.address))
+            };
+            let fitting = |see: &mut dyn FnMut(&PossibleVoter)| {
+                members(&mut |c| {
+                    if fits(&c.voter) {
+                        see(c);
+                    }
+                });
+            };
+            choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
+        };
+        // With a slow disk, a node of the first release is not elected even as the only voter.
+        choose(false).or_else(|| choose(self.are_too_few_staying(&stops)))
+    }
+}
+
+/// Chooses new voters without the leader `me`, which gives up its vote. A voter that stays is the first choice, because
+/// it has shown that it can vote.
+pub(super) fn choose_successors(
+    me: u64,
+    current: &Voters,
+    target: usize,
+    eligible: &Eligible,
+    members: &ShowMembers<'_>,
+) -> Option<Voters> {
+    let others = |see: &mut dyn FnMut(&PossibleVoter)| {
+        members(&mut |c| {
+            if c.voter.id != me && c.is_suitable && c.answers {
+                see(c);
+            }
+        });
+    };
+    let rank = |c: &PossibleVoter| {
+        (!c.is_stopping, current.contains(&c.voter), c.turn, c.has_locks, c.stable)
+    };
+    let mut best: Option<PossibleVoter> = None;
+    others(&mut |c| {
+        if best.is_none_or(|best| rank(c) > rank(&best)) {
+            best = Some(*c);
+        }
+    });
+    let successor = best?.voter;
+    // `choose_voters` adds more voters, as if the successor were the only voter already.
+    let alone: Voters = [successor].into_iter().collect();
+    choose_voters(successor.id, &alone, target, eligible, &others).or(Some(alone))
+}
