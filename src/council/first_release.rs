@@ -2,6 +2,7 @@
 //! term after term, and never has a vote on disk in time. So after a few terms without a leader, a voter of a later
 //! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
+use super::local::Peer;
 use super::{Council, NOBODY, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
@@ -75,6 +76,19 @@ impl Council {
         self.held_until().is_some_and(|until| now < until + HEAD_START)
             && self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release)
             && version <= self.record.state.id
+    }
+
+    /// Whether this elected node may keep the other voters from electing another one. It commits nothing, but a voter
+    /// of the first release follows it all the same. The voters that have stored its version are a quorum with those
+    /// that only this node does not reach.
+    pub(super) fn may_block_first_release(&self) -> bool {
+        let could_elect = |id| {
+            let is_cut_off = |peer: &Peer| peer.is_silent && !peer.gossip.seems_dead;
+            self.peers.get(id).is_some_and(|peer| self.has_newest(id) || is_cut_off(peer))
+        };
+        !self.has_committed_in_term()
+            && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
+            && self.has_quorum(&could_elect)
     }
 
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its

@@ -156,9 +156,15 @@ impl Council {
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
             self.peers.get(*id).map(|peer| {
-                let Gossip { seems_dead, is_stopping, lacks_locks } = peer.gossip;
+                let Gossip { seems_dead, is_stopping, lacks_locks, .. } = peer.gossip;
                 let is_going = (is_stopping, peer.is_leaving);
-                (seems_dead, peer.failed_check_at, is_going, peer.transfers, lacks_locks)
+                (
+                    seems_dead,
+                    self.failed_check_at(now.mono, *id),
+                    is_going,
+                    peer.transfers,
+                    lacks_locks,
+                )
             })
         })
     }

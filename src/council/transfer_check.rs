@@ -65,7 +65,7 @@ impl Council {
         // The leader bets on disks that are so slow only if the voters have to change.
         let must_go = self.is_any_voter_leaving()
             || self.is_stopping()
-            || self.peers.iter().any(|it| it.gossip.is_stopping || it.gossip.seems_dead);
+            || self.peers.iter().any(|it| it.gossip.has_to_go);
         if !is_late || has_passed && check.follows_late_one && must_go {
             return Ok(has_passed.then_some(successor));
         }

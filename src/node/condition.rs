@@ -24,6 +24,13 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Whether the last datagram of the member at this address has said that it cannot vote now: its disk is writing,
+    /// or it lacks the clock that it needs. A member of the first release never says so.
+    #[must_use]
+    pub fn is_member_unready(&self, address: Address) -> bool {
+        self.protocols.swim.condition(address).is_unready()
+    }
+
     /// Call this before the node sends a datagram.
     pub(super) fn update_condition(&mut self) {
         if self.id().is_some() {

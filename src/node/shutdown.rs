@@ -7,7 +7,7 @@ use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
-use super::voters::{must_not_vote, possible_voter};
+use super::voters::{has_live_spare, must_not_vote, possible_voter};
 use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -204,9 +204,10 @@ fn has_busy_disk<const N: usize>(protocols: &Protocols<N>, is_leaving: bool) -> 
     let is_busy = |(_, it): (usize, Member<'_>)| {
         let is_needed = council.record().state.configuration.contains(it.id)
             || needs_spare && !must_not_vote(&it);
-        // At a stop, a leader is also unready for other reasons. The first release never says that it writes.
+        // At a stop, a leader is also unready while it lacks voters that stay. The first release never says that it
+        // writes.
         let is_writing = swim.condition(it.address).is_unready()
-            && (is_leaving || leader != Some(it.address))
+            && (is_leaving || leader != Some(it.address) || has_live_spare(protocols))
             || is_leaving && council.is_only_voter() && swim.runs_first_release(it.address);
         !it.own && it.is_live() && is_needed && is_writing
     };

@@ -16,7 +16,7 @@ use midge::{Duration, Instant, Node};
 
 use super::claim_entry::Answer;
 use super::command_log::{CommandLog, Failure};
-use super::founding_claim::{Due, Run, RunResult};
+use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
 use super::hooks::{self, HookQueue};
 use super::join_command::JoinCommand;
 use super::pauses::{ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, with_jitter};
@@ -315,11 +315,12 @@ impl<'m> Children<'m> {
     }
 
     /// Lets `--bootstrap-cmd` run as soon as its place is free. If this is urgent, another program that has this place
-    /// has to end within [`DELAY_LIMIT`].
-    pub(super) fn run_claim_soon(&mut self, now: Instant, is_urgent: bool) {
+    /// has to end within [`DELAY_LIMIT`]. So does a run of `--bootstrap-cmd` that the `claim` no longer needs.
+    pub(super) fn run_claim_soon(&mut self, now: Instant, claim: &FoundingClaim) {
         self.not_before[Job::FoundingClaim as usize] = Instant::ZERO;
         let place = &mut self.places[OTHERS];
-        if is_urgent && place.job != Job::FoundingClaim {
+        let is_other = place.job != Job::FoundingClaim || claim.is_delayed_by(place.kind);
+        if claim.is_urgent() && is_other {
             place.task.limit(now + DELAY_LIMIT);
         }
     }

@@ -275,8 +275,13 @@ impl<const N: usize> Summary<'_, N> {
 
     /// Writes which voters are missing.
     fn write_no_leader(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let voters = self.node.voters(self.now.mono);
-        let counts = self.node.voter_counts(self.now.mono);
+        let mut voters = self.node.voters(self.now.mono);
+        let mut counts = self.node.voter_counts(self.now.mono);
+        // Without its disk, this node asks for no votes. So it only knows which voters are live.
+        if self.voting.disk.is_some() {
+            voters.iter_mut().for_each(|voter| voter.answers = voter.is_live);
+            counts.iter_mut().for_each(|set| set.answering = set.live);
+        }
         f.write_str("no leader: voters ")?;
         self.write_names(f, &mut voters.iter().map(|voter| voter.address))?;
         for (index, set) in counts.iter().enumerate() {
@@ -290,7 +295,9 @@ impl<const N: usize> Summary<'_, N> {
             let answer = if *answering == 1 { "answers" } else { "answer" };
             write!(f, "; {which}{answering} of {all} {answer}, {} needed", set.majority())?;
         }
-        for voter in voters.iter().filter(|voter| !voter.answers) {
+        let me = self.node.council().me().id;
+        let is_unready = |it: &VoterStatus| it.id != me && self.node.is_member_unready(it.address);
+        for voter in voters.iter().filter(|voter| !voter.answers || is_unready(voter)) {
             let VoterStatus { address, state, since, is_live, .. } = voter;
             f.write_str("; ")?;
             self.write_names(f, &mut [*address].into_iter())?;
@@ -299,6 +306,9 @@ impl<const N: usize> Summary<'_, N> {
                 Some(state) if state.is_live() && !is_live => {
                     f.write_str(" started with a new node id, so it has no vote")?;
                 }
+                _ if voter.answers || *state == Some(State::Alive) && is_unready(voter) => {
+                    f.write_str(" waits for its disk or clock")?;
+                }
                 Some(State::Alive) => f.write_str(" does not answer")?,
                 Some(state) => {
                     let seconds = self.now.mono.since(*since).as_millis() / 1_000;
@@ -306,7 +316,6 @@ impl<const N: usize> Summary<'_, N> {
                 }
             }
         }
-        let me = self.node.council().me().id;
         if let Some(why) = self.voting.new_id
             && !voters.iter().any(|voter| voter.id == me)
         {
@@ -449,6 +458,11 @@ impl<const N: usize> Summary<'_, N> {
             )
         } else if !self.voting.founding_awaits.is_empty() {
             f.write_str(self.voting.founding_awaits)
+        } else if self.node.council().ended().is_some() {
+            f.write_str(
+                "the last one has ended or has lost its founding claim, and this node has not heard of the next one; \
+                 midge status on a node with --bootstrap-cmd says more",
+            )
         } else if self.node.status().failed > 0 {
             f.write_str(
                 "none is founded yet. A node with --bootstrap may wait for a failed member; midge status there says so",

@@ -63,6 +63,8 @@ pub(crate) struct Cluster {
     pub(crate) now: Instant,
     /// A simulated pause right before the next answer is sent.
     pause: Duration,
+    /// The positions of the nodes whose disks store nothing.
+    hanging_disks: Vec<usize>,
 }
 
 impl App for Cluster {
@@ -160,6 +162,7 @@ impl Cluster {
         let pause = Duration::ZERO;
         let voting = VotingStatus::default();
         Self {
+            hanging_disks: Vec::new(),
             nodes,
             seeds,
             locks,
@@ -194,7 +197,9 @@ impl Cluster {
             let now = self.now;
             for at in 0..self.nodes.len() {
                 self.parts(at).handle_timeout(now);
-                while let Some((change, _)) = self.nodes[at].poll_persist() {
+                while let Some((change, _)) = self.nodes[at].poll_persist()
+                    && !self.hanging_disks.contains(&at)
+                {
                     self.nodes[at].handle_persisted(self.now, change);
                 }
                 let mut buffer = [0; MTU_BYTES];

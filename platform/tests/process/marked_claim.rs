@@ -143,6 +143,20 @@ fn last_node_keeps_a_claim_with_the_mark_of_a_later_recovery() {
     assert_eq!(store.claim(), marked);
 }
 
+#[test]
+fn last_node_gives_the_claim_back_although_its_write_of_the_mark_hangs() {
+    let hangs = r#"[ -z "$MIDGE_EVENT_REPLACES" ] || [ "$MIDGE_EVENT_KIND" != bootstrap_restore ] ||
+    { : >"$0.hangs"; sleep 60; }"#;
+    let store = Store::new(&format!("{hangs}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    eventually("the write hangs", || {
+        store.hanging_marker().metadata().map_err(|it| it.to_string())
+    });
+    leave(&mut council, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+    assert!(council.agents[0].log().contains("SIGTERM"));
+}
+
 /// Waits until the status and the metrics of this agent say whether another cluster has the claim.
 fn wait_for_lost_claim(agent: &Agent, is_lost: bool) {
     eventually("the agent says who has the claim", || {

@@ -62,6 +62,8 @@ pub(crate) struct Gossip {
     pub(crate) seems_dead: bool,
     /// The peer is about to stop.
     pub(crate) is_stopping: bool,
+    /// The peer is about to stop, or it seems dead and a member could replace it.
+    pub(crate) has_to_go: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
     pub(crate) lacks_locks: bool,
 }
@@ -94,7 +96,12 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             is_leaving: false,
-            gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
+            gossip: Gossip {
+                seems_dead: false,
+                is_stopping: false,
+                has_to_go: false,
+                lacks_locks: false,
+            },
             runs_first_release: false,
             writes_quickly: false,
             is_silent: false,

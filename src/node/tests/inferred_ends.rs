@@ -243,6 +243,24 @@ fn voter_ignores_the_news_of_an_end_after_it_has_read_its_own_claim() {
     assert_eq!(cluster.leader(), Some(voters[0]));
 }
 
+/// A member gives its unused claim to the council, while the reading of a follower is under way.
+#[test]
+fn voters_that_cannot_read_the_claim_ignore_the_news_of_an_end_only_soon_after_a_removal() {
+    for (after_ms, is_ignored) in [(36_000, true), (65_000, false)] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let holder = cluster.start(4, None);
+        cluster.run(60_000);
+        let claimant = cluster.hosts[holder].node.council().claimant().unwrap();
+        cluster.hosts[holder].node.handle_own_claim(cluster.now, claimant);
+        cluster.run(after_ms);
+        let teller = (cluster.leader().unwrap() + 1) % 3;
+        let ended = cluster.hosts[teller].node.council().as_inferred_end();
+        assert!(cluster.hosts[teller].node.note_ended_council(cluster.now, ended, 7));
+        cluster.run(20_000);
+        assert_eq!(cluster.leader().is_some(), is_ignored, "{after_ms}");
+    }
+}
+
 /// Host 2 believes the leader of the council that it has forgotten. Then that leader loses its quorum.
 #[test]
 fn node_that_has_forgotten_its_council_learns_when_the_leadership_there_is_over() {

@@ -1,7 +1,7 @@
 //! How many writes an election takes on slow disks: see "Slow disks" in `docs/council.md`.
 
 use super::*;
-use crate::council::NOBODY;
+use crate::council::{NOBODY, Rules};
 
 /// The time for election timeouts, and for the waits after an absence.
 const WAITS_MS: u64 = 3_500;
@@ -312,5 +312,27 @@ fn slow_voter_does_not_finish_its_writes_for_a_leader_that_has_failed() {
         cluster.run(600);
         cluster.remove(1);
         cluster.assert_leader_within(3 * write_ms + WAITS_MS, |_, _| {});
+    }
+}
+
+/// Host 3 is elected. Then its disk hangs, and it loses its link to host 1. Host 2 runs the first release, so it never
+/// doubts a leader.
+#[test]
+fn elected_node_without_a_commit_frees_a_voter_of_the_first_release_only_for_a_quorum() {
+    for is_third_dead in [false, true] {
+        let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded(0) };
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(40_000);
+        cluster.hosts[1].node.protocols.council.set_rules(Rules::without(Rule::DoubtLeader));
+        cluster.hosts[2].write_time = Duration::from_millis(100);
+        cluster.transfer_at_once(cluster.hosts[2].node.council().me().id);
+        cluster.run_until("an election", |it| it.hosts[2].node.council().role() == Role::Candidate);
+        cluster.walls = [[1, 3]].into();
+        cluster.run_until("a winner", |it| it.hosts[2].node.council().role() == Role::Leader);
+        cluster.hosts[2].disk_hangs = true;
+        cluster.hosts[0].cut = is_third_dead;
+        cluster.run(29_000);
+        assert_eq!(cluster.leader().is_some(), !is_third_dead);
+        assert_eq!(cluster.hosts[2].node.council().role() == Role::Leader, is_third_dead);
     }
 }

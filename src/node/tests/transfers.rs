@@ -141,6 +141,14 @@ fn voters_that_leave_wait_for_stalled_disks() {
 }
 
 impl Cluster {
+    /// Runs the cluster, and removes each host as soon as it may stop.
+    fn run_and_stop(&mut self, ms: u64) {
+        for _ in 0..ms / 100 {
+            self.run(100);
+            self.hosts.retain(|host| !host.node.may_stop());
+        }
+    }
+
     /// The disk of the leader, host 1, fails, and the other voters commit a change without it.
     fn fail_disk_of_leader(&mut self) {
         self.hosts[0].disk_hangs = true;
@@ -225,6 +233,23 @@ fn leader_with_a_failed_disk_does_not_give_way_to_very_slow_voters() {
     assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
 }
 
+/// Host 5 is dead, and the disk of host 2 is very slow.
+#[test]
+fn leader_with_a_failed_disk_bets_on_very_slow_voters_only_if_a_dead_one_can_be_replaced() {
+    for has_spare in [false, true] {
+        let mut cluster = with_voters(5);
+        if has_spare {
+            cluster.start(6, None);
+            cluster.run(40_000);
+        }
+        cluster.fail_disk_of_leader();
+        cluster.remove(4);
+        cluster.hosts[1].write_time = Duration::from_secs(12);
+        cluster.run(150_000);
+        assert_eq!(cluster.leader().map(|at| at != 0), Some(has_spare));
+    }
+}
+
 /// Both followers stop. They do not reach each other, or one has a slow disk, or one runs the first release and had a
 /// single slow write.
 #[test]
@@ -242,10 +267,7 @@ fn leader_with_a_failed_disk_saves_the_council_when_the_other_voters_stop() {
         cluster.hosts[1].write_time = Duration::from_millis(write_ms);
         cluster.run(40_000);
         cluster.hosts[1..3].iter_mut().for_each(|host| host.node.stop(cluster.now));
-        for _ in 0..1_400 {
-            cluster.run(100);
-            cluster.hosts.retain(|host| !host.node.may_stop());
-        }
+        cluster.run_and_stop(140_000);
         assert!(
             cluster.hosts.len() == 3 && cluster.leader().is_some(),
             "{is_cut} {write_ms} {is_old}"
@@ -265,6 +287,38 @@ fn leader_with_a_failed_disk_makes_no_member_without_a_disk_the_only_voter_at_a_
     cluster.hosts[1..3].iter_mut().for_each(|host| host.node.stop(cluster.now));
     cluster.run(60_000);
     assert_eq!(cluster.voters(0), [1, 2, 3]);
+}
+
+/// The third voter is dead, and only the leader can replace it.
+#[test]
+fn follower_that_stops_waits_for_the_stalled_disk_of_the_leader() {
+    let mut cluster = with_voters(3);
+    (4..=5).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(40_000);
+    cluster.hosts[0].disk_hangs = true;
+    cluster.remove(2);
+    cluster.hosts[1].node.stop(cluster.now);
+    cluster.run_and_stop(40_000);
+    cluster.hosts[0].disk_hangs = false;
+    cluster.run_and_stop(30_000);
+    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
+}
+
+/// Only host 2 says that it keeps its record, and its disk has failed.
+#[test]
+fn only_voter_that_stops_adds_voters_if_no_member_with_a_record_can_take_over() {
+    let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(0) };
+    cluster.diskless = [3, 4].into();
+    for host in 2..=4 {
+        let at = cluster.start(host, None);
+        cluster.hosts[at].disk_hangs = true;
+    }
+    cluster.run(3_000);
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run(100);
+    cluster.hosts[2..].iter_mut().for_each(|host| host.disk_hangs = false);
+    cluster.run_and_stop(60_000);
+    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
 }
 
 /// The first release does not say that its disk is writing.

@@ -7,7 +7,9 @@ mod successors;
 use heapless::Vec;
 
 use self::members::is_present;
-pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
+pub(super) use self::members::{
+    has_live_spare, must_not_vote, possible_voter, possible_voter_at_stop,
+};
 use self::successors::choose_successors;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live};
@@ -91,11 +93,13 @@ pub(super) fn update_voters<const N: usize>(
     };
     let peers = protocols.council.peers().map(|peer| peer.voter);
     let gone: Vec<u64, COUNCIL_PEERS> = peers.filter(|it| !is_there(it)).map(|it| it.id).collect();
+    let has_spare = has_live_spare(protocols);
     let Protocols { council, swim, .. } = protocols;
-    council.note_gossip(|voter| Gossip {
-        seems_dead: swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
-        is_stopping: swim.condition(voter.address).is_stopping(),
-        lacks_locks: swim.lacks_locks(voter.address),
+    council.note_gossip(|voter| {
+        let seems_dead = swim.member(voter.address).is_none_or(|it| it.state != State::Alive);
+        let is_stopping = swim.condition(voter.address).is_stopping();
+        let has_to_go = is_stopping || seems_dead && has_spare;
+        Gossip { seems_dead, is_stopping, has_to_go, lacks_locks: swim.lacks_locks(voter.address) }
     });
     watch.observe(council, &clocks, &|voter| swim.condition(voter.address));
     council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));

@@ -1,6 +1,6 @@
 //! How the leader replaces voters that stop. The section "Stopping" of `docs/council.md` has the rules.
 
-use super::Review;
+use super::{Review, target};
 use crate::council::{Eligible, PossibleVoter, Rule, Voter};
 use crate::node::protocols::Protocols;
 
@@ -22,6 +22,10 @@ impl<const N: usize> Review<'_, N> {
         (self.eligible, self.is_at_stop) = (&Eligible::AT_ONCE, !self.is_urgent);
         let spares = || self.spares().filter(|c| self.is_durable_spare(c));
         let (all, ready) = (spares().count(), spares().filter(|c| self.is_ready(c)).count());
+        if self.should_add_voters() {
+            self.has_enough_ready = true;
+            return;
+        }
         self.has_enough_ready = self.is_at_stop && staying + ready >= majority;
         // Silent voters, and those that leave, are replaced first.
         if staying + all >= majority && self.voters().iter().all(|it| self.is_well(it)) {
@@ -32,6 +36,21 @@ impl<const N: usize> Review<'_, N> {
             self.stopping_voter =
                 self.voters().iter().filter(stops).min_by_key(rank).map(|it| it.id);
         }
+    }
+
+    /// Whether the only voter adds voters, as it would without its stop, instead of passing its vote on. It does so
+    /// when all members that keep their records have failed as learners. Those of the first release may keep theirs,
+    /// too, but do not say so.
+    fn should_add_voters(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let has_failed = |it: PossibleVoter| council.has_failed_to_join(self.now, it.voter.id);
+        let may_keep_record =
+            |it: &PossibleVoter| self.is_ready(it) && swim.runs_first_release(it.voter.address);
+        self.is_at_stop
+            && self.is_only_voter()
+            && target(self.protocols) > 1
+            && self.spares().filter(may_keep_record).count() > 1
+            && self.spares().filter(|it| self.is_durable_spare(it)).all(has_failed)
     }
 
     /// The members that could get a vote.

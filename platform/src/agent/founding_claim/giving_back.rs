@@ -32,6 +32,11 @@ impl FoundingClaim {
             && self.known.names_founder_of(node.council().ended())
     }
 
+    /// Whether a run of this kind only delays the last node, which has to read the claim again in any case.
+    pub(in crate::agent) fn is_delayed_by(&self, kind: &str) -> bool {
+        self.step == Step::Read && kind != READ
+    }
+
     /// Takes the next [`Step`]. `result` is that of a run that has just ended.
     pub(super) fn take_step<const N: usize>(
         &mut self,

@@ -188,6 +188,18 @@ fn status_says_that_the_disk_prevents_voting() {
 }
 
 #[test]
+fn status_names_the_voters_whose_disks_prevent_an_election() {
+    let mut world = founded(3, 0);
+    world.run_ms_without_network(3_000);
+    world.app.hanging_disks = vec![0, 1];
+    world.run_ms(20_000);
+    world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
+    let status = world.text("/v1/status");
+    let text = "3 of 3 answer, 2 needed; node-1 waits for its disk or clock; ";
+    assert!(status.contains(text) && !status.contains("recover"), "{status}");
+}
+
+#[test]
 fn node_that_cannot_store_its_vote_refuses_a_recovery() {
     let mut world = founded(3, 0);
     world.keep_first(1);
