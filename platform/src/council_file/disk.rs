@@ -143,7 +143,8 @@ impl<'a> Files<'a> {
         if fstat(self.file()?)?.st_size as usize >= OFFSETS[1] as usize + SLOT_BYTES {
             return Ok(());
         }
-        OFFSETS.into_iter().try_for_each(|offset| self.write(offset, &[0; SLOT_BYTES]))
+        let empty = [0; SLOT_BYTES];
+        OFFSETS.into_iter().try_for_each(|offset| self.write(offset, &empty))
     }
 
     /// Fails if the agent of this helper has ended. A helper can run longer than its agent, and must not write to the
