@@ -8,9 +8,8 @@
 use super::relation::{is_recovered, origin};
 use super::{
     ClaimMark, Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term,
-    Voter, relation,
+    Trace, relation,
 };
-use crate::rng::mix;
 
 /// A council that has ended. Another one may be founded in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -58,10 +57,12 @@ impl EndedCouncil {
     /// its successor by a forced recovery, has ended.
     ///
     /// The cluster id of another council does not show whether it had the claim, and its generation may be ahead of the
-    /// clock. If the fleet still `uses_claim`, the number of the term shows whether it has begun before this end.
+    /// clock. If the fleet still `uses_claim`, the number of the term shows whether it has begun before this end,
+    /// unless the first release has counted it from 1.
     pub(crate) fn is_after(&self, cluster: u64, term: Term, uses_claim: bool) -> bool {
-        let has_begun_before =
-            origin(cluster) != origin(self.cluster) && term.number() < self.term.number();
+        let has_begun_before = origin(cluster) != origin(self.cluster)
+            && term.number() < self.term.number()
+            && !term.is_counted_from_1(self.term);
         let had_claim_before = has_origin_of_claim(cluster, term) && term < self.term;
         !self.is_inferred() && (had_claim_before || uses_claim && has_begun_before)
     }
@@ -101,30 +102,12 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
     origin(id) << 32
 }
 
-/// These bits of a node's new id show in which configuration it has inferred the end of its council.
-const TRACE: u64 = (1 << 24) - 1;
-
-impl Voter {
-    /// Whether the node with this `id` is this voter, and has forgotten its council for an
-    /// [inferred](EndedCouncil::is_inferred) end, while the council had these `voters` and no change of them. If most
-    /// voters have done so, that council can neither elect a leader nor have changed its voters since.
-    #[must_use]
-    pub fn has_forgotten(&self, voters: &[Self], id: u64) -> bool {
-        id != self.id && id == with_trace(id, self.id, voters)
-    }
-}
-
-fn with_trace(id: u64, former_id: u64, voters: &[Voter]) -> u64 {
-    let sum = voters.iter().map(|voter| mix(voter.id)).fold(former_id, u64::wrapping_add);
-    id & !TRACE | mix(sum) & TRACE
-}
-
 impl Council {
-    /// The id that this node takes when it forgets its council: see [`Voter::has_forgotten`].
+    /// The id that this node takes when it forgets its council: see [`Trace`].
     pub(crate) fn id_after_end(&self, ended: &EndedCouncil, drawn: u64) -> u64 {
-        let configuration = &self.record.state.configuration;
-        if ended.is_inferred() && self.has_vote() && !configuration.is_joint() {
-            with_trace(drawn, self.settings.me.id, configuration.old_set())
+        let Record { cluster, state, .. } = self.record.get();
+        if ended.is_inferred() && self.has_vote() && !state.configuration.is_joint() {
+            Trace::of(state.configuration.old_set(), &state.constants).written_into(drawn, *cluster)
         } else {
             drawn
         }
@@ -231,7 +214,10 @@ impl Council {
         let is_former = origin(*cluster) != origin(founder);
         // But the store may have been restored from a backup. Terms only suggest that: after a removal of the claim, a
         // later council may have lower ones. So no node leads beside a founder that may be real.
-        let seems_old = origin(*cluster) != origin(ended.cluster) && ended.precedes(first_term);
+        // A council that was founded without the claim does not know the generation there, which may be ahead of the clock.
+        let is_later = ended.precedes(first_term)
+            || founder == NOBODY && first_term.number() > ended.term.number();
+        let seems_old = origin(*cluster) != origin(ended.cluster) && is_later;
         let is_outdated = seems_old && (founder == NOBODY || !self.may_lead_by_claim());
         is_unfinished || is_former && !is_outdated || ended.includes(*cluster, *term)
     }
@@ -272,17 +258,6 @@ mod tests {
     use crate::time::Instant;
 
     #[test]
-    fn new_id_shows_only_that_this_voter_has_forgotten_these_voters() {
-        let voter = |id| Voter { id, address: crate::address::Address::v4([10, 0, 0, 5], 6434) };
-        let voters = [1, 2, 3].map(voter);
-        let id = with_trace(u64::MAX, 2, &voters);
-        assert!(voter(2).has_forgotten(&[3, 2, 1].map(voter), id));
-        assert!(!voter(1).has_forgotten(&voters, id), "another voter");
-        assert!(!voter(2).has_forgotten(&[4, 2, 3].map(voter), id), "the voters have changed");
-        assert!(!voter(2).has_forgotten(&voters, u64::MAX), "a new disk");
-    }
-
-    #[test]
     fn inferred_end_includes_no_council_that_may_hold_the_claim() {
         let term = |generation: u64, number| Term::from_token(generation << 40 | number).unwrap();
         for (recovery, generation, if_told, if_inferred) in [
@@ -301,6 +276,14 @@ mod tests {
                 [if_told, if_inferred],
                 "{recovery} {generation}"
             );
+        }
+    }
+
+    #[test]
+    fn number_that_counts_from_1_does_not_show_that_a_council_was_earlier() {
+        let ended = EndedCouncil { cluster: 1 << 32, term: Term::at_unix_secs(1_800_000_000) };
+        for (number, is_after) in [(1, false), (1_799_999_999, true), (1_800_000_001, false)] {
+            assert_eq!(ended.is_after(2 << 32, Term::from_token(number).unwrap(), true), is_after);
         }
     }
 
@@ -336,6 +319,14 @@ mod tests {
             });
             let founder = cluster(2, 77);
             assert_eq!(council.has_ended_with(&ended, founder, own), has_ended, "{origin} {own:?}");
+            if origin == 3 {
+                let has_begun_before = own.number() <= ended.term.number();
+                assert_eq!(
+                    council.has_ended_with(&ended, NOBODY, own),
+                    has_begun_before,
+                    "{own:?}"
+                );
+            }
         }
     }
 }

@@ -25,14 +25,25 @@ pub(super) struct LeaderlessTerms {
     last_at: Instant,
     /// The votes of that term may be split, so there is no reason to wait for them.
     is_contested: bool,
+    /// In one of these terms, this node has stepped down because it [may block](Council::may_block_first_release).
+    has_given_way: bool,
 }
 
 impl LeaderlessTerms {
-    pub(super) const NONE: Self =
-        Self { since: Term::ZERO, count: 0, last_at: Instant::ZERO, is_contested: false };
+    pub(super) const NONE: Self = Self {
+        since: Term::ZERO,
+        count: 0,
+        last_at: Instant::ZERO,
+        is_contested: false,
+        has_given_way: false,
+    };
 
     pub(super) const fn note_contest(&mut self) {
         self.is_contested = true;
+    }
+
+    pub(super) const fn note_given_way(&mut self) {
+        self.has_given_way = true;
     }
 }
 
@@ -46,8 +57,9 @@ impl Council {
     pub(super) fn count_leaderless_term(&mut self, now: Instant) {
         if self.peers.iter().any(|peer| peer.runs_first_release) {
             let (since, count) = (self.committed.term, self.terms_in_vain().saturating_add(1));
+            let has_given_way = count > 1 && self.leaderless_terms.has_given_way;
             self.leaderless_terms =
-                LeaderlessTerms { since, count, last_at: now, is_contested: false };
+                LeaderlessTerms { since, count, last_at: now, is_contested: false, has_given_way };
         }
     }
 
@@ -56,37 +68,40 @@ impl Council {
         if since == self.committed.term { count } else { 0 }
     }
 
-    /// Until when this node holds the present term; `None` if it does not.
-    fn held_until(&self) -> Option<Instant> {
-        (self.terms_in_vain() >= TERMS_IN_VAIN).then(|| self.leaderless_terms.last_at + HOLD)
-    }
-
     /// Until when this node starts no election, so that a voter of the first release can vote in the present term. It
     /// waits only if it has voted itself, and not for such a voter, which soon gives its election up.
     pub(super) fn awaits_first_release_until(&self) -> Instant {
         let candidate = self.record.voted_for;
         let is_old = self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release);
         let waits = candidate != NOBODY && !is_old && !self.leaderless_terms.is_contested;
-        self.held_until().filter(|_| waits).unwrap_or(Instant::ZERO)
+        if waits && self.terms_in_vain() >= TERMS_IN_VAIN {
+            self.leaderless_terms.last_at + HOLD
+        } else {
+            Instant::ZERO
+        }
     }
 
     /// Whether this node refuses a pre-vote because the `candidate` runs the first release. If that has a newer
     /// `version`, no other node may be able to win.
     pub(super) fn holds_back(&self, now: Instant, candidate: u64, version: Version) -> bool {
-        self.held_until().is_some_and(|until| now < until + HEAD_START)
+        // The candidate would take no late vote of this node.
+        let is_slow = self.election.own_vote.patient_until().is_some();
+        self.terms_in_vain() >= if is_slow { 1 } else { TERMS_IN_VAIN }
+            && now < self.leaderless_terms.last_at + HOLD + HEAD_START
             && self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release)
             && version <= self.record.state.id
     }
 
     /// Whether this elected node may keep the other voters from electing another one. It commits nothing, but a voter
     /// of the first release follows it all the same. The voters that have stored its version are a quorum with those
-    /// that only this node does not reach.
+    /// that only this node does not reach. If they have had their turn in vain, they seem unable to elect anybody.
     pub(super) fn may_block_first_release(&self) -> bool {
         let could_elect = |id| {
             let is_cut_off = |peer: &Peer| peer.is_silent && !peer.gossip.seems_dead;
             self.peers.get(id).is_some_and(|peer| self.has_newest(id) || is_cut_off(peer))
         };
         !self.has_committed_in_term()
+            && !self.leaderless_terms.has_given_way
             && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
             && self.has_quorum(&could_elect)
     }

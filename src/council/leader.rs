@@ -268,6 +268,9 @@ impl Council {
                 // The near voters may have slower disks, so this node could win one election after another.
                 self.election.delay_until(now.mono + Constants::SHORTEST_CHANGE_TIMEOUT);
             }
+            if self.may_block_first_release() {
+                self.leaderless_terms.note_given_way();
+            }
             return self.step_down(now);
         }
         if self.leadership.end_check().is_some_and(|check| now.mono >= check.until) {

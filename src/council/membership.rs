@@ -142,13 +142,14 @@ impl Council {
 
     /// Stores which council this node belongs to, so that it founds no other one after a restart. To save disk writes,
     /// the node changes its record only if the cluster id is different, the longest promise of the council is longer
-    /// than the stored one, or the generation is later. A voter stores only a later generation here. It receives the
-    /// rest with the replicated state.
+    /// than the stored one, the generation is later, or the terms no longer count from 1. A voter stores only a later
+    /// generation here. It receives the rest with the replicated state.
     pub fn remember_council(&mut self, now: &Now, cluster: u64, term: Term, promise_ms: u32) {
         let longest_ms = self.record.state.constants.promise_ms;
         let is_known =
             self.has_vote() || self.record.cluster == cluster && promise_ms <= longest_ms;
-        let has_risen = term.generation() > self.record.term.generation();
+        let has_risen = term.generation() > self.record.term.generation()
+            || !self.has_vote() && self.record.term.is_counted_from_1(term);
         if is_known && !has_risen || promise_ms > PROMISE_MS_MAX {
             return;
         }

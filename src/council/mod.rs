@@ -58,6 +58,7 @@ mod reconfigure;
 mod recovery;
 mod replication;
 mod reply;
+mod trace;
 mod transfer;
 mod transfer_check;
 
@@ -90,6 +91,7 @@ pub use request::{Answered, ChangeError, Changes, LeaderRequest, Outcome};
 pub(crate) use rules::mutation;
 pub use rules::{Rule, Rules};
 pub use term::{NOBODY, Term, Version};
+pub(crate) use trace::Trace;
 #[allow(deprecated, reason = "programs may still use these names")]
 pub use {
     deprecated::{Kinship, Known, Remains, Until, kinship},

@@ -156,7 +156,7 @@ impl Council {
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
             self.peers.get(*id).map(|peer| {
-                let Gossip { seems_dead, is_stopping, lacks_locks, .. } = peer.gossip;
+                let Gossip { seems_dead, is_stopping, lacks_locks } = peer.gossip;
                 let is_going = (is_stopping, peer.is_leaving);
                 (
                     seems_dead,

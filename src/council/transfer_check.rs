@@ -62,10 +62,13 @@ impl Council {
         };
         let has_passed = self.has_quorum(&can_vote);
         let is_late = needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME;
-        // The leader bets on disks that are so slow only if the voters have to change.
+        // The leader bets on disks that are so slow only if voters go that the council needs.
+        let stays = |id| {
+            self.peers.get(id).is_some_and(|it| !it.gossip.is_stopping && !it.gossip.seems_dead)
+        };
         let must_go = self.is_any_voter_leaving()
             || self.is_stopping()
-            || self.peers.iter().any(|it| it.gossip.has_to_go);
+            || self.peers.iter().any(|it| it.gossip.is_stopping) && !self.has_quorum(&stays);
         if !is_late || has_passed && check.follows_late_one && must_go {
             return Ok(has_passed.then_some(successor));
         }

@@ -10,8 +10,8 @@ use super::protocols::Protocols;
 use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
-    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Version,
-    has_origin_of_claim,
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Trace,
+    Version, has_origin_of_claim,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -397,13 +397,14 @@ impl<const N: usize> Node<N> {
     }
 
     /// Call this when the founding claim is that of this node's council, which has had no leader for a while. Some
-    /// voters may [have forgotten](crate::council::Voter::has_forgotten) the council because of an earlier claim. If
+    /// voters may have forgotten the council because of an earlier claim. If
     /// the live voters are a majority only together with those, they forget it, too. Then one of them can found the
     /// next council.
     pub fn give_up_half_forgotten_council(&mut self, now: Instant) {
         let Protocols { council, swim, .. } = &self.protocols;
-        let configuration = &council.record().state.configuration;
-        let voters = configuration.old_set();
+        let Record { cluster, state, .. } = council.record();
+        let (configuration, voters) = (&state.configuration, state.configuration.old_set());
+        let trace = Trace::of(voters, &state.constants);
         // `forgetting` counts those that have forgotten the council, or would do so.
         let (mut intact, mut forgetting) = (0, 0);
         for voter in voters {
@@ -411,12 +412,22 @@ impl<const N: usize> Node<N> {
             let is_intact = member.is_live() && [voter.id, NOBODY].contains(&member.id);
             let would_forget = is_intact && !swim.runs_first_release(voter.address);
             intact += usize::from(is_intact);
-            forgetting += usize::from(would_forget || voter.has_forgotten(voters, member.id));
+            let has_forgotten = member.id != voter.id && trace.is_in(member.id, *cluster);
+            forgetting += usize::from(would_forget || has_forgotten);
         }
         let half = voters.len() / 2;
         if council.has_vote() && !configuration.is_joint() && intact <= half && forgetting > half {
             self.learn_of_end(now, council.as_inferred_end(), NOBODY);
         }
+    }
+
+    /// Returns `None` unless this node has [inferred](EndedCouncil::is_inferred) the end of its council, and the ids of
+    /// the members show that most voters have forgotten that council, too. Then it can have no new leader. The result is
+    /// how long its last lease may still last.
+    #[must_use]
+    pub fn last_lease_of_forgotten_council(&self) -> Option<Duration> {
+        let ended = self.protocols.council.ended().filter(EndedCouncil::is_inferred)?;
+        Trace::find_majority(ended.cluster, self.members(0).map(|(_, member)| member.id))
     }
 
     /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.

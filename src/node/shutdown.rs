@@ -7,8 +7,8 @@ use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
-use super::voters::{has_live_spare, must_not_vote, possible_voter};
-use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
+use super::voters::{must_not_vote, possible_voter};
+use crate::council::{Council, LONGEST_WRITE, NOBODY, Role, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -116,6 +116,11 @@ impl Shutdown {
         Self::Checking(now + TIMEOUT, QuorumCheck::NEW)
     }
 
+    /// Whether this node has waited so long to stop that a stalled disk counts as failed.
+    pub(super) fn is_stop_overdue(&self, now: Instant) -> bool {
+        matches!(*self, Self::Checking(until, _) if now.since(until - TIMEOUT) >= LONGEST_WRITE)
+    }
+
     /// See [`QuorumCheck::take_wish_to_lead`].
     pub(super) fn take_wish_to_lead(&mut self) -> bool {
         if let Self::Checking(_, check) = self { check.take_wish_to_lead() } else { false }
@@ -212,6 +217,17 @@ fn has_busy_disk<const N: usize>(protocols: &Protocols<N>, is_leaving: bool) -> 
         !it.own && it.is_live() && is_needed && is_writing
     };
     council.poll_persist().is_some() || swim.members(0).any(is_busy)
+}
+
+/// Whether gossip shows a member that could get a vote, and does not stop.
+fn has_live_spare<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    swim.members(0).any(|(_, it)| {
+        it.is_live()
+            && !council.record().state.configuration.contains(it.id)
+            && !must_not_vote(&it)
+            && !swim.condition(it.address).is_stopping()
+    })
 }
 
 /// Takes the next step that lets another node take over from this one.

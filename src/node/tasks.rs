@@ -89,10 +89,9 @@ impl Tasks {
             next_run = now + RETRY_INTERVAL;
         }
         if protocols.council.role() == Role::Leader {
-            let is_leaving = matches!(self.shutdown, Shutdown::Leaving(_));
             probe_writing_voters(protocols, self.last_run, now);
             let watch = &mut self.watch;
-            update_voters(protocols, id_conflicts, watch, &self.eligible, is_leaving, now);
+            update_voters(protocols, id_conflicts, watch, &self.eligible, &self.shutdown, now);
             if now >= self.contact_seeds_at {
                 self.contact_seeds_at = now + SEED_INTERVAL;
                 protocols.swim.contact_first_seeds(now);

@@ -1,9 +1,9 @@
 //! Voters forget their council if the founding claim names another founder. But that founder may be giving its claim to
 //! the council just then. The claim then names a council that can never elect a leader, and all nodes would wait for
-//! it. So a voter remembers the other voters, and finds out whether most of them have forgotten the council, too. The
-//! section "Ending" of `docs/council.md` has the rules.
+//! it. So a node finds out whether most voters have forgotten the council, too. If they have not, it asks the voters
+//! that it has known for their leader. The section "Ending" of `docs/council.md` has the rules.
 
-use midge::council::{Council, Voter};
+use midge::council::Council;
 use midge::{Address, Instant, Node};
 
 use crate::council_file::StoredVoters;
@@ -32,14 +32,9 @@ impl FormerVoters {
         } else if !has_inferred_end(council) {
             self.voters = StoredVoters::NONE;
         }
-        let voters = self.voters.as_slice();
-        let has_forgotten = |voter: &&Voter| {
-            node.member(voter.address).is_some_and(|it| voter.has_forgotten(voters, it.id))
-        };
-        let are_most = has_inferred_end(council)
-            && voters.iter().filter(has_forgotten).count() > voters.len() / 2;
-        self.lost_since = are_most.then(|| self.lost_since.unwrap_or(now));
-        self.is_lost = self.lost_since.is_some_and(|at| now.since(at) >= state.constants.promise());
+        let lease = node.last_lease_of_forgotten_council();
+        self.lost_since = lease.map(|_| self.lost_since.unwrap_or(now));
+        self.is_lost = self.lost_since.zip(lease).is_some_and(|(at, lease)| now.since(at) >= lease);
     }
 
     /// Whether the council that this node has forgotten can have no leader any more, and its last lease is over.

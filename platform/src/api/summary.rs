@@ -324,6 +324,8 @@ impl<const N: usize> Summary<'_, N> {
         let is_hopeless = !has_majority(&counts) || self.node.check_recovery(self.now.mono).is_ok();
         f.write_str(if is_hopeless {
             ". See: midge recover --plan"
+        } else if self.voting.disk.is_some() {
+            ""
         } else {
             "; no leader is elected yet. If this lasts, see midge status on each voter, and check that a ping between \
              voters takes less than half a lease"

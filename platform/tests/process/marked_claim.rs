@@ -157,6 +157,24 @@ fn last_node_gives_the_claim_back_although_its_write_of_the_mark_hangs() {
     assert!(council.agents[0].log().contains("SIGTERM"));
 }
 
+/// The claim is from a backup. The other member has failed, so the last node has to repair the claim before the end.
+#[test]
+fn last_node_waits_for_a_slow_repair_of_the_claim() {
+    let slow = r#"[ "$MIDGE_EVENT_REPLACES" != "$(cat "$0.slow" 2>/dev/null || echo no)" ] ||
+    { : >"$0.hangs"; sleep 14; }"#;
+    let store = Store::new(&format!("{slow}{REPLACING_COMMAND}"));
+    let mut council = voter_and_member(&store);
+    let old_claim = "ended-8000000100000000-5";
+    fs::write(store.program().with_extension("slow"), old_claim).unwrap();
+    council.agents[1].crash();
+    store.put_claim(old_claim);
+    council.restart(&[0]);
+    eventually("the repair", || store.hanging_marker().metadata().map_err(|it| it.to_string()));
+    leave(&mut council, &[0]);
+    let log = council.agents[0].log();
+    assert!(store.claim().starts_with("ended-") && store.claim() != old_claim, "{log}");
+}
+
 /// Waits until the status and the metrics of this agent say whether another cluster has the claim.
 fn wait_for_lost_claim(agent: &Agent, is_lost: bool) {
     eventually("the agent says who has the claim", || {

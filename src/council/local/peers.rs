@@ -58,12 +58,11 @@ pub(crate) struct Peer {
 /// What gossip says about a peer. A transfer of the leadership prefers voters for which none of this holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Gossip {
-    /// The peer is not alive. With a long lease, the leader would miss its answers much later.
+    /// The peer is not alive, or another node has its address. With a long lease, the leader would miss its answers much
+    /// later.
     pub(crate) seems_dead: bool,
     /// The peer is about to stop.
     pub(crate) is_stopping: bool,
-    /// The peer is about to stop, or it seems dead and a member could replace it.
-    pub(crate) has_to_go: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
     pub(crate) lacks_locks: bool,
 }
@@ -96,12 +95,7 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             is_leaving: false,
-            gossip: Gossip {
-                seems_dead: false,
-                is_stopping: false,
-                has_to_go: false,
-                lacks_locks: false,
-            },
+            gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
             runs_first_release: false,
             writes_quickly: false,
             is_silent: false,

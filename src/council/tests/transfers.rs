@@ -19,7 +19,6 @@ fn rule_12_leader_prefers_a_successor_that_can_grant_locks() {
         cluster.node(1).note_gossip(|voter| Gossip {
             is_stopping: false,
             seems_dead: false,
-            has_to_go: false,
             lacks_locks: voter.id == without_locks,
         });
         let now = cluster.now();

@@ -295,12 +295,14 @@ impl Cluster {
     }
 }
 
-/// Host 3 remembers a council with a lower term than the end. If the fleet no longer uses the claim, that council may
-/// be a later one.
+/// Host 3 remembers a council with a lower term than the end. If the fleet no longer uses the claim, or that term
+/// counts from 1, the council may be a later one.
 #[test]
 fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
-    for uses_claim in [true, false] {
-        let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
+    let day_before = IN_2027 - Duration::from_secs(86_400);
+    for (uses_claim, now) in [(true, day_before), (false, day_before), (true, START)] {
+        let mut earlier = Cluster { now, ..Cluster::new() }.found_with_the_claim(1_000);
+        let mut record = earlier.remove(2).disk.unwrap();
         record.cluster &= !crate::council::OF_CLAIMANT;
         let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
         let founder = cluster.start(4, None);
@@ -311,7 +313,21 @@ fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
         assert!(node.note_ended_council(cluster.now, ended, 0));
         cluster.start(3, Some(&record));
         cluster.run(30_000);
-        assert_eq!(cluster.hosts[founder].node.remembering_member().is_none(), uses_claim);
+        let is_ignored = cluster.hosts[founder].node.remembering_member().is_none();
+        assert_eq!(is_ignored, uses_claim && now == day_before);
+    }
+}
+
+/// The first leader of a later release begins at the present time, in the same generation.
+#[test]
+fn member_without_a_vote_stores_the_first_term_that_does_not_count_from_1() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, None);
+    let node = &mut cluster.hosts[0].node;
+    let clocks = node.protocols.clocks(cluster.now);
+    for (told, stored) in [(1, 1), (2, 1), (1 << 31, 1 << 31), ((1 << 31) + 1, 1 << 31)] {
+        node.protocols.council.remember_council(&clocks, 7, Term::from_token(told).unwrap(), 1_500);
+        assert_eq!(node.council().record().term.token(), stored);
     }
 }
 

@@ -195,7 +195,6 @@ fn voter_forgets_a_council_that_lacks_a_majority_only_because_others_have_forgot
         [(true, true, true), (true, false, false), (false, true, false)]
     {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
-        let voters = cluster.hosts[1].node.council().record().state.configuration.clone();
         cluster.hosts[2].cut = is_third_off;
         cluster.walls = [[2, 3]].into();
         if has_forgotten {
@@ -208,9 +207,8 @@ fn voter_forgets_a_council_that_lacks_a_majority_only_because_others_have_forgot
         assert_eq!(cluster.leader(), None);
         let at = cluster.position(2);
         let node = &mut cluster.hosts[at].node;
-        let former = node.council().me();
         node.give_up_half_forgotten_council(cluster.now);
-        let is_seen = former.has_forgotten(voters.old_set(), node.council().me().id);
+        let is_seen = node.last_lease_of_forgotten_council().is_some();
         assert_eq!(is_seen, forgets, "{has_forgotten} {is_third_off}");
     }
 }
@@ -243,22 +241,23 @@ fn voter_ignores_the_news_of_an_end_after_it_has_read_its_own_claim() {
     assert_eq!(cluster.leader(), Some(voters[0]));
 }
 
-/// A member gives its unused claim to the council, while the reading of a follower is under way.
+/// The reading of host 2 has taken so long that the leader has replaced that host meanwhile.
 #[test]
-fn voters_that_cannot_read_the_claim_ignore_the_news_of_an_end_only_soon_after_a_removal() {
-    for (after_ms, is_ignored) in [(36_000, true), (65_000, false)] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        let holder = cluster.start(4, None);
-        cluster.run(60_000);
-        let claimant = cluster.hosts[holder].node.council().claimant().unwrap();
-        cluster.hosts[holder].node.handle_own_claim(cluster.now, claimant);
-        cluster.run(after_ms);
-        let teller = (cluster.leader().unwrap() + 1) % 3;
-        let ended = cluster.hosts[teller].node.council().as_inferred_end();
-        assert!(cluster.hosts[teller].node.note_ended_council(cluster.now, ended, 7));
-        cluster.run(20_000);
-        assert_eq!(cluster.leader().is_some(), is_ignored, "{after_ms}");
-    }
+fn replaced_voter_sees_that_the_present_voters_have_forgotten_the_council() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(4, None);
+    cluster.run(60_000);
+    cluster.hosts[1].cut = true;
+    cluster.run(24_000);
+    assert_eq!(cluster.voters(0), [1, 3, 4]);
+    cluster.hosts[1].cut = false;
+    let node = &mut cluster.hosts[1].node;
+    assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), 7));
+    assert_eq!(node.last_lease_of_forgotten_council(), None);
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), None);
+    let lease = cluster.hosts[1].node.last_lease_of_forgotten_council();
+    assert_eq!(lease, Some(Duration::from_secs(2)));
 }
 
 /// Host 2 believes the leader of the council that it has forgotten. Then that leader loses its quorum.

@@ -336,3 +336,26 @@ fn elected_node_without_a_commit_frees_a_voter_of_the_first_release_only_for_a_q
         assert_eq!(cluster.hosts[2].node.council().role() == Role::Leader, is_third_dead);
     }
 }
+
+/// Host 3 takes 24 s for a write. Host 1 has a new disk, or it is cut off from host 3 and has a failed disk.
+#[test]
+fn elected_node_waits_for_its_slow_disk_if_the_others_can_elect_nobody() {
+    for (is_wiped, limit_ms) in [(true, 55_000), (false, 150_000)] {
+        let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded(0) };
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(40_000);
+        cluster.hosts[1].node.protocols.council.set_rules(Rules::without(Rule::DoubtLeader));
+        cluster.hosts[2].write_time = Duration::from_secs(24);
+        let clocks = cluster.hosts[1].node.protocols.clocks(cluster.now);
+        // The first release takes no late votes, so it never wins.
+        cluster.hosts[1].node.protocols.council.stop_leading(&clocks);
+        if is_wiped {
+            cluster.remove(0);
+            cluster.start(1, None);
+        } else {
+            cluster.hosts[0].node.protocols.council.stop_leading(&clocks);
+            (cluster.hosts[0].disk_hangs, cluster.walls) = (true, [[1, 3]].into());
+        }
+        cluster.assert_leader_within(limit_ms, |_, _| {});
+    }
+}

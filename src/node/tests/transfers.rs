@@ -233,20 +233,30 @@ fn leader_with_a_failed_disk_does_not_give_way_to_very_slow_voters() {
     assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
 }
 
-/// Host 5 is dead, and the disk of host 2 is very slow.
+/// Host 5 is dead, or has a new disk. The disk of host 2 is very slow.
 #[test]
-fn leader_with_a_failed_disk_bets_on_very_slow_voters_only_if_a_dead_one_can_be_replaced() {
-    for has_spare in [false, true] {
+fn leader_with_a_failed_disk_replaces_a_lost_voter_instead_of_betting_on_very_slow_ones() {
+    for (has_spare, is_wiped) in [(false, false), (true, false), (false, true)] {
         let mut cluster = with_voters(5);
         if has_spare {
             cluster.start(6, None);
             cluster.run(40_000);
         }
         cluster.fail_disk_of_leader();
-        cluster.remove(4);
         cluster.hosts[1].write_time = Duration::from_secs(12);
-        cluster.run(150_000);
-        assert_eq!(cluster.leader().map(|at| at != 0), Some(has_spare));
+        let lost = cluster.remove(4).node.council().me().id;
+        if is_wiped {
+            cluster.start(5, None);
+        }
+        let mut leaderless_ms = 0;
+        for _ in 0..1_500 {
+            cluster.run(100);
+            leaderless_ms += if cluster.leader().is_none() { 100 } else { 0 };
+        }
+        assert!(leaderless_ms < 3_000, "{has_spare} {is_wiped}: {leaderless_ms}");
+        let is_replaced =
+            !cluster.hosts[2].node.council().record().state.configuration.contains(lost);
+        assert_eq!([is_replaced, cluster.leader() != Some(0)], [has_spare || is_wiped; 2]);
     }
 }
 
@@ -304,21 +314,29 @@ fn follower_that_stops_waits_for_the_stalled_disk_of_the_leader() {
     assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
 }
 
-/// Only host 2 says that it keeps its record, and its disk has failed.
+/// Only host 2 says that it keeps its record. Its disk stalls for a while, or for good.
 #[test]
-fn only_voter_that_stops_adds_voters_if_no_member_with_a_record_can_take_over() {
-    let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(0) };
-    cluster.diskless = [3, 4].into();
-    for host in 2..=4 {
-        let at = cluster.start(host, None);
-        cluster.hosts[at].disk_hangs = true;
+fn only_voter_that_stops_adds_voters_only_if_no_member_with_a_record_can_take_over() {
+    for (stalls_ms, voters) in [(60_000, [2].as_slice()), (150_000, &[1, 3, 4])] {
+        let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(0) };
+        cluster.diskless = [3, 4].into();
+        for host in 2..=4 {
+            let at = cluster.start(host, None);
+            cluster.hosts[at].disk_hangs = true;
+        }
+        cluster.run(3_000);
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(100);
+        cluster.hosts[2..].iter_mut().for_each(|host| host.disk_hangs = false);
+        let recovers_at = cluster.now + Duration::from_millis(stalls_ms);
+        while !cluster.hosts[0].node.may_stop() {
+            cluster.hosts[1].disk_hangs = cluster.now < recovers_at;
+            cluster.run(10);
+        }
+        assert_eq!(cluster.voters(0), voters);
+        cluster.remove(0);
+        cluster.run_until("a leader", |it| it.leader().is_some());
     }
-    cluster.run(3_000);
-    cluster.hosts[0].node.stop(cluster.now);
-    cluster.run(100);
-    cluster.hosts[2..].iter_mut().for_each(|host| host.disk_hangs = false);
-    cluster.run_and_stop(60_000);
-    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
 }
 
 /// The first release does not say that its disk is writing.

@@ -114,17 +114,6 @@ pub(super) fn is_present<const N: usize>(
         && swim.member(voter.address).is_some_and(|member| member.state != State::Left)
 }
 
-/// Whether gossip shows a member that could get a vote, and does not stop.
-pub(in crate::node) fn has_live_spare<const N: usize>(protocols: &Protocols<N>) -> bool {
-    let Protocols { council, swim, .. } = protocols;
-    swim.members(0).any(|(_, it)| {
-        it.is_live()
-            && !council.record().state.configuration.contains(it.id)
-            && !must_not_vote(&it)
-            && !swim.condition(it.address).is_stopping()
-    })
-}
-
 pub(in crate::node) fn must_not_vote(member: &Member<'_>) -> bool {
     tag(member.tags, "voter") == Some("never")
 }

@@ -7,12 +7,11 @@ mod successors;
 use heapless::Vec;
 
 use self::members::is_present;
-pub(super) use self::members::{
-    has_live_spare, must_not_vote, possible_voter, possible_voter_at_stop,
-};
+pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
 use self::successors::choose_successors;
 use super::id_conflicts::IdConflicts;
-use super::protocols::{Protocols, is_live};
+use super::protocols::{Protocols, is_live, may_be_live};
+use super::shutdown::Shutdown;
 use super::voter_watch::VoterWatch;
 use crate::council::{
     Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Voter, Voters, choose_voters, voter_target,
@@ -71,7 +70,7 @@ pub(super) fn update_voters<const N: usize>(
     id_conflicts: &IdConflicts,
     watch: &mut VoterWatch,
     eligible: &Eligible,
-    is_leaving: bool,
+    shutdown: &Shutdown,
     now: Instant,
 ) {
     // The leader would give a vote back to the very node that has forgotten the council.
@@ -79,6 +78,7 @@ pub(super) fn update_voters<const N: usize>(
         return;
     }
     let clocks = protocols.clocks(now);
+    let is_leaving = matches!(shutdown, Shutdown::Leaving(_));
     let own = protocols.swim.member(protocols.own_address());
     let gives_up_vote = is_leaving || own.is_some_and(|own| must_not_vote(&own));
     // If a voter leaves, its change goes on: a successor that only stops is better than none.
@@ -93,13 +93,12 @@ pub(super) fn update_voters<const N: usize>(
     };
     let peers = protocols.council.peers().map(|peer| peer.voter);
     let gone: Vec<u64, COUNCIL_PEERS> = peers.filter(|it| !is_there(it)).map(|it| it.id).collect();
-    let has_spare = has_live_spare(protocols);
     let Protocols { council, swim, .. } = protocols;
-    council.note_gossip(|voter| {
-        let seems_dead = swim.member(voter.address).is_none_or(|it| it.state != State::Alive);
-        let is_stopping = swim.condition(voter.address).is_stopping();
-        let has_to_go = is_stopping || seems_dead && has_spare;
-        Gossip { seems_dead, is_stopping, has_to_go, lacks_locks: swim.lacks_locks(voter.address) }
+    council.note_gossip(|voter| Gossip {
+        seems_dead: !may_be_live(swim, voter)
+            || swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
+        is_stopping: swim.condition(voter.address).is_stopping(),
+        lacks_locks: swim.lacks_locks(voter.address),
     });
     watch.observe(council, &clocks, &|voter| swim.condition(voter.address));
     council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));
@@ -126,6 +125,7 @@ pub(super) fn update_voters<const N: usize>(
         is_urgent,
         has_slow_learners,
         is_at_stop: false,
+        is_overdue: shutdown.is_stop_overdue(now),
         stopping_voter: None,
         has_enough_ready: false,
         now,
@@ -194,6 +194,8 @@ struct Review<'a, const N: usize> {
     has_slow_learners: bool,
     /// Voters stop, and the others are no majority.
     is_at_stop: bool,
+    /// See [`Shutdown::is_stop_overdue`].
+    is_overdue: bool,
     /// The id of a voter that stops, and that the leader replaces like a silent one.
     stopping_voter: Option<u64>,
     /// At such a stop, the spare members that are [ready](Self::is_ready) are enough for a majority. The others get no
@@ -225,7 +227,7 @@ impl<const N: usize> Review<'_, N> {
         if are_well && self.voters().len() == target(self.protocols) {
             return None;
         }
-        if let Some(successor) = self.next_leader() {
+        if let Some(successor) = self.next_leader().filter(|_| !self.replaces_voter_first()) {
             return Some(Step::Transfer(successor));
         }
         if self.awaits_first_answer() {

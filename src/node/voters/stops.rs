@@ -38,19 +38,16 @@ impl<const N: usize> Review<'_, N> {
         }
     }
 
-    /// Whether the only voter adds voters, as it would without its stop, instead of passing its vote on. It does so
-    /// when all members that keep their records have failed as learners. Those of the first release may keep theirs,
-    /// too, but do not say so.
+    /// Whether the only voter adds voters, as it would without its stop, instead of passing its vote on. That is its last
+    /// resort. Members of the first release may keep their records, but do not say so.
     fn should_add_voters(&self) -> bool {
-        let Protocols { council, swim, .. } = self.protocols;
-        let has_failed = |it: PossibleVoter| council.has_failed_to_join(self.now, it.voter.id);
+        let swim = &self.protocols.swim;
         let may_keep_record =
             |it: &PossibleVoter| self.is_ready(it) && swim.runs_first_release(it.voter.address);
-        self.is_at_stop
+        self.is_overdue
             && self.is_only_voter()
             && target(self.protocols) > 1
             && self.spares().filter(may_keep_record).count() > 1
-            && self.spares().filter(|it| self.is_durable_spare(it)).all(has_failed)
     }
 
     /// The members that could get a vote.

@@ -56,6 +56,16 @@ impl<const N: usize> Review<'_, N> {
         untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)
     }
 
+    /// Whether a leader whose disk has failed replaces another voter before its transfer. It needs no disk for that,
+    /// and the election may then need no slow one.
+    pub(super) fn replaces_voter_first(&self) -> bool {
+        let is_replaced = |it: &Voter| it.id != self.me() && !self.is_well(it);
+        !self.gives_up_vote
+            && !self.do_voters_go()
+            && self.voters().iter().any(is_replaced)
+            && self.next_voters().is_some()
+    }
+
     /// Whether a voter leaves, or those that stop are a majority.
     const fn do_voters_go(&self) -> bool {
         self.is_urgent || self.is_at_stop

@@ -224,6 +224,7 @@ impl FoundingClaim {
         council_since: Instant,
     ) -> bool {
         if !self.is_used {
+            self.log_end(node);
             return false;
         }
         self.known.note_council(node.council());

@@ -1,0 +1,125 @@
+//! A voter that forgets its council for an [inferred](super::EndedCouncil::is_inferred) end leaves a *trace* in its new
+//! node id. So each member can find out whether most voters have forgotten the council, even if it does not know the
+//! present voters. The section "Ending" of `docs/council.md` has the bits.
+
+use heapless::Vec;
+
+use super::{Constants, Voter};
+use crate::rng::mix;
+use crate::time::Duration;
+
+/// The trace has the lowest 31 bits of an id. The next bit is 0, so the id does not look like a mark.
+const TRACE: u32 = u32::MAX >> 1;
+
+const PROMISE_AT: u32 = 2;
+const DIGEST_AT: u32 = 6;
+
+/// All bits from this one on are 0. So few random ids look like a trace.
+const ZEROS_AT: u32 = 19;
+
+/// Several sets of voters may have left traces, and so may two random ids among 8,192.
+const TRACES: usize = 32;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Trace {
+    /// Half of the number of voters, rounded down.
+    half: u32,
+    /// A hash of their ids. It is 0 for an only voter, because no second trace can confirm that one.
+    digest: u32,
+    /// The longest promise was at most 2 to this power, in seconds.
+    promise_power: u32,
+}
+
+impl Trace {
+    /// The trace of each of these `voters`.
+    pub(crate) fn of(voters: &[Voter], constants: &Constants) -> Self {
+        let half = voters.len() as u32 / 2;
+        let sum = voters.iter().map(|voter| mix(voter.id)).fold(0, u64::wrapping_add);
+        let digest = if half == 0 { 0 } else { sum as u32 % (1 << (ZEROS_AT - DIGEST_AT)) };
+        let promise_power = constants.promise_ms.div_ceil(1_000).next_power_of_two().ilog2();
+        Self { half, digest, promise_power }
+    }
+
+    /// The `id` with this trace of the council `cluster` as its lower half.
+    pub(crate) fn written_into(self, id: u64, cluster: u64) -> u64 {
+        let bits = self.half | self.promise_power << PROMISE_AT | self.digest << DIGEST_AT;
+        id >> 32 << 32 | u64::from(bits ^ mask(id, cluster))
+    }
+
+    /// The trace of the council `cluster` in this `id`; `None` if the id has none.
+    fn in_id(id: u64, cluster: u64) -> Option<Self> {
+        let bits = id as u32 ^ mask(id, cluster);
+        let trace = Self {
+            half: bits % (1 << PROMISE_AT),
+            digest: bits >> DIGEST_AT,
+            promise_power: (bits % (1 << DIGEST_AT)) >> PROMISE_AT,
+        };
+        (bits >> ZEROS_AT == 0 && (trace.half != 0 || trace.digest == 0)).then_some(trace)
+    }
+
+    /// Whether this `id` has a trace of the same voters of the council `cluster`.
+    pub(crate) fn is_in(self, id: u64, cluster: u64) -> bool {
+        Self::in_id(id, cluster).is_some_and(|it| (it.half, it.digest) == (self.half, self.digest))
+    }
+
+    /// Looks for the traces of a majority of one set of voters in these `ids`. That council can neither elect a leader
+    /// nor have changed its voters since. Returns how long its last leader may have gone on leading.
+    pub(crate) fn find_majority(cluster: u64, ids: impl Iterator<Item = u64>) -> Option<Duration> {
+        let mut found: Vec<(u64, Self), TRACES> = Vec::new();
+        for (id, trace) in ids.filter_map(|id| Some((id, Self::in_id(id, cluster)?))) {
+            // A member that has moved may be known at two addresses.
+            if !found.contains(&(id, trace)) && found.push((id, trace)).is_err() {
+                break;
+            }
+        }
+        found.iter().find_map(|(_, trace)| {
+            let same = || found.iter().filter(|(id, _)| trace.is_in(*id, cluster));
+            let power = same().map(|(_, it)| it.promise_power).max()?;
+            (same().count() > trace.half as usize).then(|| Duration::from_secs(1 << power))
+        })
+    }
+}
+
+/// Makes a trace differ between councils, and between nodes.
+fn mask(id: u64, cluster: u64) -> u32 {
+    mix(mix(cluster) ^ id >> 32) as u32 & TRACE
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::address::Address;
+
+    const CLUSTER: u64 = 77 << 32;
+
+    /// The new id of the `node`, which has forgotten the `voters`.
+    fn new_id(node: u64, voters: &[u64], promise_ms: u32) -> u64 {
+        let voters: Vec<_, 7> =
+            voters.iter().map(|id| Voter { id: *id, address: Address::NONE }).collect();
+        let constants = Constants { promise_ms, ..Constants::DEFAULT };
+        Trace::of(&voters, &constants).written_into(mix(node), CLUSTER)
+    }
+
+    #[test]
+    fn only_a_majority_of_the_same_voters_shows_that_their_council_is_lost() {
+        let find = |ids: &[u64]| Trace::find_majority(CLUSTER, ids.iter().copied());
+        let first = new_id(1, &[1, 2, 3], 1_500);
+        let second = new_id(2, &[3, 2, 1], 600_000);
+        assert_eq!(find(&[first, second]), Some(Duration::from_secs(1_024)));
+        assert_eq!(find(&[new_id(1, &[1], 1_500)]), Some(Duration::from_secs(2)));
+        assert_eq!(find(&[first, first]), None, "one node at two addresses");
+        assert_eq!(find(&[first, new_id(2, &[4, 2, 3], 1_500)]), None, "the voters have changed");
+        assert_eq!(find(&[1, 2].map(|node| new_id(node, &[1, 2, 3, 4, 5], 1_500))), None);
+        assert_eq!(Trace::find_majority(CLUSTER + 1, [first, second].into_iter()), None);
+    }
+
+    #[test]
+    fn random_ids_of_a_large_fleet_neither_make_nor_hide_a_majority() {
+        for fleet in 0..20 {
+            let ids = (0..10_000).map(|node| mix(fleet << 32 | (node + 9)));
+            assert_eq!(Trace::find_majority(CLUSTER, ids.clone()), None);
+            let voters = [1, 2].map(|node| new_id(node, &[1, 2, 3], 1_500));
+            assert!(Trace::find_majority(CLUSTER, ids.chain(voters)).is_some());
+        }
+    }
+}
