@@ -153,6 +153,9 @@ impl Council {
         if is_known && !has_risen || promise_ms > PROMISE_MS_MAX {
             return;
         }
+        // This node may have a later generation from an ended council. Only the number shows then that this council
+        // has begun after that end.
+        let term = term.max(self.record.term.with_number_at_least(term));
         if term > self.record.term {
             self.enter_term(now, term);
         }

@@ -164,7 +164,7 @@ fn last_node_waits_for_a_slow_repair_of_the_claim() {
     { : >"$0.hangs"; sleep 14; }"#;
     let store = Store::new(&format!("{slow}{REPLACING_COMMAND}"));
     let mut council = voter_and_member(&store);
-    let old_claim = "ended-8000000100000000-5";
+    let old_claim = "ended-8000000100000000-0000000000000005";
     fs::write(store.program().with_extension("slow"), old_claim).unwrap();
     council.agents[1].crash();
     store.put_claim(old_claim);

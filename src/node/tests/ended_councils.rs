@@ -318,6 +318,21 @@ fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
     }
 }
 
+/// The ended council was recovered by force, so its generation is ahead of the clock. The next one has no claim.
+#[test]
+fn node_that_knows_an_end_does_not_end_a_later_council_in_a_lower_generation() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let earlier = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000 - 60);
+    let term = Term::from_token(earlier.token() + (1 << 40)).unwrap();
+    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32 | 5, term };
+    let at = cluster.start_with_claim(9);
+    assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0));
+    cluster.run_until("it has joined", |it| it.hosts[at].node.knows_council());
+    assert!(!cluster.hosts[at].node.note_ended_council(cluster.now, ended, 0));
+    cluster.run(20_000);
+    assert!(cluster.leader().is_some());
+}
+
 /// The first leader of a later release begins at the present time, in the same generation.
 #[test]
 fn member_without_a_vote_stores_the_first_term_that_does_not_count_from_1() {
