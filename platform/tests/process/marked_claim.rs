@@ -1,11 +1,12 @@
 //! A forced recovery marks the founding claim as its own. So the lost voters learn of it from the store.
 
 use std::fs;
-use std::time::UNIX_EPOCH;
+use std::thread::sleep;
+use std::time::{Duration, UNIX_EPOCH};
 
 use nix::sys::signal::Signal;
 
-use crate::electing::{Council, hosts};
+use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Agent, eventually, request, run};
 use crate::removed_claim::new_node;
 use crate::scaled_to_zero::{
@@ -157,22 +158,33 @@ fn last_node_gives_the_claim_back_although_its_write_of_the_mark_hangs() {
     assert!(council.agents[0].log().contains("SIGTERM"));
 }
 
-/// The claim is from a backup. The other member has failed, so the last node has to repair the claim before the end.
+/// The claim is from a backup. The other member fails, so the last node has to repair the claim before the end.
 #[test]
 fn last_node_waits_for_a_slow_repair_of_the_claim() {
-    let slow = r#"[ "$MIDGE_EVENT_REPLACES" != "$(cat "$0.slow" 2>/dev/null || echo no)" ] ||
-    { : >"$0.hangs"; sleep 14; }"#;
+    const BACKUP: &str = "ended-8000000100000000-0000000000000005";
+    let slow = format!(
+        r#"if [ "$MIDGE_EVENT_KIND $MIDGE_EVENT_REPLACES" = "bootstrap_restore {BACKUP}" ]; then
+    : >"$0.hangs"
+    while [ -e "$0.hangs" ]; do sleep 0.2; done
+fi"#
+    );
     let store = Store::new(&format!("{slow}{REPLACING_COMMAND}"));
-    let mut council = voter_and_member(&store);
-    let old_claim = "ended-8000000100000000-0000000000000005";
-    fs::write(store.program().with_extension("slow"), old_claim).unwrap();
-    council.agents[1].crash();
-    store.put_claim(old_claim);
-    council.restart(&[0]);
+    store.put_claim(BACKUP);
+    let hosts = hosts(2);
+    let mut council = Council::start(store.options(&hosts[..1]));
+    store.wait_until_read(&council.agents);
+    store.put_claim(BACKUP);
+    council.join(voters_at(&hosts[1..], &[&format!("--join={}", hosts[0])]));
     eventually("the repair", || store.hanging_marker().metadata().map_err(|it| it.to_string()));
-    leave(&mut council, &[0]);
+    council.agents[1].crash();
+    council.agents[0].wait_for_state(council.agents[1].addr(), "failed");
+    council.agents[0].signal(Signal::SIGTERM);
+    // The agent would end a needless run after 5 s.
+    sleep(Duration::from_secs(7));
+    fs::remove_file(store.hanging_marker()).unwrap();
+    council.agents[0].wait_for_end();
     let log = council.agents[0].log();
-    assert!(store.claim().starts_with("ended-") && store.claim() != old_claim, "{log}");
+    assert!(store.claim().starts_with("ended-") && store.claim() != BACKUP, "{log}");
 }
 
 /// Waits until the status and the metrics of this agent say whether another cluster has the claim.
