@@ -84,7 +84,7 @@ impl Work {
                 answered(council, granted, constants)
             }),
             Self::Checking { to, until } => {
-                let done = match council.prepare_transfer(now, to) {
+                let done = match council.prepare_transfer(now, to, false) {
                     Ok(Some(successor)) => council.transfer(now, successor),
                     Ok(None) if now.mono < until => return None,
                     Ok(None) => Err(ChangeError::Busy),

@@ -30,10 +30,20 @@ impl Doubt {
 }
 
 impl Council {
-    /// Another node says that this council has `ended`. Returns `false` if this node has to believe that at once.
-    pub(crate) fn doubt_end(&mut self, now: Instant, ended: EndedCouncil) -> bool {
-        if !ended.is_inferred() || !self.participation.checks_end || !self.follows(Rule::DoubtEnd) {
+    /// Another node says that this council has `ended`. Its reading of the claim began at `read_at`. Returns
+    /// `false` if this node has to believe that at once.
+    pub(crate) fn doubt_end(
+        &mut self,
+        now: Instant,
+        ended: EndedCouncil,
+        read_at: Instant,
+    ) -> bool {
+        if !ended.is_inferred() || !self.follows(Rule::DoubtEnd) {
             return false;
+        }
+        if !self.participation.checks_end {
+            // This node cannot read the claim, but a member may have told it of a later one.
+            return now < self.doubt.until && read_at + TELLING_TIME < self.doubt.until;
         }
         let is_dismissed = now < self.doubt.until && self.end_check_since().is_none();
         if !self.doubt.is_open() && !is_dismissed {

@@ -22,6 +22,18 @@ pub struct EndedCouncil {
     pub term: Term,
 }
 
+/// What a node tells another one of an ended council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ToldEnd {
+    /// That council.
+    pub ended: EndedCouncil,
+    /// For how many milliseconds clients may still rely on a leader of it; at most [`PROMISE_MS_MAX`](super::PROMISE_MS_MAX).
+    pub leases_ms: u32,
+    /// How many milliseconds ago the reading of the claim began that has shown an [inferred](EndedCouncil::is_inferred)
+    /// end. 0 = the end is certain.
+    pub age_ms: u32,
+}
+
 impl EndedCouncil {
     pub(crate) const NONE: Self = Self { cluster: 0, term: Term::ZERO };
 

@@ -3,7 +3,7 @@
 //! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
 use super::local::Peer;
-use super::{Council, NOBODY, Term, Version, Voter};
+use super::{Council, LONGEST_WRITE, NOBODY, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
 /// After this many terms without a leader, this node assumes that a voter of the first release has a slow disk.
@@ -55,12 +55,12 @@ impl Council {
 
     /// Call this when the term of this node has risen.
     pub(super) fn count_leaderless_term(&mut self, now: Instant) {
-        if self.peers.iter().any(|peer| peer.runs_first_release) {
-            let (since, count) = (self.committed.term, self.terms_in_vain().saturating_add(1));
-            let has_given_way = count > 1 && self.leaderless_terms.has_given_way;
-            self.leaderless_terms =
-                LeaderlessTerms { since, count, last_at: now, is_contested: false, has_given_way };
-        }
+        let has_old_voter = self.peers.iter().any(|peer| peer.runs_first_release);
+        let count = if has_old_voter { self.terms_in_vain().saturating_add(1) } else { 0 };
+        let has_given_way = count > 1 && self.leaderless_terms.has_given_way;
+        let since = self.committed.term;
+        self.leaderless_terms =
+            LeaderlessTerms { since, count, last_at: now, is_contested: false, has_given_way };
     }
 
     fn terms_in_vain(&self) -> u8 {
@@ -104,6 +104,16 @@ impl Council {
             && !self.leaderless_terms.has_given_way
             && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
             && self.has_quorum(&could_elect)
+    }
+
+    /// How long this elected node waits for its first commit, while a quorum answers.
+    pub(super) fn time_for_first_commit(&self) -> Duration {
+        if !self.may_block_first_release() {
+            return LONGEST_WRITE;
+        }
+        // The votes have shown how long a write takes.
+        let election = self.leadership.elected_at().since(self.leaderless_terms.last_at);
+        election.scale(3, 2).clamp(HOLD, LONGEST_WRITE)
     }
 
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its

@@ -221,7 +221,7 @@ impl Council {
     ///
     /// - While it [waits for disks](Self::awaits_first_writes), the leader has `change_timeout` from its election. As
     ///   long as a quorum answers, it has up to [`LONGEST_WRITE`]: the next leader would wait for the same disks again.
-    ///   But once it has had a lease, it only has [`CATCH_UP_TIME`] or [`LONGEST_STALL`]. It only has [`HOLD`] if it
+    ///   But once it has had a lease, it only has [`CATCH_UP_TIME`] or [`LONGEST_STALL`]. It has less time if it
     ///   [may block](Self::may_block_first_release) other voters.
     /// - After that, it still has at least the length of a lease from its election.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
@@ -242,8 +242,7 @@ impl Council {
                 Some(it) => it.heard_at,
             };
             let answered_at = self.quorum_value(heard_at).unwrap_or(Instant::ZERO);
-            let longest =
-                elected_at + if self.may_block_first_release() { HOLD } else { LONGEST_WRITE };
+            let longest = elected_at + self.time_for_first_commit();
             let answered_until = (answered_at.min(longest) + constants.lease()).min(longest);
             return answered_until.max(elected_at + constants.change_timeout());
         }

@@ -98,7 +98,7 @@ impl Term {
     }
 
     /// The term before all other terms of this generation.
-    pub(super) const fn without_number(self) -> Self {
+    pub(crate) const fn without_number(self) -> Self {
         Self(self.0 - self.number())
     }
 
@@ -116,7 +116,7 @@ impl Term {
 
     /// Whether this term belongs to a council that counts its generations from 0, as in the first release. Other
     /// councils take their first generation from a clock, which shows a later year than 2004.
-    pub(super) const fn has_generation_from_0(self) -> bool {
+    pub(crate) const fn has_generation_from_0(self) -> bool {
         self.generation() < Self::at_unix_secs(COUNCIL_AGE_END).generation()
     }
 

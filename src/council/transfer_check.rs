@@ -16,7 +16,8 @@ const FAILURE_MEMORY: Duration = Duration::from_secs(60);
 
 impl Council {
     /// Begins or continues the check for a transfer to the voter `to`, or to any voter if `to` is [`NOBODY`]. Returns
-    /// the successor when the check has passed, and `None` until then.
+    /// the successor when the check has passed, and `None` until then. `is_urgent` = the quorum needs voters that
+    /// stop.
     ///
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
@@ -24,6 +25,7 @@ impl Council {
         &mut self,
         now: &Now,
         to: u64,
+        is_urgent: bool,
     ) -> Result<Option<u64>, ChangeError> {
         let Some(check) = self.open_check(now.mono) else {
             let successor = self.check_transfer(now, to)?;
@@ -63,12 +65,7 @@ impl Council {
         let has_passed = self.has_quorum(&can_vote);
         let is_late = needs_links && now.mono.since(check.begun_at) >= PREFERENCE_TIME;
         // The leader bets on disks that are so slow only if voters go that the council needs.
-        let stays = |id| {
-            self.peers.get(id).is_some_and(|it| !it.gossip.is_stopping && !it.gossip.seems_dead)
-        };
-        let must_go = self.is_any_voter_leaving()
-            || self.is_stopping()
-            || self.peers.iter().any(|it| it.gossip.is_stopping) && !self.has_quorum(&stays);
+        let must_go = is_urgent || self.is_any_voter_leaving() || self.is_stopping();
         if !is_late || has_passed && check.follows_late_one && must_go {
             return Ok(has_passed.then_some(successor));
         }

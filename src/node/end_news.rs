@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term};
+use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term, ToldEnd};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -23,6 +23,8 @@ pub(super) struct EndNews {
     until: Instant,
     /// Until when this node is certain of that end, if it is inferred.
     certain_until: Instant,
+    /// When the reading of the claim began that has shown that end; zero if a later claim cannot undo the end.
+    read_at: Instant,
     /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
     last_term: Term,
     /// The nodes that have to be told of `last_term`: the leader of another council, and the member that has announced
@@ -39,6 +41,7 @@ impl EndNews {
         ended: EndedCouncil::NONE,
         until: Instant::ZERO,
         certain_until: Instant::ZERO,
+        read_at: Instant::ZERO,
         last_term: Term::ZERO,
         behind: Vec::new(),
         leases_until: Instant::ZERO,
@@ -90,15 +93,25 @@ impl EndNews {
         claimed: Term,
         nodes: impl Iterator<Item = Address>,
     ) {
-        self.confirm(now, EndedCouncil { term: claimed, ..own }, false);
+        self.confirm(now, EndedCouncil { term: claimed, ..own });
         self.last_term = own.term;
         nodes.for_each(|node| self.tell(node));
     }
 
-    /// The claim has just shown this end. `is_marked` = another council has that claim.
-    pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil, is_marked: bool) {
+    /// The claim has just shown this end.
+    pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil) {
         (self.ended, self.until) = (ended, now + TELLING_TIME);
-        self.certain_until = if is_marked { self.until } else { now + CERTAIN_TIME };
+        self.certain_until = now + CERTAIN_TIME;
+    }
+
+    /// No node will give the claim to the ended council.
+    pub(super) const fn note_certain(&mut self) {
+        (self.certain_until, self.read_at) = (self.until, Instant::ZERO);
+    }
+
+    /// The next news rests on a reading of the claim that has begun at this instant.
+    pub(super) const fn note_reading(&mut self, at: Instant) {
+        self.read_at = at;
     }
 
     /// The claim names the council that this node has forgotten.
@@ -120,7 +133,7 @@ impl EndNews {
             self.note_voter(now, from, told.cluster);
         }
         if told.leader().is_some() && told.cluster != self.ended.cluster {
-            self.certain_until = self.until;
+            self.note_certain();
         }
         let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
         if let Some(leader) = told.leader().filter(|_| is_behind && self.ended.cluster != 0) {
@@ -174,7 +187,9 @@ impl EndNews {
         let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        protocols.swim.start_datagram(&to, out)
-            && leader::encode_ended(&ended, leases_ms.min(PROMISE_MS_MAX), &mut out.builder)
+        let has_age = ended.is_inferred() && self.read_at != Instant::ZERO;
+        let age_ms = if has_age { now.since(self.read_at).as_millis() as u32 } else { 0 };
+        let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms };
+        protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }
 }

@@ -10,8 +10,8 @@ use super::protocols::Protocols;
 use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{
-    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, Trace,
-    Version, has_origin_of_claim,
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, OF_CLAIMANT, Record, Relation, Term, ToldEnd,
+    Trace, Version, has_origin_of_claim,
 };
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -201,7 +201,8 @@ impl<const N: usize> Node<N> {
     /// - It already knows of this end or a later one.
     /// - Its council is a successor of `ended` and has a leader, and this node does not [need the
     ///   claim](Self::end_check_since). But if a member belongs to an [unrelated council](Self::other_council), that
-    ///   one replaces the ended council.
+    ///   one replaces the ended council. The same holds for a member without a vote in a council of the first
+    ///   release, if the claim names no founder.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;
@@ -213,16 +214,29 @@ impl<const N: usize> Node<N> {
         let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
         // Terms rise from one council to the next, so the later end has the higher term.
         let is_known = council.ended().is_some_and(|known| {
-            known == ended || !known.is_inferred() && known.term >= ended.term
+            // That founder may give its claim to the council whose end this node has inferred.
+            let may_be_undone = founder != NOBODY && !ended.is_founded_by(known.cluster);
+            known == ended
+                || if known.is_inferred() { may_be_undone } else { known.term >= ended.term }
         });
+        // The claim of the next founder goes on naming the last end. That says nothing about a later council.
+        let may_be_later = cluster != 0
+            && !ended.is_founded_by(cluster)
+            && !ended.is_after(cluster, first_term, true);
+        let leader = announcements
+            .known_leader(protocols, now)
+            .filter(|_| council.end_check_since().is_none());
         let has_overtaken = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor;
-        let lives_on = has_overtaken
-            && announcements.known_leader(protocols, now).is_some()
-            && council.end_check_since().is_none()
-            && announcements.unrelated_council(protocols, now).is_none();
+        let lives_on = leader.is_some_and(|(_, term)| {
+            // The terms of the first release do not show whether its council has begun after that end.
+            let is_old = !ended.is_founded_by(cluster) && term.has_generation_from_0();
+            has_overtaken || is_old && founder == NOBODY && !council.has_vote()
+        }) && announcements.unrelated_council(protocols, now).is_none();
         // If this council has overtaken the ended one, the node has to ignore what members remember of both.
         let ended = if has_overtaken && !is_other && !lives_on {
             council.as_ended_after(&ended)
+        } else if may_be_later && founder != NOBODY && !is_other {
+            council.as_inferred_end()
         } else {
             ended
         };
@@ -234,11 +248,19 @@ impl<const N: usize> Node<N> {
         forgets
     }
 
-    /// Another member has read in the founding claim that this council has ended. Clients may rely on a leader
-    /// of it for another `leases_ms`.
-    pub(super) fn handle_ended(&mut self, now: Instant, ended: EndedCouncil, leases_ms: u32) {
+    /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot read
+    /// the claim ignore the news of an end if they know of a later claim.
+    pub const fn note_claim_read_at(&mut self, at: Instant) {
+        self.end_news.note_reading(at);
+    }
+
+    /// Another member has read in the founding claim that a council has ended.
+    pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
+        let ToldEnd { ended, leases_ms, age_ms } = told;
         if self.may_have_ended_as(now, ended) {
-            if self.protocols.council.doubt_end(now, ended) {
+            let read_at = now - Duration::from_millis(age_ms.into());
+            self.end_news.note_reading(read_at);
+            if self.protocols.council.doubt_end(now, ended, read_at) {
                 self.follow_council(now);
             } else {
                 self.believe_end(now, ended);
@@ -312,7 +334,10 @@ impl<const N: usize> Node<N> {
         self.announcements.note_next_founder(founder);
         match council.ended() {
             Some(ended) if ended.is_inferred() => {
-                self.end_news.confirm(now, ended, council.is_marked(founder));
+                self.end_news.confirm(now, ended);
+                if council.is_marked(founder) {
+                    self.end_news.note_certain();
+                }
             }
             Some(_) if !has_end => self.announcements.note_unclaimed_end(),
             _ => {}
@@ -329,7 +354,19 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
+        // The claim may name another council as ended. Then no last node has ended this one, so a voter that is told of
+        // the end must not replace a claim of this council.
+        let own = self.protocols.council.as_ended();
+        let is_named = ended.is_founded_by(cluster);
+        self.end_news.begin(
+            now,
+            own,
+            if is_named { ended.term } else { own.term.without_number() },
+            voters,
+        );
+        if !is_named {
+            self.end_news.note_certain();
+        }
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);

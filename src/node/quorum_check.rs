@@ -40,6 +40,8 @@ pub(super) struct QuorumCheck {
     /// How many spare members come before the one that the next request begins with.
     next_spare: usize,
     wishes_to_lead: bool,
+    /// The time of this check has nearly run out.
+    pub(super) is_overdue: bool,
 }
 
 impl QuorumCheck {
@@ -49,6 +51,7 @@ impl QuorumCheck {
         has_hope: false,
         next_spare: 0,
         wishes_to_lead: false,
+        is_overdue: false,
     };
 
     /// Asks the members if that is due. Returns whether this node has to stay.

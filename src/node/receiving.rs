@@ -93,10 +93,7 @@ impl<const N: usize> Node<N> {
             kind::INQUIRY => {
                 section.inquiry().is_some_and(|told| self.handle_inquiry(now, from, &told))
             }
-            kind::ENDED => section
-                .ended()
-                .map(|(ended, leases_ms)| self.handle_ended(now, ended, leases_ms))
-                .is_some(),
+            kind::ENDED => section.ended().map(|told| self.handle_ended(now, told)).is_some(),
             _ => self.handle_message(now, from, section),
         }
     }

@@ -8,7 +8,7 @@ use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::{must_not_vote, possible_voter};
-use crate::council::{Council, LONGEST_WRITE, NOBODY, Role, Term, Version, Voter};
+use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -36,6 +36,9 @@ const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
 const LONGEST_CHECK: Duration = Duration::from_secs(150);
+
+/// In the last part of its wait, an only voter that stops also tries members that may not keep their records.
+const LAST_RESORT_TIME: Duration = Duration::from_secs(15);
 
 /// A node without a vote leaves when the leader's last heartbeat is this long ago. Until then, the leader may be about
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
@@ -116,9 +119,9 @@ impl Shutdown {
         Self::Checking(now + TIMEOUT, QuorumCheck::NEW)
     }
 
-    /// Whether this node has waited so long to stop that a stalled disk counts as failed.
-    pub(super) fn is_stop_overdue(&self, now: Instant) -> bool {
-        matches!(*self, Self::Checking(until, _) if now.since(until - TIMEOUT) >= LONGEST_WRITE)
+    /// Whether this node has only had the [`LAST_RESORT_TIME`] left to stop.
+    pub(super) const fn is_stop_overdue(&self) -> bool {
+        matches!(self, Self::Checking(_, check) if check.is_overdue)
     }
 
     /// See [`QuorumCheck::take_wish_to_lead`].
@@ -150,6 +153,7 @@ impl Shutdown {
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
         if let Self::Checking(_, check) = self {
+            check.is_overdue |= while_needed.since(now) <= LAST_RESORT_TIME;
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
             if now < while_needed && check.run(protocols, id_conflicts, now) {
                 return true;
@@ -247,7 +251,7 @@ fn look_for_successor<const N: usize>(
             let council = &mut protocols.council;
             // A node that only stops has already checked the disks of the voters.
             let to = if is_leaving {
-                council.prepare_transfer(&clocks, NOBODY)
+                council.prepare_transfer(&clocks, NOBODY, false)
             } else {
                 Ok(Some(NOBODY))
             };
@@ -279,7 +283,7 @@ struct Departure<'a, const N: usize> {
 }
 
 impl<const N: usize> Departure<'_, N> {
-    /// Whether this node leads, or leaves with what may be a vote.
+    /// Whether this node leads, leaves with what may be a vote, or may be the only one with the version that replaces it.
     fn needs_successor(&self) -> bool {
         let council = &self.protocols.council;
         let may_be_learner = |(.., at): (Voter, Term, Instant)| self.now.since(at) < LEARNER_WINDOW;
@@ -287,9 +291,10 @@ impl<const N: usize> Departure<'_, N> {
         let may_have_missed_vote = self.leaves_after_restart()
             && !council.record().state.configuration.contains(council.me().id);
         let may_have_vote = council.has_vote()
-            || council.may_still_have_vote()
             || council.last_leader().map_or(may_have_missed_vote, may_be_learner);
-        council.role() == Role::Leader || self.is_leaving && may_have_vote
+        council.role() == Role::Leader
+            || council.may_still_have_vote()
+            || self.is_leaving && may_have_vote
     }
 
     /// Whether another node may still take over.
@@ -314,11 +319,10 @@ impl<const N: usize> Departure<'_, N> {
     fn is_needed(&self) -> bool {
         let council = &self.protocols.council;
         let leads = council.role() == Role::Leader;
-        if self.is_leaving {
-            leads
-                || council.may_still_have_vote()
-                || council.is_only_voter()
-                || self.can_be_replaced()
+        if council.may_still_have_vote() {
+            true
+        } else if self.is_leaving {
+            leads || council.is_only_voter() || self.can_be_replaced()
         } else {
             // A change may have used up the first seconds. The leader still transfers its leadership after it.
             leads && council.committed() != council.record().state.id

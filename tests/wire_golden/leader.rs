@@ -2,7 +2,7 @@
 //! and random ones.
 
 use midge::Address;
-use midge::council::{Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX};
+use midge::council::{Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, ToldEnd};
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
 use midge::node::requests::{Answered, LeaderRequest, Outcome};
@@ -93,7 +93,14 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             }),
         ),
         ("inquiry_removal", OwnedSection::Inquiry(Inquiry { removal: Some(term(7)), ..INQUIRY })),
-        ("ended", OwnedSection::Ended(EndedCouncil { cluster: 7 << 32, term: term(7) }, 100)),
+        (
+            "ended",
+            OwnedSection::Ended(ToldEnd {
+                ended: EndedCouncil { cluster: 7 << 32, term: term(7) },
+                leases_ms: 100,
+                age_ms: 0,
+            }),
+        ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -160,9 +167,15 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX).prop_map(|(cluster, term, ms)| {
-            OwnedSection::Ended(EndedCouncil { cluster, term }, ms)
-        }),
+        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<u32>()).prop_map(
+            |(cluster, term, leases_ms, age_ms)| {
+                OwnedSection::Ended(ToldEnd {
+                    ended: EndedCouncil { cluster, term },
+                    leases_ms,
+                    age_ms,
+                })
+            }
+        ),
         (
             1..=u64::MAX,
             1..=u64::MAX,

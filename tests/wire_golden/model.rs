@@ -69,7 +69,7 @@ pub(crate) enum OwnedSection {
     Answer([u8; 4], Answered),
     ChangeFrom(Constants),
     Inquiry(council::Inquiry),
-    Ended(council::EndedCouncil, u32),
+    Ended(council::ToldEnd),
     Unknown(u8, Vec<u8>),
 }
 
@@ -141,7 +141,7 @@ impl OwnedSection {
         let answer = section.answer().map(|(Token(token), answer)| Self::Answer(token, answer));
         let from = section.change_from().map(Self::ChangeFrom);
         let inquiry = section.inquiry().map(Self::Inquiry);
-        let ended = section.ended().map(|(ended, leases_ms)| Self::Ended(ended, leases_ms));
+        let ended = section.ended().map(Self::Ended);
         let mut results =
             [message, beacon, ask, answer, from, inquiry, ended].into_iter().flatten();
         let decoded = results.next();
@@ -186,7 +186,7 @@ impl OwnedSection {
             Self::Answer(token, answer) => leader::encode_answer(Token(*token), answer, builder),
             Self::ChangeFrom(from) => leader::encode_change_from(from, builder),
             Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
-            Self::Ended(ended, leases_ms) => leader::encode_ended(ended, *leases_ms, builder),
+            Self::Ended(told) => leader::encode_ended(told, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }

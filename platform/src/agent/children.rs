@@ -12,7 +12,6 @@
 
 use core::fmt::{self, Write as _};
 
-use midge::council::Council;
 use midge::{Duration, Instant, Node};
 
 use super::claim_entry::Answer;
@@ -317,15 +316,15 @@ impl<'m> Children<'m> {
 
     /// Lets `--bootstrap-cmd` run as soon as its place is free. If this is urgent, another program that has this place
     /// has to end within [`DELAY_LIMIT`]. So does a run of `--bootstrap-cmd` that the `claim` no longer needs.
-    pub(super) fn run_claim_soon(
+    pub(super) fn run_claim_soon<const N: usize>(
         &mut self,
         now: Instant,
         claim: &FoundingClaim,
-        council: &Council,
+        node: &Node<N>,
     ) {
         self.not_before[Job::FoundingClaim as usize] = Instant::ZERO;
         let place = &mut self.places[OTHERS];
-        let is_other = place.job != Job::FoundingClaim || claim.is_delayed_by(place.kind, council);
+        let is_other = place.job != Job::FoundingClaim || claim.is_delayed_by(place.kind, node);
         if claim.is_urgent() && is_other {
             place.task.limit(now + DELAY_LIMIT);
         }

@@ -381,7 +381,7 @@ impl<E: Embedder> Driver<'_, E> {
         }
         let council_since = self.voting.note_council(now, self.node);
         if E::IS_PROCESS && self.voting.run_claim(now, self.node, council_since) {
-            self.children.run_claim_soon(now, &self.voting.claim, self.node.council());
+            self.children.run_claim_soon(now, &self.voting.claim, self.node);
         }
         self.voting.found(now, &self.joining, &self.settings.council.founders, self.node);
         self.flush();

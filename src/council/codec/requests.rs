@@ -6,7 +6,7 @@ use super::{
 };
 use crate::council::{
     Announcement, Answered, Constants, EndedCouncil, Inquiry, LeaderRequest, NOBODY, Outcome,
-    PROMISE_MS_MAX, Term,
+    PROMISE_MS_MAX, Term, ToldEnd,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -61,10 +61,9 @@ impl PartSection<'_> {
         self.read_as(kind::INQUIRY, read_inquiry)
     }
 
-    /// The council that has ended, and for how many milliseconds clients may still rely on a leader of it; `None` if
-    /// the section names no such council.
+    /// The news that a council has ended; `None` if the section has no such news.
     #[must_use]
-    pub fn ended(&self) -> Option<(EndedCouncil, u32)> {
+    pub fn ended(&self) -> Option<ToldEnd> {
         self.read_as(kind::ENDED, read_ended)
     }
 }
@@ -135,11 +134,12 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker, removal }
 }
 
-fn read_ended(r: &mut Reader<'_>) -> (EndedCouncil, u32) {
+fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
     let leases_ms = r.varint();
     r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
-    (ended, leases_ms)
+    let age_ms = r.varint();
+    ToldEnd { ended, leases_ms, age_ms }
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -217,13 +217,13 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
     })
 }
 
-/// Appends the news that a council has ended, or returns `false` if there is no room. Clients may rely on a leader
-/// of that council for another `leases_ms`, at most [`PROMISE_MS_MAX`].
-pub fn encode_ended(ended: &EndedCouncil, leases_ms: u32, builder: &mut Builder<'_>) -> bool {
+/// Appends the news that a council has ended, or returns `false` if there is no room.
+pub fn encode_ended(told: &ToldEnd, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::ENDED, |b| {
-        put_ids(b, [ended.cluster]);
-        put_term(b, ended.term);
-        b.put_varint(leases_ms);
+        put_ids(b, [told.ended.cluster]);
+        put_term(b, told.ended.term);
+        b.put_varint(told.leases_ms);
+        b.put_varint(told.age_ms);
         true
     })
 }

@@ -1,6 +1,7 @@
 //! The founding claim names another founder, so nodes infer that their council has ended. They may be wrong.
 
 use super::*;
+use crate::council::{EndedCouncil, ToldEnd};
 
 /// The node has the claim, and is cut off from the council that it has joined. Voters of the first release never read
 /// the claim, so they may have a leader.
@@ -46,7 +47,9 @@ fn holder_of_the_claim_gives_up_a_council_whose_voters_have_forgotten_it() {
             let at = cluster.position(3);
             assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, id));
         }
-        cluster.hosts[holder].node.handle_ended(cluster.now, ended, 0);
+        cluster.hosts[holder]
+            .node
+            .handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 0 });
         cluster.run(15_000);
         let node = &mut cluster.hosts[holder].node;
         assert_eq!(node.council().ended(), None, "one voter does not speak for the council");
@@ -227,7 +230,7 @@ fn member_that_cannot_read_the_claim_believes_an_inferred_end_if_it_knows_no_lea
         }
         let at = cluster.position(4);
         let node = &mut cluster.hosts[at].node;
-        node.handle_ended(cluster.now, ended, 0);
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 0 });
         assert_eq!(node.council().ended().is_none(), knows_leader);
     }
 }
@@ -258,6 +261,41 @@ fn replaced_voter_sees_that_the_present_voters_have_forgotten_the_council() {
     assert_eq!(cluster.leader(), None);
     let lease = cluster.hosts[1].node.last_lease_of_forgotten_council();
     assert_eq!(lease, Some(Duration::from_secs(2)));
+}
+
+/// A member gives its unused claim to the council, before or after the reading of a follower begins.
+#[test]
+fn voters_that_cannot_read_the_claim_ignore_only_news_from_before_a_removal() {
+    for is_older in [true, false] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let holder = cluster.start(4, None);
+        cluster.run(60_000);
+        let before = cluster.now - Duration::from_secs(1);
+        let claimant = cluster.hosts[holder].node.council().claimant().unwrap();
+        cluster.hosts[holder].node.handle_own_claim(cluster.now, claimant);
+        cluster.run(22_000);
+        let teller = &mut cluster.hosts[1].node;
+        teller.note_claim_read_at(if is_older { before } else { before + Duration::from_secs(5) });
+        assert!(teller.note_ended_council(cluster.now, teller.council().as_inferred_end(), 7));
+        cluster.run(20_000);
+        assert_eq!(cluster.leader().is_some(), is_older);
+    }
+}
+
+/// The claim names the end of the council before this one, and a founder that may give its claim to this council.
+#[test]
+fn end_of_another_council_is_never_told_as_a_certain_end_of_this_one() {
+    for (secs, is_stored_as_inferred) in [(1_700_000_000, true), (1_900_000_000, false)] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        let other = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(secs) };
+        let reader = &mut cluster.hosts[0].node;
+        assert!(reader.note_ended_council(cluster.now, other, 9));
+        assert!(!reader.note_ended_council(cluster.now, other, 9));
+        cluster.run(1_000);
+        let is_inferred =
+            |at: usize| cluster.hosts[at].node.council().ended().unwrap().is_inferred();
+        assert_eq!([0, 1, 2].map(is_inferred), [is_stored_as_inferred, true, true]);
+    }
 }
 
 /// Host 2 believes the leader of the council that it has forgotten. Then that leader loses its quorum.

@@ -337,10 +337,11 @@ fn elected_node_without_a_commit_frees_a_voter_of_the_first_release_only_for_a_q
     }
 }
 
-/// Host 3 takes 24 s for a write. Host 1 has a new disk, or it is cut off from host 3 and has a failed disk.
+/// Host 3 takes 24 s for a write, perhaps except for its votes. Host 1 has a new disk, or it is cut off from host 3 and
+/// has a failed disk.
 #[test]
 fn elected_node_waits_for_its_slow_disk_if_the_others_can_elect_nobody() {
-    for (is_wiped, limit_ms) in [(true, 55_000), (false, 150_000)] {
+    for (is_wiped, has_fast_votes) in [(true, false), (false, false), (false, true)] {
         let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded(0) };
         (2..=3).for_each(|host| _ = cluster.start(host, None));
         cluster.run(40_000);
@@ -356,6 +357,12 @@ fn elected_node_waits_for_its_slow_disk_if_the_others_can_elect_nobody() {
             cluster.hosts[0].node.protocols.council.stop_leading(&clocks);
             (cluster.hosts[0].disk_hangs, cluster.walls) = (true, [[1, 3]].into());
         }
-        cluster.assert_leader_within(limit_ms, |_, _| {});
+        cluster.assert_leader_within(55_000, |cluster, _| {
+            let at = cluster.position(3);
+            let role = cluster.hosts[at].node.council().role();
+            let is_fast = has_fast_votes && matches!(role, Role::Follower | Role::PreCandidate);
+            cluster.hosts[at].write_time =
+                Duration::from_millis(if is_fast { 100 } else { 24_000 });
+        });
     }
 }

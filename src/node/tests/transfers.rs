@@ -339,6 +339,51 @@ fn only_voter_that_stops_adds_voters_only_if_no_member_with_a_record_can_take_ov
     }
 }
 
+/// Only host 2 says that it keeps its record, and the only voter is cut off from it.
+#[test]
+fn only_voter_that_stops_adds_voters_before_its_shortest_wait_is_over() {
+    let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(1) };
+    cluster.diskless = [3, 4].into();
+    cluster.run(10_000);
+    cluster.walls = [[1, 2]].into();
+    (3..=4).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(100);
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_and_stop(40_000);
+    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
+}
+
+/// The disks of hosts 1 and 4 have failed, and those of hosts 2 and 3 are slow.
+#[test]
+fn leader_with_a_failed_disk_gives_way_to_slow_voters_if_the_quorum_needs_one_that_stops() {
+    let mut cluster = with_voters(5);
+    (6..=8).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(40_000);
+    cluster.fail_disk_of_leader();
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.write_time = Duration::from_secs(6));
+    cluster.run(35_000);
+    cluster.hosts[3].disk_hangs = true;
+    cluster.hosts[4].node.stop(cluster.now);
+    cluster.run_and_stop(140_000);
+    assert!(cluster.hosts.len() == 7 && cluster.leader().is_some_and(|at| at != 0));
+}
+
+/// The round trip is longer than the lease, and the first datagram with the last version is lost.
+#[test]
+fn only_voter_that_stops_waits_until_a_distant_successor_has_the_last_version() {
+    let mut cluster = Cluster::founded_with(Constants::of_lease(1_000), 1);
+    cluster.run(10_000);
+    cluster.distant = [(2, Duration::from_millis(550))].into();
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_until("the last version", |it| it.voters(0) == [2] || it.hosts[0].node.may_stop());
+    cluster.travelling.retain(|(_, from, ..)| *from != address(1));
+    cluster.mute.push(1);
+    cluster.run_and_stop(1_500);
+    cluster.mute.clear();
+    cluster.run_and_stop(40_000);
+    assert!(cluster.hosts.len() == 1 && cluster.leader().is_some());
+}
+
 /// The first release does not say that its disk is writing.
 #[test]
 fn only_voter_that_leaves_waits_for_a_stalled_successor_of_the_first_release() {

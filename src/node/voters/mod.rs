@@ -125,13 +125,14 @@ pub(super) fn update_voters<const N: usize>(
         is_urgent,
         has_slow_learners,
         is_at_stop: false,
-        is_overdue: shutdown.is_stop_overdue(now),
+        is_overdue: shutdown.is_stop_overdue(),
         stopping_voter: None,
         has_enough_ready: false,
         now,
     };
     review.plan_for_stops();
     let Some(step) = review.next_step() else { return };
+    let is_at_stop = review.is_at_stop;
     let council = &mut protocols.council;
     // If the council refuses the step, the next call tries again.
     let _ = match step {
@@ -140,7 +141,7 @@ pub(super) fn update_voters<const N: usize>(
         Step::Transfer(to) if is_urgent && council.poll_persist().is_none() => {
             council.transfer(&clocks, to)
         }
-        Step::Transfer(to) => match council.prepare_transfer(&clocks, to) {
+        Step::Transfer(to) => match council.prepare_transfer(&clocks, to, is_at_stop) {
             Ok(Some(to)) if is_urgent => council.transfer(&clocks, to),
             Ok(Some(to)) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
             waiting => waiting.map(drop),

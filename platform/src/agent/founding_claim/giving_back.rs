@@ -2,7 +2,7 @@
 //! nodes can found the next cluster. The section "Ending" of `docs/council.md` has the steps.
 
 use log::Level;
-use midge::council::{Council, EndedCouncil, Role};
+use midge::council::{EndedCouncil, Role};
 use midge::{Instant, Node};
 
 use super::run::{END, READ, RunResult};
@@ -32,10 +32,17 @@ impl FoundingClaim {
             && self.known.names_founder_of(node.council().ended())
     }
 
-    /// Whether a run of this kind only delays the last node, which has to read the claim again in any case. The node
-    /// still needs a run that may replace the claim of another origin.
-    pub(in crate::agent) fn is_delayed_by(&self, kind: &str, council: &Council) -> bool {
-        self.step == Step::Read && kind != READ && self.known.confirms(council)
+    /// Whether a run of this kind only delays the last node, which has to read the claim again in any case. A node that
+    /// may be cut off still needs the repair of another origin's claim.
+    pub(in crate::agent) fn is_delayed_by<const N: usize>(
+        &self,
+        kind: &str,
+        node: &Node<N>,
+    ) -> bool {
+        let needs_repair = self.known.is_outdated()
+            && !node.council().has_claimant(self.known.entry.founder)
+            && node.may_be_cut_off();
+        self.step == Step::Read && kind != READ && !needs_repair
     }
 
     /// Takes the next [`Step`]. `result` is that of a run that has just ended.

@@ -330,6 +330,7 @@ impl FoundingClaim {
     ) {
         // A program that started before this node learned of its council may have read an older claim.
         let occasion = (self.read_at >= council_since).then_some(occasion);
+        node.note_claim_read_at(self.read_at);
         self.known.handle_entry(now, node, entry, occasion);
         if occasion.is_some() {
             self.known.note_next_founder(now, node);

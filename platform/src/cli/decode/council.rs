@@ -1,7 +1,7 @@
 //! Writes the sections of the council, locks and messages. `docs/wire.md` lists their fields.
 
 use midge::Address;
-use midge::council::{Append, Body, Constants, Message, Report, State, Voters};
+use midge::council::{Append, Body, Constants, Message, Report, State, ToldEnd, Voters};
 use midge::node::Announcement;
 use midge::node::requests::LeaderRequest;
 use midge::wire::{Field, PartSection};
@@ -39,10 +39,11 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());
         }
-    } else if let Some((ended, leases_ms)) = section.ended() {
+    } else if let Some(ToldEnd { ended, leases_ms, age_ms }) = section.ended() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());
         output.number("leases_ms", leases_ms.into());
+        output.number("age_ms", age_ms.into());
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

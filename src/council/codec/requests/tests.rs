@@ -22,7 +22,7 @@ enum Content {
     /// The constants that a change is to replace.
     ChangeFrom(Constants),
     Inquiry(Inquiry),
-    Ended(EndedCouncil, u32),
+    Ended(ToldEnd),
 }
 
 fn term(token: u64) -> Term {
@@ -81,7 +81,10 @@ fn all() -> Vec<Content> {
             removal: is_seeking.then(|| term(300)),
         })
     }));
-    all.push(Content::Ended(EndedCouncil { cluster: 7 << 32, term: term(300) }, 1_500));
+    let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
+    all.extend(
+        [0, 22_000].map(|age_ms| Content::Ended(ToldEnd { ended, leases_ms: 1_500, age_ms })),
+    );
     all
 }
 
@@ -99,7 +102,7 @@ fn encode(content: &Content, builder: &mut Builder<'_>) -> bool {
         Content::Answer(token, answer) => encode_answer(*token, answer, builder),
         Content::ChangeFrom(from) => encode_change_from(from, builder),
         Content::Inquiry(inquiry) => encode_inquiry(inquiry, builder),
-        Content::Ended(ended, leases_ms) => encode_ended(ended, *leases_ms, builder),
+        Content::Ended(told) => encode_ended(told, builder),
     }
 }
 
@@ -117,7 +120,7 @@ fn decoded(bytes: &[u8]) -> Option<Content> {
     let answer = section.answer().map(|(token, answer)| Content::Answer(token, answer));
     let from = section.change_from().map(Content::ChangeFrom);
     let inquiry = section.inquiry().map(Content::Inquiry);
-    let ended = section.ended().map(|(ended, leases_ms)| Content::Ended(ended, leases_ms));
+    let ended = section.ended().map(Content::Ended);
     let contents: Vec<Content> =
         [beacon, ask, answer, from, inquiry, ended].into_iter().flatten().collect();
     let count = contents.len() + usize::from(message.is_some());
