@@ -12,7 +12,10 @@ const TERMS_IN_VAIN: u8 = 2;
 /// That voter may have to finish a write before it stores its vote, and each write may take 10 s.
 pub(super) const HOLD: Duration = Duration::from_secs(21);
 
-/// It gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
+/// An elected node keeps other voters from electing another one for this long at most.
+const LONGEST_BLOCK: Duration = Duration::from_secs(27);
+
+/// The old voter gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
 const HEAD_START: Duration = Duration::from_millis(1_500);
 
 /// The terms that this node has entered beside a voter of the first release, since the last commit that it knows.
@@ -111,9 +114,9 @@ impl Council {
         if !self.may_block_first_release() {
             return LONGEST_WRITE;
         }
-        // The votes have shown how long a write takes.
+        // The votes suggest how long a write takes.
         let election = self.leadership.elected_at().since(self.leaderless_terms.last_at);
-        election.scale(3, 2).clamp(HOLD, LONGEST_WRITE)
+        election.scale(3, 2).clamp(HOLD, LONGEST_BLOCK)
     }
 
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its

@@ -119,9 +119,14 @@ impl Council {
         let Some(ClaimMark { generation, .. }) = ClaimMark::in_claim(founder) else { return };
         // The id of a founder of the first release may look like a mark, with a random generation.
         if self.has_claimant(founder) || generation <= self.least_term.generation() + AHEAD_MAX {
-            let greatest = &mut self.participation.marked_generation;
-            *greatest = generation.max(*greatest);
+            self.note_generation_in_claim(generation);
         }
+    }
+
+    /// The claim shows that a council has had fencing tokens in this generation.
+    pub(crate) fn note_generation_in_claim(&mut self, generation: u16) {
+        let greatest = &mut self.participation.marked_generation;
+        *greatest = generation.max(*greatest);
     }
 
     /// See [`Node::is_marked`](crate::Node::is_marked). One in 128 ids of the first release looks like a mark, but

@@ -98,7 +98,7 @@ impl Term {
     }
 
     /// The term before all other terms of this generation.
-    pub(crate) const fn without_number(self) -> Self {
+    pub(super) const fn without_number(self) -> Self {
         Self(self.0 - self.number())
     }
 
@@ -110,13 +110,13 @@ impl Term {
     /// Whether this term belongs to a council that counts its terms from 1, as in the first release. Other councils
     /// count from the Unix time of their founding, which is at most [`COUNCIL_AGE_END`] seconds ago. `least` is the
     /// term of the present time.
-    pub(super) const fn is_counted_from_1(self, least: Self) -> bool {
+    pub(crate) const fn is_counted_from_1(self, least: Self) -> bool {
         least.number().saturating_sub(self.number()) > COUNCIL_AGE_END
     }
 
     /// Whether this term belongs to a council that counts its generations from 0, as in the first release. Other
     /// councils take their first generation from a clock, which shows a later year than 2004.
-    pub(crate) const fn has_generation_from_0(self) -> bool {
+    pub(super) const fn has_generation_from_0(self) -> bool {
         self.generation() < Self::at_unix_secs(COUNCIL_AGE_END).generation()
     }
 

@@ -102,11 +102,18 @@ impl EndNews {
     pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil) {
         (self.ended, self.until) = (ended, now + TELLING_TIME);
         self.certain_until = now + CERTAIN_TIME;
+        if self.is_final() {
+            self.read_at = now;
+        }
     }
 
     /// No node will give the claim to the ended council.
     pub(super) const fn note_certain(&mut self) {
         (self.certain_until, self.read_at) = (self.until, Instant::ZERO);
+    }
+
+    pub(super) fn is_final(&self) -> bool {
+        self.read_at == Instant::ZERO
     }
 
     /// The next news rests on a reading of the claim that has begun at this instant.
@@ -187,8 +194,8 @@ impl EndNews {
         let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let has_age = ended.is_inferred() && self.read_at != Instant::ZERO;
-        let age_ms = if has_age { now.since(self.read_at).as_millis() as u32 } else { 0 };
+        let has_age = ended.is_inferred() && !self.is_final();
+        let age_ms = if has_age { now.since(self.read_at).as_millis() as u32 + 1 } else { 0 };
         let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }

@@ -193,7 +193,8 @@ impl<const N: usize> Node<N> {
     ///
     /// The claim must not be older than this node's knowledge of its council.
     ///
-    /// Returns `false`, and changes nothing, in these cases:
+    /// In any case, the generation of the end counts like that of a [mark](Self::note_mark). Returns `false`, and changes
+    /// nothing else, in these cases:
     ///
     /// - This node belongs to the council of `founder`.
     /// - Its [`first_term`](Self::first_term) is above this end, so the store may have been restored from a backup. But
@@ -201,14 +202,15 @@ impl<const N: usize> Node<N> {
     /// - It already knows of this end or a later one.
     /// - Its council is a successor of `ended` and has a leader, and this node does not [need the
     ///   claim](Self::end_check_since). But if a member belongs to an [unrelated council](Self::other_council), that
-    ///   one replaces the ended council. The same holds for a member without a vote in a council of the first
-    ///   release, if the claim names no founder.
+    ///   one replaces the ended council. The same holds for a council whose terms still count from 1, if the claim
+    ///   names no founder.
     pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
         if !self.is_started() {
             return false;
         }
         let first_term = self.earliest_known_term();
         let Self { protocols, announcements, .. } = self;
+        protocols.council.note_generation_in_claim(ended.term.generation());
         let council = &protocols.council;
         let cluster = council.record().cluster;
         let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
@@ -229,8 +231,8 @@ impl<const N: usize> Node<N> {
         let has_overtaken = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor;
         let lives_on = leader.is_some_and(|(_, term)| {
             // The terms of the first release do not show whether its council has begun after that end.
-            let is_old = !ended.is_founded_by(cluster) && term.has_generation_from_0();
-            has_overtaken || is_old && founder == NOBODY && !council.has_vote()
+            let is_old = !ended.is_founded_by(cluster) && term.is_counted_from_1(ended.term);
+            has_overtaken || is_old && founder == NOBODY
         }) && announcements.unrelated_council(protocols, now).is_none();
         // If this council has overtaken the ended one, the node has to ignore what members remember of both.
         let ended = if has_overtaken && !is_other && !lives_on {
@@ -257,9 +259,10 @@ impl<const N: usize> Node<N> {
     /// Another member has read in the founding claim that a council has ended.
     pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
         let ToldEnd { ended, leases_ms, age_ms } = told;
-        if self.may_have_ended_as(now, ended) {
-            let read_at = now - Duration::from_millis(age_ms.into());
-            self.end_news.note_reading(read_at);
+        let read_at = now - Duration::from_millis(age_ms.into());
+        if self.may_have_ended_as(now, ended, age_ms == 0) {
+            self.end_news.note_reading(if age_ms == 0 { Instant::ZERO } else { read_at });
+
             if self.protocols.council.doubt_end(now, ended, read_at) {
                 self.follow_council(now);
             } else {
@@ -278,8 +281,8 @@ impl<const N: usize> Node<N> {
         self.end_news.note_leases(now + Duration::from_millis(leases_ms.into()));
     }
 
-    /// Whether news of this end concerns the council of this node.
-    fn may_have_ended_as(&self, now: Instant, ended: EndedCouncil) -> bool {
+    /// Whether news of this end concerns the council of this node. `is_final` = no later claim can undo the end.
+    fn may_have_ended_as(&self, now: Instant, ended: EndedCouncil, is_final: bool) -> bool {
         let council = &self.protocols.council;
         let Record { cluster, term, .. } = *council.record();
         // The sender may have inferred the end from the claim of a member, perhaps of this very node. That member may
@@ -288,8 +291,9 @@ impl<const N: usize> Node<N> {
         let has_no_other_news = || {
             !council.checks_end() && self.announcements.known_leader(&self.protocols, now).is_none()
         };
-        let believes =
-            || (council.has_vote() || has_no_other_news()) && !self.may_ignore_claim(now);
+        let believes = || {
+            (council.has_vote() || has_no_other_news()) && (is_final || !self.may_ignore_claim(now))
+        };
         let may_live_on = || ended.is_inferred() && !believes();
         // In a later generation, this council has overtaken the one that has ended.
         cluster == ended.cluster && term.generation() <= ended.term.generation() && !may_live_on()
@@ -307,7 +311,9 @@ impl<const N: usize> Node<N> {
     /// The claim has not shown that the news of an end is outdated, or the driver has not read it in time.
     pub(super) fn believe_doubted_end(&mut self, now: Instant) {
         let ended = self.protocols.council.take_doubted_end();
-        if let Some(ended) = ended.filter(|it| self.may_have_ended_as(now, *it)) {
+        if let Some(ended) =
+            ended.filter(|it| self.may_have_ended_as(now, *it, self.end_news.is_final()))
+        {
             self.believe_end(now, ended);
         }
     }
@@ -354,19 +360,7 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        // The claim may name another council as ended. Then no last node has ended this one, so a voter that is told of
-        // the end must not replace a claim of this council.
-        let own = self.protocols.council.as_ended();
-        let is_named = ended.is_founded_by(cluster);
-        self.end_news.begin(
-            now,
-            own,
-            if is_named { ended.term } else { own.term.without_number() },
-            voters,
-        );
-        if !is_named {
-            self.end_news.note_certain();
-        }
+        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);

@@ -40,7 +40,7 @@ pub(super) struct QuorumCheck {
     /// How many spare members come before the one that the next request begins with.
     next_spare: usize,
     wishes_to_lead: bool,
-    /// The time of this check has nearly run out.
+    /// The ordinary time of this check has run out.
     pub(super) is_overdue: bool,
 }
 

@@ -37,7 +37,7 @@ const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
 const LONGEST_CHECK: Duration = Duration::from_secs(150);
 
-/// In the last part of its wait, an only voter that stops also tries members that may not keep their records.
+/// After its wait, an only voter that stops has this time to add members of the first release as voters.
 const LAST_RESORT_TIME: Duration = Duration::from_secs(15);
 
 /// A node without a vote leaves when the leader's last heartbeat is this long ago. Until then, the leader may be about
@@ -119,7 +119,7 @@ impl Shutdown {
         Self::Checking(now + TIMEOUT, QuorumCheck::NEW)
     }
 
-    /// Whether this node has only had the [`LAST_RESORT_TIME`] left to stop.
+    /// Whether this node stops, and its [`LAST_RESORT_TIME`] has begun.
     pub(super) const fn is_stop_overdue(&self) -> bool {
         matches!(self, Self::Checking(_, check) if check.is_overdue)
     }
@@ -153,9 +153,12 @@ impl Shutdown {
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
         if let Self::Checking(_, check) = self {
-            check.is_overdue |= while_needed.since(now) <= LAST_RESORT_TIME;
+            let resort_at = while_needed.min(begun_at + longest - LAST_RESORT_TIME);
+            check.is_overdue |= now >= resort_at;
+            let is_in_time = now < while_needed
+                || now < resort_at + LAST_RESORT_TIME && has_last_resort(protocols);
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
-            if now < while_needed && check.run(protocols, id_conflicts, now) {
+            if is_in_time && check.run(protocols, id_conflicts, now) {
                 return true;
             }
             *self = Self::Stopping(now + TIMEOUT);
@@ -221,6 +224,14 @@ fn has_busy_disk<const N: usize>(protocols: &Protocols<N>, is_leaving: bool) -> 
         !it.own && it.is_live() && is_needed && is_writing
     };
     council.poll_persist().is_some() || swim.members(0).any(is_busy)
+}
+
+/// Whether this node is the only voter, and could add two members of the first release.
+fn has_last_resort<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    let is_old =
+        |(_, it): &(usize, Member<'_>)| it.is_live() && swim.runs_first_release(it.address);
+    council.is_only_voter() && swim.members(0).filter(is_old).count() > 1
 }
 
 /// Whether gossip shows a member that could get a vote, and does not stop.

@@ -504,7 +504,21 @@ impl Announcements {
         let (leader, id) = self.voters().next().filter(|_| leads)?;
         // This node does not lead. A leader that was announced at this node's own address was an earlier node there.
         let is_there = may_be_other(protocols, &Voter { id: id?, address: leader });
-        is_there.then_some((leader, self.latest.id.term))
+        // A leader of the first release does not tell the members when it has lost its quorum.
+        let is_over =
+            protocols.swim.runs_first_release(leader) && self.are_most_voters_gone(protocols);
+        (is_there && !is_over).then_some((leader, self.latest.id.term))
+    }
+
+    /// Whether most of the announced voters have failed or left, or have been replaced at their addresses.
+    fn are_most_voters_gone<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        let swim = &protocols.swim;
+        let is_gone = |(address, id): &(Address, Option<u64>)| {
+            swim.member(*address).is_some_and(|it| {
+                !may_be_live(swim, &Voter { id: id.unwrap_or(it.id), address: *address })
+            })
+        };
+        self.voters().filter(is_gone).count() > self.latest.addresses.len() / 2
     }
 
     /// Whether the announced leader is another live member, and has not said that it leads no more.

@@ -333,6 +333,22 @@ fn node_that_knows_an_end_does_not_end_a_later_council_in_a_lower_generation() {
     assert!(cluster.leader().is_some());
 }
 
+/// The terms of the council count from 1. A member reads an end without a founder, and then its own repair.
+#[test]
+fn council_of_the_first_release_takes_the_place_of_an_ended_one_with_greater_tokens() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run(40_000);
+    let ended =
+        EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(1_800_000_000) };
+    for host in &mut cluster.hosts {
+        assert!(!host.node.note_ended_council(cluster.now, ended, 0));
+    }
+    let claimant = cluster.hosts[3].node.council().claimant().unwrap();
+    cluster.hosts[3].node.handle_own_claim(cluster.now, claimant | 1);
+    cluster.run(10_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > ended.term.token());
+}
+
 /// The first leader of a later release begins at the present time, in the same generation.
 #[test]
 fn member_without_a_vote_stores_the_first_term_that_does_not_count_from_1() {

@@ -49,7 +49,7 @@ fn holder_of_the_claim_gives_up_a_council_whose_voters_have_forgotten_it() {
         }
         cluster.hosts[holder]
             .node
-            .handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 0 });
+            .handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1 });
         cluster.run(15_000);
         let node = &mut cluster.hosts[holder].node;
         assert_eq!(node.council().ended(), None, "one voter does not speak for the council");
@@ -230,7 +230,7 @@ fn member_that_cannot_read_the_claim_believes_an_inferred_end_if_it_knows_no_lea
         }
         let at = cluster.position(4);
         let node = &mut cluster.hosts[at].node;
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 0 });
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1 });
         assert_eq!(node.council().ended().is_none(), knows_leader);
     }
 }
@@ -282,19 +282,31 @@ fn voters_that_cannot_read_the_claim_ignore_only_news_from_before_a_removal() {
     }
 }
 
-/// The claim names the end of the council before this one, and a founder that may give its claim to this council.
+/// The claim names the end of another council, and a founder that may give its claim to a later one.
 #[test]
-fn end_of_another_council_is_never_told_as_a_certain_end_of_this_one() {
-    for (secs, is_stored_as_inferred) in [(1_700_000_000, true), (1_900_000_000, false)] {
+fn end_of_an_earlier_council_beside_a_founder_is_no_certain_end_of_this_one() {
+    for (secs, is_inferred) in [(1_700_000_000, true), (1_900_000_000, false)] {
         let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
         let other = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(secs) };
         let reader = &mut cluster.hosts[0].node;
         assert!(reader.note_ended_council(cluster.now, other, 9));
         assert!(!reader.note_ended_council(cluster.now, other, 9));
         cluster.run(1_000);
-        let is_inferred =
-            |at: usize| cluster.hosts[at].node.council().ended().unwrap().is_inferred();
-        assert_eq!([0, 1, 2].map(is_inferred), [is_stored_as_inferred, true, true]);
+        for host in &cluster.hosts {
+            assert_eq!(host.node.council().ended().map(|it| it.is_inferred()), Some(is_inferred));
+        }
+    }
+}
+
+#[test]
+fn voter_beside_one_of_the_first_release_believes_only_a_final_end() {
+    for age_ms in [0, 1] {
+        let mut cluster =
+            Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        let node = &mut cluster.hosts[2].node;
+        let ended = node.council().as_inferred_end();
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms });
+        assert_eq!(node.council().ended().is_some(), age_ms == 0);
     }
 }
 

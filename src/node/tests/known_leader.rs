@@ -326,3 +326,21 @@ fn member_names_a_restarted_leader_whose_id_it_learns_late() {
     let Leadership { leader, .. } = cluster.hosts[1].node.leader(cluster.now, None);
     assert_eq!(leader, Some(address(1)));
 }
+
+/// The member never hears that the leader has stepped down, because the first release does not say so.
+#[test]
+fn leader_of_the_first_release_is_not_named_while_most_voters_are_gone() {
+    let mut cluster =
+        Cluster { first_release: [1].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let member = cluster.start(4, None);
+    cluster.run(10_000);
+    let announcement = cluster.hosts[0].node.announcement().clone();
+    for (lost, leader) in [(1, Some(address(1))), (2, None)] {
+        cluster.hosts[member].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.hosts[lost].cut = true;
+        cluster.run(30_000);
+        let node = &mut cluster.hosts[member].node;
+        node.handle_announcement(cluster.now, address(1), announcement.clone());
+        assert_eq!(node.leader(cluster.now, None).leader, leader);
+    }
+}

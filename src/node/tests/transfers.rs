@@ -339,18 +339,24 @@ fn only_voter_that_stops_adds_voters_only_if_no_member_with_a_record_can_take_ov
     }
 }
 
-/// Only host 2 says that it keeps its record, and the only voter is cut off from it.
+/// Only host 2 says that it keeps its record. The only voter is cut off from it for a while, or for good.
 #[test]
-fn only_voter_that_stops_adds_voters_before_its_shortest_wait_is_over() {
-    let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(1) };
-    cluster.diskless = [3, 4].into();
-    cluster.run(10_000);
-    cluster.walls = [[1, 2]].into();
-    (3..=4).for_each(|host| _ = cluster.start(host, None));
-    cluster.run(100);
-    cluster.hosts[0].node.stop(cluster.now);
-    cluster.run_and_stop(40_000);
-    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
+fn only_voter_that_stops_adds_voters_after_its_wait_for_a_silent_successor() {
+    for (is_healed, voters) in [(true, [2].as_slice()), (false, &[1, 3, 4])] {
+        let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(1) };
+        cluster.diskless = [3, 4].into();
+        cluster.run(10_000);
+        cluster.walls = [[1, 2]].into();
+        (3..=4).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(100);
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(22_000);
+        cluster.walls.retain(|_| !is_healed);
+        cluster.run_until("the end of the stop", |it| it.hosts[0].node.may_stop());
+        assert_eq!(cluster.voters(0), voters);
+        cluster.remove(0);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
 }
 
 /// The disks of hosts 1 and 4 have failed, and those of hosts 2 and 3 are slow.
