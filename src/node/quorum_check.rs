@@ -116,14 +116,30 @@ impl<const N: usize> Others<'_, N> {
     /// The voters that have not answered, and the next spare members. Advances `next_spare`.
     fn to_ask(&self, next_spare: &mut usize) -> Vec<Address, { COUNCIL_PEERS + SPARES_A_REQUEST }> {
         let Protocols { council, swim, .. } = self.protocols;
-        let spares = || self.staying(Count::Live).filter(|it| !self.votes(it)).map(|it| it.address);
-        let is_useful = |at: &Address| swim.has_answered(*at) && swim.condition(*at).keeps_record();
-        let wanted = if spares().filter(is_useful).count() < VOTERS { SPARES_A_REQUEST } else { 0 };
-        let first = *next_spare;
-        *next_spare = if first + wanted < spares().count() { first + wanted } else { 0 };
-        let voters = council.record().state.configuration.voters().map(|voter| voter.address);
-        let asked = voters.take(COUNCIL_PEERS).chain(spares().skip(first).take(wanted));
-        asked.filter(|at| !swim.has_answered(*at)).collect()
+        let spares = self.count_staying(Count::Live, &|it| !self.votes(it));
+        let is_useful = |it: &Voter| {
+            !self.votes(it)
+                && swim.has_answered(it.address)
+                && swim.condition(it.address).keeps_record()
+        };
+        let wanted =
+            if self.count_staying(Count::Live, &is_useful) < VOTERS { SPARES_A_REQUEST } else { 0 };
+        let turn = *next_spare..*next_spare + wanted;
+        *next_spare = if turn.end < spares { turn.end } else { 0 };
+        let mut asked = Vec::new();
+        let mut ask = |it: &Voter| {
+            if !swim.has_answered(it.address) {
+                // There is room for all voters, and for the spare members of one turn.
+                let _ = asked.push(it.address);
+            }
+        };
+        council.record().state.configuration.voters().for_each(&mut ask);
+        for (at, spare) in self.staying(Count::Live).filter(|it| !self.votes(it)).enumerate() {
+            if turn.contains(&at) {
+                ask(&spare);
+            }
+        }
+        asked
     }
 
     /// Whether another voter stops, too, and the leader runs the first release, which does not notice that.
@@ -208,7 +224,7 @@ impl<const N: usize> Others<'_, N> {
         // A voter that is not ready is worth waiting for only if the voters can change.
         let may_change = spares > 0 || configuration.is_joint();
         let counts = |it: &Voter| may_change || !swim.condition(it.address).is_unready();
-        let staying = self.staying(count).filter(|it| self.votes(it) && counts(it)).count();
+        let staying = self.count_staying(count, &|it| self.votes(it) && counts(it));
         let others =
             spares + staying + self.unfound(count, configuration.voters().map(|it| &it.address));
         // The leader chooses an odd number of voters, and keeps a silent one that it cannot replace.
@@ -226,7 +242,7 @@ impl<const N: usize> Others<'_, N> {
         let is_durable = |it: &Voter| {
             !needs_record || swim.condition(it.address).keeps_record() || is_unheard(it.address)
         };
-        let known = self.staying(count).filter(|it| !self.votes(it) && is_durable(it)).count();
+        let known = self.count_staying(count, &|it| !self.votes(it) && is_durable(it));
         // A list of seeds may have addresses without nodes. Gossip tells which members there are.
         let is_alone = !swim.has_heard_others() && !council.has_founded_alone();
         known + if is_alone { self.unfound(count, seeds) } else { 0 }
@@ -286,6 +302,10 @@ impl<const N: usize> Others<'_, N> {
             .filter(move |it| self.is_present(it, count))
             .filter(move |it| !self.stops(it) || may_be_restarting(it))
             .filter(|it| !protocols.swim.condition(it.address).is_leaving())
+    }
+
+    fn count_staying(&self, count: Count, matches: &dyn Fn(&Voter) -> bool) -> usize {
+        self.staying(count).filter(matches).count()
     }
 
     fn votes(&self, member: &Voter) -> bool {
