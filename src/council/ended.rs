@@ -29,8 +29,8 @@ pub struct ToldEnd {
     pub ended: EndedCouncil,
     /// For how many milliseconds clients may still rely on a leader of it; at most [`PROMISE_MS_MAX`](super::PROMISE_MS_MAX).
     pub leases_ms: u32,
-    /// How many milliseconds ago the reading of the claim began that has shown an [inferred](EndedCouncil::is_inferred)
-    /// end. 0 = the end is certain.
+    /// How many milliseconds ago the reading of the claim began that has shown the end. 0 = no later claim can
+    /// undo the end. Otherwise the receiver stores it as an [inferred](EndedCouncil::is_inferred) one.
     pub age_ms: u32,
 }
 
@@ -206,6 +206,13 @@ impl Council {
         self.record.change(|record| {
             record.state.release = Some(Release { term: ended.term, holder: ended.cluster, told });
         });
+    }
+
+    /// A node that has forgotten its council stores the term of each other end, so that it founds no council below it.
+    pub(crate) fn rise_above_end(&mut self, now: &Now, ended: &EndedCouncil) {
+        if self.ended().is_some() {
+            self.enter_term(now, self.record.term.greatest_parts(ended.term));
+        }
     }
 
     /// Whether this node's council has ended, too, if the founding claim names this `ended` council, and `founder` as

@@ -197,7 +197,7 @@ impl<const N: usize> Swim<N> {
     }
 
     /// Whether the member table is too small for the cluster.
-    pub(super) fn is_partial(&self) -> bool {
+    pub(crate) fn is_partial(&self) -> bool {
         self.reconciliation.partial_until.is_some()
     }
 

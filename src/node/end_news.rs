@@ -25,6 +25,8 @@ pub(super) struct EndNews {
     certain_until: Instant,
     /// When the reading of the claim began that has shown that end; zero if a later claim cannot undo the end.
     read_at: Instant,
+    /// The claim has named the end of another council. A member may still give that claim to the former one.
+    is_of_other_council: bool,
     /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
     last_term: Term,
     /// The nodes that have to be told of `last_term`: the leader of another council, and the member that has announced
@@ -42,6 +44,7 @@ impl EndNews {
         until: Instant::ZERO,
         certain_until: Instant::ZERO,
         read_at: Instant::ZERO,
+        is_of_other_council: false,
         last_term: Term::ZERO,
         behind: Vec::new(),
         leases_until: Instant::ZERO,
@@ -85,15 +88,16 @@ impl EndNews {
         self.behind = leader.into_iter().collect();
     }
 
-    /// This node forgets its `own` council, and tells these nodes at once. `claimed` is the term in the claim.
+    /// This node forgets its `own` council, and tells these nodes at once. `claimed` is the end in the claim.
     pub(super) fn begin(
         &mut self,
         now: Instant,
         own: EndedCouncil,
-        claimed: Term,
+        claimed: EndedCouncil,
         nodes: impl Iterator<Item = Address>,
     ) {
-        self.confirm(now, EndedCouncil { term: claimed, ..own });
+        self.confirm(now, EndedCouncil { term: claimed.term, ..own });
+        self.is_of_other_council = !claimed.is_founded_by(own.cluster);
         self.last_term = own.term;
         nodes.for_each(|node| self.tell(node));
     }
@@ -194,8 +198,9 @@ impl EndNews {
         let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let has_age = ended.is_inferred() && !self.is_final();
-        let age_ms = if has_age { now.since(self.read_at).as_millis() as u32 + 1 } else { 0 };
+        let has_age = self.is_of_other_council || ended.is_inferred() && !self.is_final();
+        let age = now.since(self.read_at).as_millis().clamp(1, u32::MAX.into());
+        let age_ms = if has_age { age as u32 } else { 0 };
         let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }

@@ -193,7 +193,8 @@ impl<const N: usize> Node<N> {
     ///
     /// The claim must not be older than this node's knowledge of its council.
     ///
-    /// In any case, the generation of the end counts like that of a [mark](Self::note_mark). Returns `false`, and changes
+    /// In any case, the generation of the end counts like that of a [mark](Self::note_mark), and a node that has
+    /// forgotten its council stores the term. Returns `false`, and changes
     /// nothing else, in these cases:
     ///
     /// - This node belongs to the council of `founder`.
@@ -235,6 +236,7 @@ impl<const N: usize> Node<N> {
             has_overtaken || is_old && founder == NOBODY
         }) && announcements.unrelated_council(protocols, now).is_none();
         // If this council has overtaken the ended one, the node has to ignore what members remember of both.
+        let claimed = ended;
         let ended = if has_overtaken && !is_other && !lives_on {
             council.as_ended_after(&ended)
         } else if may_be_later && founder != NOBODY && !is_other {
@@ -246,6 +248,7 @@ impl<const N: usize> Node<N> {
         if forgets {
             self.learn_of_end(now, ended, founder);
         }
+        self.protocols.council.rise_above_end(&self.protocols.clocks(now), &claimed);
         self.announcements.note_claimed_end(&ended);
         forgets
     }
@@ -265,8 +268,14 @@ impl<const N: usize> Node<N> {
 
             if self.protocols.council.doubt_end(now, ended, read_at) {
                 self.follow_council(now);
-            } else {
+            } else if ended.is_inferred() || age_ms == 0 {
                 self.believe_end(now, ended);
+            } else {
+                // No last node has ended this council, so this node must not replace a claim that names it.
+                let inferred = self.protocols.council.as_inferred_end();
+                self.learn_of_end(now, inferred, NOBODY);
+                self.announcements.note_claimed_end(&inferred);
+                self.protocols.council.rise_above_end(&self.protocols.clocks(now), &ended);
             }
         } else if self.protocols.council.record().cluster != ended.cluster {
             // The members of that council join this one, so its fencing tokens have to be greater.
@@ -360,7 +369,7 @@ impl<const N: usize> Node<N> {
         let leader =
             self.announcements.known_leader(&self.protocols, now).map(|(leader, _)| leader);
         let voters = leader.into_iter().chain(state.configuration.voters().map(|it| it.address));
-        self.end_news.begin(now, self.protocols.council.as_ended(), ended.term, voters);
+        self.end_news.begin(now, self.protocols.council.as_ended(), ended, voters);
         self.end_news.note_leases(now + state.constants.promise());
         self.forget_ended(now, ended, founder);
         let clocks = self.protocols.clocks(now);

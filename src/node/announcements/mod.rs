@@ -28,6 +28,9 @@ use memory::{RememberedCouncil, StateHolder, Told};
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 
+/// This long after its first announcement, a node has read the member table of another one.
+const TABLE_TIME: Duration = Duration::from_secs(20);
+
 /// The member that made an announcement repeats it in every fourth datagram.
 const REMINDER_INTERVAL: u8 = 4;
 
@@ -506,15 +509,17 @@ impl Announcements {
         let is_there = may_be_other(protocols, &Voter { id: id?, address: leader });
         // A leader of the first release does not tell the members when it has lost its quorum.
         let is_over =
-            protocols.swim.runs_first_release(leader) && self.are_most_voters_gone(protocols);
+            protocols.swim.runs_first_release(leader) && self.are_most_voters_gone(protocols, now);
         (is_there && !is_over).then_some((leader, self.latest.id.term))
     }
 
-    /// Whether most of the announced voters have failed or left, or have been replaced at their addresses.
-    fn are_most_voters_gone<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+    /// Whether most of the announced voters have failed or left, or have been replaced at their addresses. A node does
+    /// not learn of members that have failed before it joined.
+    fn are_most_voters_gone<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
         let swim = &protocols.swim;
+        let knows_all = now.since(self.term_known_at) >= TABLE_TIME && !swim.is_partial();
         let is_gone = |(address, id): &(Address, Option<u64>)| {
-            swim.member(*address).is_some_and(|it| {
+            swim.member(*address).map_or(knows_all, |it| {
                 !may_be_live(swim, &Voter { id: id.unwrap_or(it.id), address: *address })
             })
         };

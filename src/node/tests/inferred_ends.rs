@@ -292,9 +292,27 @@ fn end_of_an_earlier_council_beside_a_founder_is_no_certain_end_of_this_one() {
         assert!(reader.note_ended_council(cluster.now, other, 9));
         assert!(!reader.note_ended_council(cluster.now, other, 9));
         cluster.run(1_000);
-        for host in &cluster.hosts {
-            assert_eq!(host.node.council().ended().map(|it| it.is_inferred()), Some(is_inferred));
-        }
+        let ends =
+            [0, 1, 2].map(|at| cluster.hosts[at].node.council().ended().unwrap().is_inferred());
+        assert_eq!(
+            ends,
+            [is_inferred, true, true],
+            "a voter that is told may replace no claim of its council"
+        );
+        assert!(cluster.hosts.iter().all(|host| host.node.council().record().term >= other.term));
+    }
+}
+
+/// The clock of the ended council was ahead. An operator may remove the claim of the next founder later.
+#[test]
+fn node_with_an_inferred_end_stores_the_term_of_each_end_in_the_claim() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    for secs in [1_800_000_000, 1_800_003_600] {
+        let other = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(secs) };
+        cluster.hosts[0].node.note_ended_council(cluster.now, other, 9);
+        cluster.run(10);
+        assert!(cluster.hosts[0].node.council().ended().unwrap().is_inferred());
+        assert!(cluster.hosts[0].disk.as_ref().unwrap().term >= other.term);
     }
 }
 

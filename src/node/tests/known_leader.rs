@@ -343,4 +343,10 @@ fn leader_of_the_first_release_is_not_named_while_most_voters_are_gone() {
         node.handle_announcement(cluster.now, address(1), announcement.clone());
         assert_eq!(node.leader(cluster.now, None).leader, leader);
     }
+    let late = cluster.start(5, None);
+    for ms in [1_000, 25_000] {
+        cluster.run(ms);
+        cluster.hosts[late].node.handle_announcement(cluster.now, address(1), announcement.clone());
+    }
+    assert_eq!(cluster.hosts[late].node.leader(cluster.now, None).leader, None);
 }
