@@ -171,6 +171,13 @@ impl Council {
         EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
     }
 
+    /// The same, if this node is about to [rise above](Self::rise_above_end) an `other` end. A leader of its council
+    /// may learn that term from it, so the end has to include that generation.
+    pub(crate) fn as_inferred_end_after(&self, other: &EndedCouncil) -> EndedCouncil {
+        let term = self.record.term.max(other.term).without_number();
+        EndedCouncil { cluster: self.record.cluster, term }
+    }
+
     /// Whether this node is the only voter.
     #[must_use]
     pub fn is_only_voter(&self) -> bool {

@@ -240,7 +240,7 @@ impl<const N: usize> Node<N> {
         let ended = if has_overtaken && !is_other && !lives_on {
             council.as_ended_after(&ended)
         } else if may_be_later && founder != NOBODY && !is_other {
-            council.as_inferred_end()
+            council.as_inferred_end_after(&ended)
         } else {
             ended
         };
@@ -272,7 +272,7 @@ impl<const N: usize> Node<N> {
                 self.believe_end(now, ended);
             } else {
                 // No last node has ended this council, so this node must not replace a claim that names it.
-                let inferred = self.protocols.council.as_inferred_end();
+                let inferred = self.protocols.council.as_inferred_end_after(&ended);
                 self.learn_of_end(now, inferred, NOBODY);
                 self.announcements.note_claimed_end(&inferred);
                 self.protocols.council.rise_above_end(&self.protocols.clocks(now), &ended);

@@ -311,7 +311,8 @@ fn node_with_an_inferred_end_stores_the_term_of_each_end_in_the_claim() {
         let other = EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(secs) };
         cluster.hosts[0].node.note_ended_council(cluster.now, other, 9);
         cluster.run(10);
-        assert!(cluster.hosts[0].node.council().ended().unwrap().is_inferred());
+        let own = cluster.hosts[0].node.council().ended().unwrap();
+        assert!(own.is_inferred() && own.includes(own.cluster, other.term.next()));
         assert!(cluster.hosts[0].disk.as_ref().unwrap().term >= other.term);
     }
 }
