@@ -155,6 +155,15 @@ impl<const N: usize> Node<N> {
             return true;
         }
         if is_heartbeat
+            && council.checks_end()
+            && council.ended().is_some()
+            && self.protocols.swim.runs_first_release(from)
+            && self.announcements.is_ended_by_claim(message.cluster, message.term)
+        {
+            // A leader of the first release does not read the claim, and would give this node its vote back.
+            return true;
+        }
+        if is_heartbeat
             && council.has_council()
             && council.is_replaced_by(message.cluster, message.term)
         {

@@ -215,6 +215,11 @@ impl Announcements {
         self.is_end_claimed |= self.ended == *ended;
     }
 
+    /// Whether the founding claim says that the council with this cluster id and term has ended.
+    pub(in crate::node) fn is_ended_by_claim(&self, cluster: u64, term: Term) -> bool {
+        self.is_end_claimed && self.ended.includes(cluster, term)
+    }
+
     /// The founding claim no longer says so.
     pub(in crate::node) const fn note_unclaimed_end(&mut self) {
         self.is_end_claimed = false;

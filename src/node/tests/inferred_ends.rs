@@ -317,6 +317,24 @@ fn node_with_an_inferred_end_stores_the_term_of_each_end_in_the_claim() {
     }
 }
 
+/// The leader runs the first release, and does not learn of the end.
+#[test]
+fn node_takes_no_vote_in_a_forgotten_council_until_the_claim_names_that() {
+    let mut cluster =
+        Cluster { first_release: [1].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.hosts[2].cut = true;
+    let node = &mut cluster.hosts[2].node;
+    node.set_checks_end(true);
+    assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), 7));
+    cluster.run(7_000);
+    cluster.hosts[2].cut = false;
+    cluster.run(90_000);
+    assert!(!cluster.hosts[2].node.council().has_vote());
+    cluster.hosts[2].node.withdraw_inferred_end([address(1)]);
+    cluster.run(90_000);
+    assert!(cluster.hosts[2].node.council().has_vote());
+}
+
 #[test]
 fn voter_beside_one_of_the_first_release_believes_only_a_final_end() {
     for age_ms in [0, 1] {
