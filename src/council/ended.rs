@@ -27,7 +27,8 @@ pub struct EndedCouncil {
 pub struct ToldEnd {
     /// That council.
     pub ended: EndedCouncil,
-    /// For how many milliseconds clients may still rely on a leader of it; at most [`PROMISE_MS_MAX`](super::PROMISE_MS_MAX).
+    /// For how many milliseconds clients may still rely on a leader of it; at most
+    /// [`PROMISE_MS_MAX`](super::PROMISE_MS_MAX).
     pub leases_ms: u32,
     /// How many milliseconds ago the reading of the claim began that has shown the end. 0 = no later claim can
     /// undo the end. Otherwise the receiver stores it as an [inferred](EndedCouncil::is_inferred) one.
@@ -239,8 +240,8 @@ impl Council {
         // There is one claim at a time, and it names the founder of the present council.
         let is_former = origin(*cluster) != origin(founder);
         // But the store may have been restored from a backup. Terms only suggest that: after a removal of the claim, a
-        // later council may have lower ones. So no node leads beside a founder that may be real.
-        // A council that was founded without the claim does not know the generation there, which may be ahead of the clock.
+        // later council may have lower ones. So no node leads beside a founder that may be real. A council that was
+        // founded without the claim does not know the generation there, which may be ahead of the clock.
         let is_later = ended.precedes(first_term)
             || founder == NOBODY && first_term.number() > ended.term.number();
         let seems_old = origin(*cluster) != origin(ended.cluster) && is_later;

@@ -194,8 +194,7 @@ impl<const N: usize> Node<N> {
     /// The claim must not be older than this node's knowledge of its council.
     ///
     /// In any case, the generation of the end counts like that of a [mark](Self::note_mark), and a node that has
-    /// forgotten its council stores the term. Returns `false`, and changes
-    /// nothing else, in these cases:
+    /// forgotten its council stores the term. Returns `false`, and changes nothing else, in these cases:
     ///
     /// - This node belongs to the council of `founder`.
     /// - Its [`first_term`](Self::first_term) is above this end, so the store may have been restored from a backup. But
@@ -253,8 +252,8 @@ impl<const N: usize> Node<N> {
         forgets
     }
 
-    /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot read
-    /// the claim ignore the news of an end if they know of a later claim.
+    /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot
+    /// read the claim ignore the news of an end if they know of a later claim.
     pub const fn note_claim_read_at(&mut self, at: Instant) {
         self.end_news.note_reading(at);
     }
@@ -437,9 +436,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Call this when the founding claim is that of this node's council, which has had no leader for a while. Some
-    /// voters may have forgotten the council because of an earlier claim. If
-    /// the live voters are a majority only together with those, they forget it, too. Then one of them can found the
-    /// next council.
+    /// voters may have forgotten the council because of an earlier claim. If the live voters are a majority only
+    /// together with those, they forget it, too. Then one of them can found the next council.
     pub fn give_up_half_forgotten_council(&mut self, now: Instant) {
         let Protocols { council, swim, .. } = &self.protocols;
         let Record { cluster, state, .. } = council.record();
@@ -462,8 +460,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Returns `None` unless this node has [inferred](EndedCouncil::is_inferred) the end of its council, and the ids of
-    /// the members show that most voters have forgotten that council, too. Then it can have no new leader. The result is
-    /// how long its last lease may still last.
+    /// the members show that most voters have forgotten that council, too. Then it can have no new leader. The result
+    /// is how long its last lease may still last.
     #[must_use]
     pub fn last_lease_of_forgotten_council(&self) -> Option<Duration> {
         let ended = self.protocols.council.ended().filter(EndedCouncil::is_inferred)?;

@@ -294,7 +294,8 @@ struct Departure<'a, const N: usize> {
 }
 
 impl<const N: usize> Departure<'_, N> {
-    /// Whether this node leads, leaves with what may be a vote, or may be the only one with the version that replaces it.
+    /// Whether this node leads, leaves with what may be a vote, or may be the only one with the version that replaces
+    /// it.
     fn needs_successor(&self) -> bool {
         let council = &self.protocols.council;
         let may_be_learner = |(.., at): (Voter, Term, Instant)| self.now.since(at) < LEARNER_WINDOW;

@@ -58,8 +58,8 @@ pub(crate) struct Peer {
 /// What gossip says about a peer. A transfer of the leadership prefers voters for which none of this holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Gossip {
-    /// The peer is not alive, or another node has its address. With a long lease, the leader would miss its answers much
-    /// later.
+    /// The peer is not alive, or another node has its address. With a long lease, the leader would miss its answers
+    /// much later.
     pub(crate) seems_dead: bool,
     /// The peer is about to stop.
     pub(crate) is_stopping: bool,

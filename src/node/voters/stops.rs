@@ -38,8 +38,8 @@ impl<const N: usize> Review<'_, N> {
         }
     }
 
-    /// Whether the only voter adds voters, as it would without its stop, instead of passing its vote on. That is its last
-    /// resort. Members of the first release may keep their records, but do not say so.
+    /// Whether the only voter adds voters, as it would without its stop, instead of passing its vote on. That is its
+    /// last resort. Members of the first release may keep their records, but do not say so.
     fn should_add_voters(&self) -> bool {
         let swim = &self.protocols.swim;
         let may_keep_record =
