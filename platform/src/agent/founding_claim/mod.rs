@@ -201,12 +201,13 @@ impl FoundingClaim {
             Step::None if needs_founder && !is_ready => Due::Soon,
             Step::None if needs_founder && !may_write => Due::Now(Run::CHECK),
             Step::None if needs_founder => {
-                let told = ended.filter(|ended| !ended.is_inferred());
-                let new_entry = Some(Entry { founder: node.status().own.id, ended: told });
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
                 let may_replace = !is_remembered && self.known.may_be_replaced(ended);
                 let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
+                // No claim names an inferred end. Nodes that return later still need the last one.
+                let told = ended.filter(|ended| !ended.is_inferred()).or(replaces.ended);
+                let new_entry = Some(Entry { founder: node.status().own.id, ended: told });
                 Due::Now(Run { kind: FOUND, new_entry, replaces })
             }
             Step::None if self.doubts != Doubts::default() => Due::Now(Run::CHECK),
