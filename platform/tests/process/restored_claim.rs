@@ -45,6 +45,8 @@ fn second_cluster(store: &Store) -> (Council, String, String) {
     council.leader_after(token);
     council.wait_for_voters(3);
     council.wait_for_three_live_voters();
+    // A node knows the last end only when it has read the claim.
+    store.wait_until_read(&council.agents);
     (council, day, night)
 }
 
