@@ -35,7 +35,9 @@ pub(super) struct JoinFile<'m> {
     /// A checksum of the last answer.
     last: u64,
     next_read: Instant,
-    /// The file has had a list since the last [`refresh`](Self::refresh).
+    /// No helper has started since the last [`refresh`](Self::refresh). One that still runs may have an old text.
+    awaits_refresh: bool,
+    /// A helper that has started after the last [`refresh`](Self::refresh) has read a list.
     has_list: bool,
 }
 
@@ -57,6 +59,7 @@ impl<'m> JoinFile<'m> {
             len: 0,
             last: 0,
             next_read: Instant::ZERO,
+            awaits_refresh: false,
             has_list: false,
         };
         file.len = read(path, file.answer);
@@ -71,7 +74,7 @@ impl<'m> JoinFile<'m> {
 
     /// Makes the next [`run`](Self::run) read the file, and use it even if it has not changed.
     pub(super) fn refresh(&mut self) {
-        (self.next_read, self.last, self.has_list) = (Instant::ZERO, 0, false);
+        (self.next_read, self.awaits_refresh, self.has_list) = (Instant::ZERO, true, false);
     }
 
     /// Whether the file still has to give a present list.
@@ -106,14 +109,13 @@ impl<'m> JoinFile<'m> {
             }
             self.helper = None;
             self.update_seeds(seeds, spares);
-            // A helper that began before `refresh` may have an old text.
-            if self.next_read == Instant::ZERO {
-                self.refresh();
-            }
         }
         if self.next_read <= now {
             self.next_read = now + INTERVAL;
             self.len = 0;
+            if core::mem::take(&mut self.awaits_refresh) {
+                self.last = 0;
+            }
             let input = self.path.as_bytes();
             let work = Work { run: send_file, kind: 0, directory: None, input };
             // If no helper can start, the agent tries again after `INTERVAL`.
@@ -141,7 +143,7 @@ impl<'m> JoinFile<'m> {
             say(Level::Warn, format_args!("join_file={path} note=\"{what}: {reason}\""));
         }
         if *error == 0 || reason == Errno::EFBIG {
-            self.has_list |= spares.take_lines(seeds, Source::File, text);
+            self.has_list |= spares.take_lines(seeds, Source::File, text) && !self.awaits_refresh;
         }
         if reason == Errno::EFBIG {
             seeds.note_cut_list();
@@ -180,6 +182,8 @@ mod tests {
     use std::string::String;
     use std::{env, format, fs, process};
 
+    use nix::sys::socket::{Shutdown, shutdown};
+
     use super::*;
 
     #[test]
@@ -191,6 +195,33 @@ mod tests {
             read(path.to_str().unwrap(), &mut answer);
             assert_eq!(answer[0], error, "{len} bytes");
         }
+        fs::remove_file(path).unwrap();
+    }
+
+    /// Otherwise, one SIGHUP would log each wrong line twice.
+    #[test]
+    fn refresh_during_a_reading_uses_an_unchanged_file_only_once() {
+        let path = env::temp_dir().join(format!("midge-refreshed-join-file-{}", process::id()));
+        fs::write(&path, "10.0.0.1\n").unwrap();
+        let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
+        let mut answer = Box::new([0; ANSWER_BYTES]);
+        let name = String::from(path.to_str().unwrap()).leak();
+        let at_once: helper::Start = |work, socket| {
+            work.run(&socket);
+            // Closing would not be enough: a process that another test forks has a copy of the socket.
+            shutdown(socket.raw(), Shutdown::Write).map(|()| 0)
+        };
+        let mut file = JoinFile::new(name, at_once, &mut seeds, &mut spares, &mut answer);
+        let poll = Poll::new().unwrap();
+        let mut run = |file: &mut JoinFile<'_>| {
+            seeds.set_lines(Source::File, b"");
+            file.run(Instant::ZERO + INTERVAL, &poll, Token(0), &mut seeds, &mut spares);
+            (seeds.targets().count(), file.awaits_list(&seeds))
+        };
+        run(&mut file);
+        file.refresh();
+        assert_eq!(run(&mut file), (0, true), "this reading has begun before the refresh");
+        assert_eq!(run(&mut file), (1, false));
         fs::remove_file(path).unwrap();
     }
 
