@@ -43,7 +43,7 @@ impl Council {
         }
         if !self.participation.checks_end {
             // This node cannot read the claim, but a member may have told it of a later one.
-            return now < self.doubt.until && read_at + TELLING_TIME < self.doubt.until;
+            return read_at + TELLING_TIME < self.doubt.until;
         }
         let is_dismissed = now < self.doubt.until && self.end_check_since().is_none();
         if !self.doubt.is_open() && !is_dismissed {

@@ -38,6 +38,13 @@ pub struct ToldEnd {
 impl EndedCouncil {
     pub(crate) const NONE: Self = Self { cluster: 0, term: Term::ZERO };
 
+    /// The inferred end of the council that the `founder` in a claim names.
+    pub(crate) fn of_claim(founder: u64) -> Self {
+        let mark = ClaimMark::in_claim(founder).unwrap_or(ClaimMark::of(0, Term::ZERO));
+        let term = Term::of_generation(mark.generation()).unwrap_or(Term::ZERO);
+        Self { cluster: mark.cluster(founder), term: term.without_number() }
+    }
+
     /// Whether no last node has ended this council. A node has inferred the end from the claim of another founder, who
     /// may not have known this council, or from the [`ClaimMark`] of another council.
     #[must_use]
@@ -119,7 +126,8 @@ impl Council {
     /// The id that this node takes when it forgets its council: see [`Trace`].
     pub(crate) fn id_after_end(&self, ended: &EndedCouncil, drawn: u64) -> u64 {
         let Record { cluster, state, .. } = self.record.get();
-        if ended.is_inferred() && self.has_vote() && !state.configuration.is_joint() {
+        let may_keep_claim = ended.is_inferred() || !ended.is_founded_by(*cluster);
+        if may_keep_claim && self.has_vote() && !state.configuration.is_joint() {
             Trace::of(state.configuration.old_set(), &state.constants).written_into(drawn, *cluster)
         } else {
             drawn

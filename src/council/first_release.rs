@@ -18,6 +18,10 @@ const LONGEST_BLOCK: Duration = Duration::from_secs(27);
 /// The old voter gets no pre-vote for this much longer than this node waits for votes. So this node asks first.
 const HEAD_START: Duration = Duration::from_millis(1_500);
 
+/// After an absence, the old voter gets no pre-vote for this time, and for a lease more unless its version is
+/// newer. By then, each other voter has asked for votes.
+const TIME_FOR_OTHERS: Duration = Duration::from_secs(3);
+
 /// The terms that this node has entered beside a voter of the first release, since the last commit that it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LeaderlessTerms {
@@ -84,15 +88,27 @@ impl Council {
         }
     }
 
-    /// Whether this node refuses a pre-vote because the `candidate` runs the first release. If that has a newer
-    /// `version`, no other node may be able to win.
-    pub(super) fn holds_back(&self, now: Instant, candidate: u64, version: Version) -> bool {
+    /// Whether this node refuses a pre-vote because the `candidate` runs the first release.
+    pub(super) fn holds_back(&mut self, now: Instant, candidate: u64, version: Version) -> bool {
+        if !self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release) {
+            return false;
+        }
         // The candidate would take no late vote of this node.
         let is_slow = self.election.own_vote.patient_until().is_some();
-        self.terms_in_vain() >= if is_slow { 1 } else { TERMS_IN_VAIN }
-            && now < self.leaderless_terms.last_at + HOLD + HEAD_START
-            && self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release)
-            && version <= self.record.state.id
+        let holds_term = self.terms_in_vain() >= if is_slow { 1 } else { TERMS_IN_VAIN }
+            && now < self.leaderless_terms.last_at + HOLD + HEAD_START;
+        // If the candidate has a newer version, no other node may be able to win.
+        let is_newer = version > self.record.state.id;
+        holds_term && !is_newer || self.prefers_inquiry(now, is_newer)
+    }
+
+    /// Whether the council may have ended or been replaced. A voter of the first release would lead without an
+    /// [inquiry](super::inquiry), so the other voters get the first chance.
+    fn prefers_inquiry(&mut self, now: Instant, is_newer: bool) -> bool {
+        let timeout = if is_newer { Duration::ZERO } else { self.record.state.constants.lease() };
+        let time = timeout + TIME_FOR_OTHERS;
+        self.doubts_until().is_some()
+            || self.has_returned(now) && now < self.attendance.note_old_candidate(now) + time
     }
 
     /// Whether this elected node may keep the other voters from electing another one. It commits nothing, but a voter

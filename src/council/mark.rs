@@ -69,6 +69,12 @@ impl ClaimMark {
         cluster_of_claimant(founder) | half as u64
     }
 
+    /// A cluster id that fits this mark and the `founder` of a claim. After a recovery, other ids fit, too.
+    pub(crate) const fn cluster(self, founder: u64) -> u64 {
+        let half = if self.recovery == 0 { 0 } else { RECOVERY_MAX + self.recovery as u32 - 1 };
+        cluster_of_claimant(founder) | half as u64
+    }
+
     /// The generation in which the council has written this mark.
     #[must_use]
     pub const fn generation(self) -> u16 {

@@ -1,10 +1,10 @@
-//! A voter that forgets its council for an [inferred](super::EndedCouncil::is_inferred) end leaves a *trace* in its new
-//! node id. So each member can find out whether most voters have forgotten the council, even if it does not know the
-//! present voters. The section "Ending" of `docs/council.md` has the bits.
+//! A voter that forgets its council leaves a *trace* in its new node id, unless the founding claim names the end of that
+//! council. So each member can find out whether most voters have forgotten the council, even if it knows only the claim.
+//! The section "Ending" of `docs/council.md` has the bits.
 
 use heapless::Vec;
 
-use super::{Constants, Voter};
+use super::{ClaimMark, Constants, Term, Voter};
 use crate::rng::mix;
 use crate::time::Duration;
 
@@ -57,6 +57,11 @@ impl Trace {
         (bits >> ZEROS_AT == 0 && (trace.half != 0 || trace.digest == 0)).then_some(trace)
     }
 
+    /// Whether this `id` has any trace of the council `cluster`.
+    pub(crate) fn is_any_in(id: u64, cluster: u64) -> bool {
+        Self::in_id(id, cluster).is_some()
+    }
+
     /// Whether this `id` has a trace of the same voters of the council `cluster`.
     pub(crate) fn is_in(self, id: u64, cluster: u64) -> bool {
         Self::in_id(id, cluster).is_some_and(|it| (it.half, it.digest) == (self.half, self.digest))
@@ -80,8 +85,9 @@ impl Trace {
     }
 }
 
-/// Makes a trace differ between councils, and between nodes.
+/// Makes a trace differ between councils, and between nodes. It uses only what the claim tells of the cluster id.
 fn mask(id: u64, cluster: u64) -> u32 {
+    let cluster = ClaimMark::of(cluster, Term::ZERO).cluster(cluster);
     mix(mix(cluster) ^ id >> 32) as u32 & TRACE
 }
 

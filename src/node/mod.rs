@@ -10,9 +10,11 @@
 //! - [`requests`]: requests to the leader
 //! - `parts`: what a driver can add to a node: `locks` and `messages`
 //! - `tasks`: periodic work for the council, in `founding`, `seed_wait`, `voters` and `shutdown`
-//! - `quorum_check`, `condition`: how voters that stop keep the quorum
+//! - `quorum_check`, `condition`, `last_resort`: how voters that stop keep the quorum
 //! - `moved_voters`: voters that have other addresses than before
-//! - `ending`, `end_news`: how the last node ends the council, and how voters that return learn of that
+//! - `ending`: how the last node ends the council
+//! - `claim`, `forgetting`: what the founding claim means for a council, and how a node forgets one
+//! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
 //! - `link_check`: which voters the successor of a leader with a failed disk reaches
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
@@ -20,20 +22,23 @@
 //! - `recovery`: what to do when too few voters remain
 //! - `reports`, `id_conflicts`: events about the council
 //!
-//! The other methods of [`Node`] are in `membership`, `council`, `condition`, `ending`, `inquiry`, `keys`, `locks` and
-//! `messages`.
+//! The other methods of [`Node`] are in `membership`, `council`, `condition`, `ending`, `claim`, `forgetting`,
+//! `told_ends`, `inquiry`, `keys`, `locks` and `messages`.
 
 mod announcements;
+mod claim;
 mod clock;
 mod condition;
 mod council;
 mod deprecated;
 mod end_news;
 mod ending;
+mod forgetting;
 mod founding;
 mod id_conflicts;
 mod inquiry;
 mod keys;
+mod last_resort;
 mod leadership;
 mod link_check;
 mod locks;
@@ -54,6 +59,7 @@ mod shutdown;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod told_ends;
 mod voter_watch;
 mod voters;
 

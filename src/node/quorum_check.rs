@@ -7,6 +7,7 @@
 use heapless::Vec;
 
 use super::id_conflicts::IdConflicts;
+use super::last_resort::LastResort;
 use super::protocols::{Protocols, RESTART_TIME, may_be_live};
 use super::voter_watch::VoterWatch;
 use super::voters::{possible_voter_at_stop, target};
@@ -40,19 +41,20 @@ pub(super) struct QuorumCheck {
     /// How many spare members come before the one that the next request begins with.
     next_spare: usize,
     wishes_to_lead: bool,
-    /// The ordinary time of this check has run out.
-    pub(super) is_overdue: bool,
+    pub(super) last_resort: LastResort,
 }
 
 impl QuorumCheck {
-    pub(super) const NEW: Self = Self {
-        round_ends_at: Instant::ZERO,
-        request_at: Instant::ZERO,
-        has_hope: false,
-        next_spare: 0,
-        wishes_to_lead: false,
-        is_overdue: false,
-    };
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            round_ends_at: Instant::ZERO,
+            request_at: Instant::ZERO,
+            has_hope: false,
+            next_spare: 0,
+            wishes_to_lead: false,
+            last_resort: LastResort::new(now),
+        }
+    }
 
     /// Asks the members if that is due. Returns whether this node has to stay.
     pub(super) fn run<const N: usize>(
@@ -75,10 +77,15 @@ impl QuorumCheck {
                 return false;
             }
         }
+        let has_successor = self.round_ends_at != Instant::ZERO && others.have_successor();
         if now >= self.round_ends_at {
             self.wishes_to_lead = self.has_hope && others.need_other_leader();
             protocols.swim.forget_answers();
             (self.round_ends_at, self.request_at, self.has_hope) = (now + ROUND, now, false);
+        }
+        if has_successor && self.last_resort.note_answer(now) {
+            // It has failed as a learner because it was away.
+            protocols.council.forget_failed_learners();
         }
         if now >= self.request_at {
             self.request_at = now + REQUEST_INTERVAL;
@@ -150,6 +157,11 @@ impl<const N: usize> Others<'_, N> {
             && council
                 .last_leader()
                 .is_some_and(|(leader, ..)| swim.runs_first_release(leader.address))
+    }
+
+    /// Whether this node is the only voter, and a member has answered that could take its vote.
+    fn have_successor(&self) -> bool {
+        self.protocols.council.is_only_voter() && self.spares(Count::Answering, true) > 0
     }
 
     fn is_other_voter_stopping(&self) -> bool {

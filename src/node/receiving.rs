@@ -173,6 +173,7 @@ impl<const N: usize> Node<N> {
             return true;
         }
         self.protocols.council.set_disk_stalled(self.reports.unsaved_for(now) >= DISK_STALL);
+        self.protocols.note_first_release_voters();
         let handled = self.protocols.council.handle_message(&clocks, &message);
         match handled {
             Err(Refused::OtherFounders) => {

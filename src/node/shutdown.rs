@@ -37,9 +37,6 @@ const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
 const LONGEST_CHECK: Duration = Duration::from_secs(150);
 
-/// After its wait, an only voter that stops has this time to add members of the first release as voters.
-const LAST_RESORT_TIME: Duration = Duration::from_secs(15);
-
 /// A node without a vote leaves when the leader's last heartbeat is this long ago. Until then, the leader may be about
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
 const LEARNER_WINDOW: Duration = Duration::from_secs(1);
@@ -116,12 +113,12 @@ impl Shutdown {
     }
 
     pub(super) fn stopping(now: Instant) -> Self {
-        Self::Checking(now + TIMEOUT, QuorumCheck::NEW)
+        Self::Checking(now + TIMEOUT, QuorumCheck::new(now))
     }
 
-    /// Whether this node stops, and its [`LAST_RESORT_TIME`] has begun.
-    pub(super) const fn is_stop_overdue(&self) -> bool {
-        matches!(self, Self::Checking(_, check) if check.is_overdue)
+    /// Whether this node stops, and [should add voters](super::last_resort).
+    pub(super) const fn takes_last_resort(&self) -> bool {
+        matches!(self, Self::Checking(_, check) if check.last_resort.is_taken())
     }
 
     /// See [`QuorumCheck::take_wish_to_lead`].
@@ -153,10 +150,9 @@ impl Shutdown {
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
         if let Self::Checking(_, check) = self {
-            let resort_at = while_needed.min(begun_at + longest - LAST_RESORT_TIME);
-            check.is_overdue |= now >= resort_at;
-            let is_in_time = now < while_needed
-                || now < resort_at + LAST_RESORT_TIME && has_last_resort(protocols);
+            let has_time =
+                check.last_resort.update(protocols, now, while_needed, begun_at + longest);
+            let is_in_time = now < while_needed || has_time;
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
             if is_in_time && check.run(protocols, id_conflicts, now) {
                 return true;
@@ -224,14 +220,6 @@ fn has_busy_disk<const N: usize>(protocols: &Protocols<N>, is_leaving: bool) -> 
         !it.own && it.is_live() && is_needed && is_writing
     };
     council.poll_persist().is_some() || swim.members(0).any(is_busy)
-}
-
-/// Whether this node is the only voter, and could add two members of the first release.
-fn has_last_resort<const N: usize>(protocols: &Protocols<N>) -> bool {
-    let Protocols { council, swim, .. } = protocols;
-    let is_old =
-        |(_, it): &(usize, Member<'_>)| it.is_live() && swim.runs_first_release(it.address);
-    council.is_only_voter() && swim.members(0).filter(is_old).count() > 1
 }
 
 /// Whether gossip shows a member that could get a vote, and does not stop.

@@ -309,6 +309,9 @@ impl KnownClaim {
             say(Level::Info, format_args!("bootstrap_claim={shown}"));
         }
         node.note_mark(founder);
+        if occasion.is_some() && founder != 0 && !node.knows_council() {
+            node.give_up_forgotten_council(now, founder);
+        }
         if occasion.is_some() && self.names_forgotten(node.council().ended()) {
             node.withdraw_inferred_end(self.former_voters.addresses());
         }
@@ -370,6 +373,7 @@ impl KnownClaim {
             node.give_up_council_for_waiting_founder(now, self.entry.founder);
         } else if self.confirms(node.council()) {
             node.give_up_half_forgotten_council(now);
+            node.give_up_forgotten_council(now, self.entry.founder);
         }
     }
 

@@ -275,6 +275,26 @@ fn former_voter_takes_a_claim_that_was_given_to_its_forgotten_cluster() {
     }
 }
 
+/// As above, but no voter reaches the store any more.
+#[test]
+fn new_node_takes_a_claim_that_was_given_to_a_forgotten_cluster() {
+    let fails = "[ -e \"$0.hangs\" ] && ! grep -qxF \"$MIDGE_EVENT_ADDR\" \"$0.hangs\" && exit 1\n";
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    let mut council = store.found();
+    let (token, claim) = (council.leader_after(0).token, store.claim());
+    lose_all(&store, &mut council);
+    store.put_claim(OTHER_FOUNDER);
+    council.restart(&[0, 1, 2]);
+    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    fs::write(store.hanging_marker(), "").unwrap();
+    store.put_claim(&format!("{}00000000", &claim[..8]));
+    council.join(new_node(&store, council.agents[0].addr()));
+    fs::write(store.hanging_marker(), council.agents[3].addr()).unwrap();
+    council.leader_after(token);
+    assert_ne!(store.claim()[..8], claim[..8]);
+    council.check_claims();
+}
+
 /// One voter has read the claim of another node, which has then given it to the cluster.
 #[test]
 fn cluster_survives_a_voter_that_has_read_an_unused_claim() {

@@ -50,6 +50,8 @@ pub(crate) struct Attendance {
     news_until: Instant,
     /// When the disk last finished a write.
     written_at: Instant,
+    /// When a voter of the first release has first asked for a pre-vote, after this node has last known a leader.
+    asked_at: Option<Instant>,
 }
 
 impl Attendance {
@@ -59,6 +61,7 @@ impl Attendance {
         disrupted_at: None,
         news_until: Instant::ZERO,
         written_at: Instant::ZERO,
+        asked_at: None,
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
@@ -78,8 +81,13 @@ impl Attendance {
         // Heartbeats from before the disruption may arrive right after it, so these do not count.
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
-            (self.present_at, self.has_known_leader) = (Some(now), true);
+            (self.present_at, self.has_known_leader, self.asked_at) = (Some(now), true, None);
         }
+    }
+
+    /// A voter of the first release asks for a pre-vote. Returns when the first one has done so in this absence.
+    pub(crate) fn note_old_candidate(&mut self, now: Instant) -> Instant {
+        *self.asked_at.get_or_insert(now)
     }
 
     pub(crate) const fn note_write(&mut self, now: Instant) {

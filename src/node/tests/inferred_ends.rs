@@ -1,7 +1,7 @@
 //! The founding claim names another founder, so nodes infer that their council has ended. They may be wrong.
 
 use super::*;
-use crate::council::{EndedCouncil, ToldEnd};
+use crate::council::{EndedCouncil, NOBODY, ToldEnd};
 
 /// The node has the claim, and is cut off from the council that it has joined. Voters of the first release never read
 /// the claim, so they may have a leader.
@@ -381,5 +381,54 @@ fn node_tells_of_an_inferred_end_only_soon_after_it_has_read_the_claim() {
         cluster.hosts[0].node.end_news.note_announcement(cluster.now, from, &told);
         cluster.run(20_000);
         assert_eq!(cluster.leader().is_none(), reads_again);
+    }
+}
+
+/// The voters have forgotten the council because of an earlier claim, and cannot read the present one.
+#[test]
+fn other_nodes_give_up_a_council_only_if_most_voters_have_forgotten_it() {
+    for forgetting in [1, 2] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let member = cluster.start(4, None);
+        cluster.run(10_000);
+        let council = cluster.hosts[0].node.council();
+        let (id, founder) =
+            (council.record().cluster, council.mark().written_into(council.record().cluster));
+        // This claim names the end of another council.
+        let term = council.as_ended().term;
+        let ended = EndedCouncil { cluster: id ^ 1 << 40, term };
+        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+        for host in &mut cluster.hosts[..forgetting] {
+            assert!(host.node.note_ended_council(cluster.now, ended, NOBODY));
+        }
+        cluster.run(100);
+        (1..=forgetting as u8).for_each(|host| cluster.restart_host(host));
+        cluster.hosts.iter_mut().for_each(|host| host.cut = host.node.council().has_vote());
+        let (member, new) = (cluster.position(member as u8 + 1), cluster.start(5, None));
+        cluster.hosts[new].node.join(cluster.now, address(1)).unwrap();
+        cluster.hosts[member].node.join(cluster.now, address(1)).unwrap();
+        cluster.run(30_000);
+        for at in [member, new, cluster.position(1)] {
+            let node = &mut cluster.hosts[at].node;
+            node.give_up_forgotten_council(cluster.now, founder ^ 1 << 41);
+            assert_eq!(node.last_lease_of_forgotten_council(), None, "the claim is another one");
+            node.give_up_forgotten_council(cluster.now, founder);
+            let lease = (forgetting == 2).then_some(Duration::from_secs(2));
+            assert_eq!(node.last_lease_of_forgotten_council(), lease, "{forgetting} {at}");
+        }
+    }
+}
+
+/// A member may have given the claim to the council while these voters were off.
+#[test]
+fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_start() {
+    for (age_ms, is_ignored) in [(40_000, true), (15_000, false)] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        (1..=3).for_each(|host| cluster.restart_host(host));
+        cluster.run(20_000);
+        let node = &mut cluster.hosts[0].node;
+        let ended = node.council().as_inferred_end();
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms });
+        assert_eq!(node.council().ended().is_none(), is_ignored);
     }
 }

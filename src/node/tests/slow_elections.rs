@@ -366,3 +366,23 @@ fn elected_node_waits_for_its_slow_disk_if_the_others_can_elect_nobody() {
         });
     }
 }
+
+/// Host 2 runs the first release, and is back first. As a leader, it would not ask whether the council has ended.
+#[test]
+fn voter_of_the_first_release_is_not_elected_after_an_absence_if_another_one_can_be() {
+    for (lease_ms, head_start_ms) in [(1_000, 300), (1_000, 900), (1_000, 60_000), (20_000, 15_000)]
+    {
+        let founded = Cluster::founded_with(Constants::of_lease(lease_ms), 0);
+        let mut cluster = Cluster { first_release: [2].into(), ..founded };
+        (2..=3).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(120_000);
+        assert_eq!(cluster.voters(0), [1, 2, 3]);
+        cluster.remove(2);
+        let disk = cluster.remove(0).disk;
+        cluster.restart_host(2);
+        cluster.run(head_start_ms);
+        let at = cluster.start(1, disk.as_ref());
+        cluster.assert_leader_within(u64::from(lease_ms) * 5 + 5_000, |_, _| {});
+        assert_eq!(cluster.leader(), Some(at), "{lease_ms} {head_start_ms}");
+    }
+}

@@ -339,23 +339,45 @@ fn only_voter_that_stops_adds_voters_only_if_no_member_with_a_record_can_take_ov
     }
 }
 
-/// Only host 2 says that it keeps its record. The only voter is cut off from it for a while, or for good.
-#[test]
-fn only_voter_that_stops_adds_voters_after_its_wait_for_a_silent_successor() {
-    for (is_healed, voters) in [(true, [2].as_slice()), (false, &[1, 3, 4])] {
-        let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(1) };
+impl Cluster {
+    /// Host 1 is the only voter, and stops. It is cut off from host 2, which alone says that it keeps its record.
+    fn stopping_beside_a_silent_successor() -> Self {
+        let mut cluster = Self { first_release: [3, 4].into(), ..Self::founded(1) };
         cluster.diskless = [3, 4].into();
         cluster.run(10_000);
         cluster.walls = [[1, 2]].into();
         (3..=4).for_each(|host| _ = cluster.start(host, None));
         cluster.run(100);
         cluster.hosts[0].node.stop(cluster.now);
-        cluster.run(22_000);
-        cluster.walls.retain(|_| !is_healed);
-        cluster.run_until("the end of the stop", |it| it.hosts[0].node.may_stop());
-        assert_eq!(cluster.voters(0), voters);
-        cluster.remove(0);
-        cluster.run_until("a leader", |it| it.leader().is_some());
+        cluster
+    }
+
+    /// The stop of host 1 ends within `ms`, and leaves these `voters`.
+    #[track_caller]
+    fn assert_stop_within(&mut self, ms: u64, voters: &[u8]) {
+        let deadline = self.now + Duration::from_millis(ms);
+        self.run_until("the end of the stop", |it| it.hosts[0].node.may_stop());
+        assert!(self.now <= deadline, "{:?} too late", self.now.since(deadline));
+        assert_eq!(self.voters(0), voters);
+        self.remove(0);
+        self.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+/// A cloud may stop the machine after 30 s.
+#[test]
+fn only_voter_that_stops_adds_voters_in_time_if_its_successor_stays_silent() {
+    Cluster::stopping_beside_a_silent_successor().assert_stop_within(25_000, &[1, 3, 4]);
+}
+
+#[test]
+fn only_voter_that_stops_prefers_a_successor_that_returns() {
+    for cut_s in (16..44).step_by(3) {
+        let mut cluster = Cluster::stopping_beside_a_silent_successor();
+        cluster.hosts[2..].iter_mut().for_each(|host| host.disk_hangs = cut_s > 19);
+        cluster.run(cut_s * 1_000);
+        cluster.walls.clear();
+        cluster.assert_stop_within(5_000, &[2]);
     }
 }
 

@@ -125,9 +125,10 @@ pub(super) fn update_voters<const N: usize>(
         is_urgent,
         has_slow_learners,
         is_at_stop: false,
-        is_overdue: shutdown.is_stop_overdue(),
+        takes_last_resort: shutdown.takes_last_resort(),
         stopping_voter: None,
         has_enough_ready: false,
+        adds_old_voters: false,
         now,
     };
     review.plan_for_stops();
@@ -195,13 +196,16 @@ struct Review<'a, const N: usize> {
     has_slow_learners: bool,
     /// Voters stop, and the others are no majority.
     is_at_stop: bool,
-    /// See [`Shutdown::is_stop_overdue`].
-    is_overdue: bool,
+    /// See [`Shutdown::takes_last_resort`].
+    takes_last_resort: bool,
     /// The id of a voter that stops, and that the leader replaces like a silent one.
     stopping_voter: Option<u64>,
     /// At such a stop, the spare members that are [ready](Self::is_ready) are enough for a majority. The others get no
     /// vote then, because a change waits for all its learners.
     has_enough_ready: bool,
+    /// The only voter adds members of the first release, and no others. A successor that returns should get the only
+    /// vote, so that it depends on none of them.
+    adds_old_voters: bool,
     now: Instant,
 }
 
@@ -281,7 +285,7 @@ impl<const N: usize> Review<'_, N> {
             let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
-        if let Some(only) = self.last_resort(&members) {
+        if let Some(only) = self.only_successor(&members) {
             return Some(only);
         }
         if self.stopping_voter == Some(me) && self.is_only_voter() {
@@ -331,6 +335,9 @@ impl<const N: usize> Review<'_, N> {
         };
         if self.has_enough_ready {
             member.is_suitable &= self.voters().contains(&member.voter) || self.is_ready(&member);
+        }
+        if self.adds_old_voters && member.voter.id != self.me() {
+            member.is_suitable &= protocols.swim.runs_first_release(member.voter.address);
         }
         if let Some(id) = self.stopping_voter {
             member.answers &= member.voter.id != id;

@@ -20,12 +20,12 @@ impl<const N: usize> Review<'_, N> {
         }
         // While a voter leaves, the leader has its own ways with failed learners.
         (self.eligible, self.is_at_stop) = (&Eligible::AT_ONCE, !self.is_urgent);
-        let spares = || self.spares().filter(|c| self.is_durable_spare(c));
-        let (all, ready) = (spares().count(), spares().filter(|c| self.is_ready(c)).count());
         if self.should_add_voters() {
-            self.has_enough_ready = true;
+            (self.has_enough_ready, self.adds_old_voters) = (true, true);
             return;
         }
+        let spares = || self.spares().filter(|c| self.is_durable_spare(c));
+        let (all, ready) = (spares().count(), spares().filter(|c| self.is_ready(c)).count());
         self.has_enough_ready = self.is_at_stop && staying + ready >= majority;
         // Silent voters, and those that leave, are replaced first.
         if staying + all >= majority && self.voters().iter().all(|it| self.is_well(it)) {
@@ -39,12 +39,12 @@ impl<const N: usize> Review<'_, N> {
     }
 
     /// Whether the only voter adds voters, as it would without its stop, instead of passing its vote on. That is its
-    /// last resort. Members of the first release may keep their records, but do not say so.
+    /// [last resort](crate::node::last_resort).
     fn should_add_voters(&self) -> bool {
         let swim = &self.protocols.swim;
         let may_keep_record =
             |it: &PossibleVoter| self.is_ready(it) && swim.runs_first_release(it.voter.address);
-        self.is_overdue
+        self.takes_last_resort
             && self.is_only_voter()
             && target(self.protocols) > 1
             && self.spares().filter(may_keep_record).count() > 1

@@ -85,7 +85,7 @@ impl<const N: usize> Review<'_, N> {
 
     /// If voters go, the disk of this leader has failed, and the other voters could elect nobody, the leader makes
     /// another node the only voter. Call this if there is no [next leader](Self::next_leader).
-    pub(super) fn last_resort(&self, members: &ShowMembers<'_>) -> Option<Voters> {
+    pub(super) fn only_successor(&self, members: &ShowMembers<'_>) -> Option<Voters> {
         let Protocols { council, swim, .. } = self.protocols;
         let has_failed = |it: &Voter| council.failed_check_at(self.now, it.id).is_some();
         if !self.do_voters_go()

@@ -1,0 +1,238 @@
+//! What the founding claim means for the council of a node. The driver reads the claim, and passes its parts to these
+//! methods. The section "Ending" of `docs/council.md` has the rules.
+
+use super::Node;
+use crate::council::{
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Relation, Term, has_origin_of_claim,
+};
+use crate::time::Instant;
+
+impl<const N: usize> Node<N> {
+    /// Sets whether the driver can read the founding claim. With `true`, a voter needs the claim in each
+    /// [inquiry](Self::inquires_since), because its council may have ended. An elected node leads only after
+    /// [`pass_end_check`](Self::pass_end_check), or after 10 s, or 15 s after the start of the inquiry. If it leads
+    /// without the claim, the voters still need it.
+    pub const fn set_checks_end(&mut self, checks: bool) {
+        self.protocols.council.set_checks_end(checks);
+    }
+
+    /// Call this when the driver has read the founding claim for [`end_check_since`](Self::end_check_since), and has
+    /// called [`note_ended_council`](Self::note_ended_council) if the claim names an ended council. Do not call this if
+    /// [`handle_claimed_founder`](Self::handle_claimed_founder) has returned `false`: the node then waits for 10 s.
+    ///
+    /// If another node has told this one of an end, this node now believes it, unless the driver has called
+    /// [`dismiss_told_end`](Self::dismiss_told_end).
+    pub fn pass_end_check(&mut self, now: Instant) {
+        self.believe_doubted_end(now);
+        let clocks = self.protocols.clocks(now);
+        self.protocols.council.pass_end_check(&clocks);
+        self.follow_council(now);
+    }
+
+    /// Since when this node needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
+    /// that begins at this instant or later counts.
+    #[must_use]
+    pub fn end_check_since(&self) -> Option<Instant> {
+        self.protocols.council.end_check_since()
+    }
+
+    /// The term of the first version of its council that this node has had; zero if it has no version. This term tells
+    /// whether a founding claim is older than the council. Later terms do not, because lost voters that return elect a
+    /// leader in a term of the present time. So store it with each record, and pass it to
+    /// [`restore_first_term`](Self::restore_first_term) after a restart.
+    #[must_use]
+    pub const fn first_term(&self) -> Term {
+        self.first_term
+    }
+
+    /// Passes the [`first_term`](Self::first_term) that was stored with the record. Zero changes nothing.
+    pub fn restore_first_term(&mut self, term: Term) {
+        if term != Term::ZERO {
+            self.first_term = self.first_term.min(term);
+        }
+    }
+
+    /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
+    /// greater fencing tokens there than its present council has. Then it tells the leader, which raises them.
+    pub fn restore_predecessor(&mut self, ended: EndedCouncil) {
+        self.end_news.restore_predecessor(&self.protocols.council, ended);
+    }
+
+    /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the
+    /// next one; 0 = the claim names none. If this node belongs to the ended council, it forgets that council, and can
+    /// found the next one. The same holds if the node belongs to another council, whose founder the claim does not
+    /// name: the next founder got the claim only after that council had ended.
+    ///
+    /// The claim must not be older than this node's knowledge of its council.
+    ///
+    /// In any case, the generation of the end counts like that of a [mark](Self::note_mark), and a node that has
+    /// forgotten its council stores the term. Returns `false`, and changes nothing else, in these cases:
+    ///
+    /// - This node belongs to the council of `founder`.
+    /// - Its [`first_term`](Self::first_term) is above this end, so the store may have been restored from a backup. But
+    ///   if this node is elected or [needs the claim](Self::end_check_since), it gives way to a `founder` all the same.
+    /// - It already knows of this end or a later one.
+    /// - Its council is a successor of `ended` and has a leader, and this node does not [need the
+    ///   claim](Self::end_check_since). But if a member belongs to an [unrelated council](Self::other_council), that
+    ///   one replaces the ended council. The same holds for a council whose terms still count from 1, if the claim
+    ///   names no founder.
+    pub fn note_ended_council(&mut self, now: Instant, ended: EndedCouncil, founder: u64) -> bool {
+        if !self.is_started() {
+            return false;
+        }
+        let first_term = self.earliest_known_term();
+        let Self { protocols, announcements, .. } = self;
+        protocols.council.note_generation_in_claim(ended.term.generation());
+        let council = &protocols.council;
+        let cluster = council.record().cluster;
+        let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);
+        // Terms rise from one council to the next, so the later end has the higher term.
+        let is_known = council.ended().is_some_and(|known| {
+            // That founder may give its claim to the council whose end this node has inferred.
+            let may_be_undone = founder != NOBODY && !ended.is_founded_by(known.cluster);
+            known == ended
+                || if known.is_inferred() { may_be_undone } else { known.term >= ended.term }
+        });
+        // The claim of the next founder goes on naming the last end. That says nothing about a later council.
+        let may_be_later = cluster != 0
+            && !ended.is_founded_by(cluster)
+            && !ended.is_after(cluster, first_term, true);
+        let leader = announcements
+            .known_leader(protocols, now)
+            .filter(|_| council.end_check_since().is_none());
+        let has_overtaken = council.relation_to(ended.cluster, ended.term) == Relation::Predecessor;
+        let lives_on = leader.is_some_and(|(_, term)| {
+            // The terms of the first release do not show whether its council has begun after that end.
+            let is_old = !ended.is_founded_by(cluster) && term.is_counted_from_1(ended.term);
+            has_overtaken || is_old && founder == NOBODY
+        }) && announcements.unrelated_council(protocols, now).is_none();
+        // If this council has overtaken the ended one, the node has to ignore what members remember of both.
+        let claimed = ended;
+        let ended = if has_overtaken && !is_other && !lives_on {
+            council.as_ended_after(&ended)
+        } else if may_be_later && founder != NOBODY && !is_other {
+            council.as_inferred_end_after(&ended)
+        } else {
+            ended
+        };
+        let forgets = !is_other && !is_known && !lives_on;
+        if forgets {
+            self.learn_of_end(now, ended, founder);
+        }
+        self.protocols.council.rise_above_end(&self.protocols.clocks(now), &claimed);
+        self.announcements.note_claimed_end(&ended);
+        forgets
+    }
+
+    /// Call this when the founding claim names a `founder`, and does not end the council of this node. `has_changed` =
+    /// the first claim that this node has read for its council named another founder.
+    ///
+    /// Returns `false` if this council has its founder from another claim, which somebody has removed or overwritten
+    /// with a backup. Then `founder` may have founded another council, and this node forgets its own in two cases:
+    ///
+    /// - It has heard of the other council.
+    /// - It is elected or [needs the claim](Self::end_check_since), and `has_changed` is set. Without that, this may
+    ///   be a council of the first release, whose cluster id says nothing about its founder.
+    ///
+    /// The claim must not be older than this node's knowledge of its council.
+    pub fn handle_claimed_founder(
+        &mut self,
+        now: Instant,
+        founder: u64,
+        has_changed: bool,
+    ) -> bool {
+        let Some(own) = self.protocols.council.council_of_other_founder(founder, has_changed)
+        else {
+            return true;
+        };
+        let (cluster, term) = self.announcements.unrelated_term();
+        let is_heard = self.other_council().is_some()
+            && (EndedCouncil { cluster, term }).is_founded_by(founder);
+        if is_heard || has_changed && self.protocols.council.may_lead_by_claim() {
+            self.note_ended_council(now, own, founder);
+        }
+        false
+    }
+
+    /// Whether this node's council seems founded with the claim, by a release that takes the cluster id from the claim.
+    /// Then a claim of another origin is a later one, even if this node has never read that of its council.
+    #[must_use]
+    pub fn has_origin_of_claim(&self) -> bool {
+        has_origin_of_claim(self.protocols.council.record().cluster, self.earliest_known_term())
+    }
+
+    /// The [`first_term`](Self::first_term), or the present term if this node has no version.
+    fn earliest_known_term(&self) -> Term {
+        if self.first_term == Term::ZERO {
+            self.protocols.council.record().term
+        } else {
+            self.first_term
+        }
+    }
+
+    /// Whether the `founder` in a founding claim has a [mark](ClaimMark) for certain. Then it is no node's id.
+    #[must_use]
+    pub fn is_marked(&self, founder: u64) -> bool {
+        self.protocols.council.is_marked(founder)
+    }
+
+    /// Call this for each founding claim that names a `founder`. If it has a [mark](ClaimMark), a council that this
+    /// node founds or recovers later does not begin in an earlier generation.
+    pub fn note_mark(&mut self, founder: u64) {
+        self.protocols.council.note_mark(founder);
+    }
+
+    /// Call this when the `founder` in the founding claim is that of this node's council.
+    ///
+    /// If the [mark](ClaimMark) says that a forced recovery has replaced the council, the node may forget it. The
+    /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
+    /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
+    pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
+        self.note_mark(founder);
+        if ClaimMark::shows_removal(founder) {
+            let council = &mut self.protocols.council;
+            if council.note_removed_claim(now) || !council.may_clear_removal() {
+                self.removal_news.begin(now);
+            }
+            self.follow_council(now);
+        }
+        let announced = self.announcement().id.term.generation();
+        let Self { protocols, announcements, .. } = self;
+        let clocks = protocols.clocks(now);
+        match protocols.council.handle_mark(&clocks, ClaimMark::in_claim(founder)) {
+            MarkOutcome::None => {}
+            MarkOutcome::Replaced(own) => _ = self.note_ended_council(now, own, own.cluster),
+            // The record of a member without a vote may have an earlier generation than its council.
+            MarkOutcome::Behind(gone) if announced >= gone.term.generation() => {}
+            MarkOutcome::Behind(gone) => {
+                let leader = announcements.known_leader(protocols, now).map(|(leader, _)| leader);
+                self.end_news.tell_of_gone(gone, leader);
+            }
+        }
+    }
+
+    /// Whether the `founder` in the founding claim is a voter of this node's council. If the first release has founded
+    /// that council, nothing else shows that such a claim belongs to it.
+    #[must_use]
+    pub fn has_voter_as_founder(&self, now: Instant, founder: u64) -> bool {
+        let council = &self.protocols.council;
+        // Without a leader, a new founder may have the address of a lost voter that the announcement names.
+        let is_announced = || {
+            self.leader(now, None).leader.is_some()
+                && self.voters(now).iter().any(|voter| voter.id == founder && voter.is_live)
+        };
+        council.record().state.configuration.contains(founder) || is_announced()
+    }
+
+    /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes
+    /// it from the announcement of its council.
+    #[must_use]
+    pub fn mark_to_write(&self) -> Option<ClaimMark> {
+        let (council, told) = (&self.protocols.council, self.announcement());
+        if council.has_vote() {
+            return council.settled_mark();
+        }
+        let is_own = told.leader().is_some() && told.cluster == council.record().cluster;
+        is_own.then(|| ClaimMark::of(told.cluster, told.id.term))
+    }
+}

@@ -1,0 +1,134 @@
+//! Nodes tell each other that a council has ended. If a node has only inferred the end, a later founding claim may undo
+//! it. The section "Ending" of `docs/council.md` has the rules.
+
+use super::Node;
+use super::protocols::Protocols;
+use crate::address::Address;
+use crate::council::{EndedCouncil, NOBODY, Record, ToldEnd, Version};
+use crate::time::{Duration, Instant};
+
+/// A reading of the claim is late if it began at least this long ago.
+const LATE_READING: Duration = Duration::from_secs(10);
+
+impl<const N: usize> Node<N> {
+    /// Call this if the claim names the founder of this node's council, and has no mark that replaces the council.
+    /// Another node may have inferred its end from an earlier claim. If this node [needs the
+    /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
+    pub fn dismiss_told_end(&mut self, now: Instant) {
+        self.protocols.council.dismiss_doubted_end(now);
+    }
+
+    /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot
+    /// read the claim ignore the news of an end if they know of a later claim.
+    pub const fn note_claim_read_at(&mut self, at: Instant) {
+        self.end_news.note_reading(at);
+    }
+
+    /// Another member has read in the founding claim that a council has ended.
+    pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
+        let ToldEnd { ended, leases_ms, age_ms } = told;
+        let age = Duration::from_millis(age_ms.into());
+        let read_at = now - age;
+        if self.may_have_ended_as(now, ended, age_ms == 0) && !self.may_have_missed_claim(now, age)
+        {
+            self.end_news.note_reading(if age_ms == 0 { Instant::ZERO } else { read_at });
+            if self.protocols.council.doubt_end(now, ended, read_at) {
+                self.follow_council(now);
+            } else if ended.is_inferred() || age_ms == 0 {
+                self.believe_end(now, ended);
+            } else {
+                // No last node has ended this council, so this node must not replace a claim that names it.
+                let inferred = self.protocols.council.as_inferred_end_after(&ended);
+                self.learn_of_end(now, inferred, NOBODY);
+                self.announcements.note_claimed_end(&inferred);
+                self.protocols.council.rise_above_end(&self.protocols.clocks(now), &ended);
+            }
+        } else if self.protocols.council.record().cluster != ended.cluster {
+            // The members of that council join this one, so its fencing tokens have to be greater.
+            let (clocks, last) = (self.protocols.clocks(now), Version { term: ended.term, seq: 0 });
+            self.protocols.council.start_election_above(&clocks, last);
+            if let Some((leader, term)) = self.announcements.known_leader(&self.protocols, now)
+                && term <= ended.term
+            {
+                self.end_news.pass_on(ended, leader);
+            }
+        }
+        self.end_news.note_leases(now + Duration::from_millis(leases_ms.into()));
+    }
+
+    /// Whether this node cannot read the claim, and a reading of this `age` is late and from before its start or pause.
+    /// A member may have given the claim to the council since. If not, the reader tells this node again.
+    fn may_have_missed_claim(&self, now: Instant, age: Duration) -> bool {
+        let Protocols { council, clock, .. } = &self.protocols;
+        !council.checks_end() && age >= LATE_READING && age > now.since(clock.awake_since)
+    }
+
+    /// Whether news of this end concerns the council of this node. `is_final` = no later claim can undo the end.
+    fn may_have_ended_as(&self, now: Instant, ended: EndedCouncil, is_final: bool) -> bool {
+        let council = &self.protocols.council;
+        let Record { cluster, term, .. } = *council.record();
+        // The sender may have inferred the end from the claim of a member, perhaps of this very node. That member may
+        // have given the claim to the council since then.
+        // But the next founder may wait for a member that remembers the council, and cannot read the claim.
+        let has_no_other_news = || {
+            !council.checks_end() && self.announcements.known_leader(&self.protocols, now).is_none()
+        };
+        let believes = || {
+            (council.has_vote() || has_no_other_news()) && (is_final || !self.may_ignore_claim(now))
+        };
+        let may_live_on = || ended.is_inferred() && !believes();
+        // In a later generation, this council has overtaken the one that has ended.
+        cluster == ended.cluster && term.generation() <= ended.term.generation() && !may_live_on()
+    }
+
+    fn believe_end(&mut self, now: Instant, ended: EndedCouncil) {
+        // Nothing else would bring a member without a vote back if the news is outdated.
+        let is_final = self.protocols.council.has_vote() || !ended.is_inferred();
+        self.learn_of_end(now, ended, NOBODY);
+        if is_final {
+            self.announcements.note_claimed_end(&ended);
+        }
+    }
+
+    /// The claim has not shown that the news of an end is outdated, or the driver has not read it in time.
+    pub(super) fn believe_doubted_end(&mut self, now: Instant) {
+        let ended = self.protocols.council.take_doubted_end();
+        if let Some(ended) =
+            ended.filter(|it| self.may_have_ended_as(now, *it, self.end_news.is_final()))
+        {
+            self.believe_end(now, ended);
+        }
+    }
+
+    /// Call this when the founding claim names the founder of the council whose end this node has
+    /// [inferred](EndedCouncil::is_inferred), and has no mark that replaces that council. The node no longer
+    /// tells others of the end, and joins the council again if its leader announces itself. It asks the former
+    /// `voters` for that.
+    pub fn withdraw_inferred_end(&mut self, voters: impl IntoIterator<Item = Address>) {
+        voters.into_iter().for_each(|voter| self.protocols.swim.request_details(voter));
+        self.end_news.stop_telling();
+        self.announcements.note_unclaimed_end();
+    }
+
+    /// Call this when the founding claim names any other `founder`, or has such a mark. `has_end` = it also names an
+    /// ended council.
+    ///
+    /// - If this node has inferred the end of its council, it goes on telling members of that council so: for 60 s if
+    ///   the claim has a mark, and otherwise for 6 s, because its holder may give it to that council.
+    /// - If that founder runs the first release, its terms are lower than an end that this node has read. So the node
+    ///   believes its leader all the same, and any leader if the claim no longer has the end.
+    pub fn note_next_founder(&mut self, now: Instant, founder: u64, has_end: bool) {
+        let council = &self.protocols.council;
+        self.announcements.note_next_founder(founder);
+        match council.ended() {
+            Some(ended) if ended.is_inferred() => {
+                self.end_news.confirm(now, ended);
+                if council.is_marked(founder) {
+                    self.end_news.note_certain();
+                }
+            }
+            Some(_) if !has_end => self.announcements.note_unclaimed_end(),
+            _ => {}
+        }
+    }
+}
