@@ -42,7 +42,12 @@ impl EndedCouncil {
     pub(crate) fn of_claim(founder: u64) -> Self {
         let mark = ClaimMark::in_claim(founder).unwrap_or(ClaimMark::of(0, Term::ZERO));
         let term = Term::of_generation(mark.generation()).unwrap_or(Term::ZERO);
-        Self { cluster: mark.cluster(founder), term: term.without_number() }
+        Self { cluster: mark.cluster(founder), term }
+    }
+
+    /// The same end as an [inferred](Self::is_inferred) one.
+    pub(crate) const fn inferred(self) -> Self {
+        Self { term: self.term.without_number(), ..self }
     }
 
     /// Whether no last node has ended this council. A node has inferred the end from the claim of another founder, who
@@ -123,12 +128,16 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
 }
 
 impl Council {
-    /// The id that this node takes when it forgets its council: see [`Trace`].
+    /// The id that this node takes when it forgets its council, or learns of another end: see [`Trace`].
     pub(crate) fn id_after_end(&self, ended: &EndedCouncil, drawn: u64) -> u64 {
         let Record { cluster, state, .. } = self.record.get();
         let may_keep_claim = ended.is_inferred() || !ended.is_founded_by(*cluster);
-        if may_keep_claim && self.has_vote() && !state.configuration.is_joint() {
-            Trace::of(state.configuration.old_set(), &state.constants).written_into(drawn, *cluster)
+        let (configuration, me) = (&state.configuration, self.settings.me.id);
+        if may_keep_claim && self.has_vote() && Trace::is_left_by(me, configuration) {
+            Trace::of(configuration, &state.constants).written_into(drawn, *cluster)
+        } else if let Some(former) = self.ended() {
+            Trace::in_id(me, former.cluster)
+                .map_or(drawn, |it| it.written_into(drawn, former.cluster))
         } else {
             drawn
         }

@@ -88,6 +88,7 @@ impl Term {
     }
 
     /// This term, but with the number of `least` if that is greater.
+    #[inline(never)]
     pub(super) fn with_number_at_least(self, least: Self) -> Self {
         Self(u64::from(self.generation()) << NUMBER_BITS | self.number().max(least.number()))
     }
@@ -103,6 +104,7 @@ impl Term {
     }
 
     /// The greater generation of the two terms, with the greater number of the two.
+    #[inline(never)]
     pub(super) fn greatest_parts(self, other: Self) -> Self {
         self.max(other).with_number_at_least(self.min(other))
     }

@@ -4,7 +4,7 @@
 
 use heapless::Vec;
 
-use super::{ClaimMark, Constants, Term, Voter};
+use super::{ClaimMark, Configuration, Constants, Term, Voter};
 use crate::rng::mix;
 use crate::time::Duration;
 
@@ -31,10 +31,18 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// The trace of each of these `voters`.
-    pub(crate) fn of(voters: &[Voter], constants: &Constants) -> Self {
-        let half = voters.len() as u32 / 2;
-        let sum = voters.iter().map(|voter| mix(voter.id)).fold(0, u64::wrapping_add);
+    /// Whether this voter leaves a trace. During a change, a majority of the traces has to be one of both sets.
+    pub(crate) fn is_left_by(id: u64, configuration: &Configuration) -> bool {
+        let is_in = |set: &[Voter]| set.iter().any(|voter| voter.id == id);
+        !configuration.is_joint()
+            || is_in(configuration.old_set()) && is_in(configuration.new_set())
+    }
+
+    /// The trace of each of these voters.
+    pub(crate) fn of(configuration: &Configuration, constants: &Constants) -> Self {
+        let (old, new) = (configuration.old_set(), configuration.new_set());
+        let half = old.len().max(new.len()) as u32 / 2;
+        let sum = old.iter().chain(new).map(|voter| mix(voter.id)).fold(0, u64::wrapping_add);
         let digest = if half == 0 { 0 } else { sum as u32 % (1 << (ZEROS_AT - DIGEST_AT)) };
         let promise_power = constants.promise_ms.div_ceil(1_000).next_power_of_two().ilog2();
         Self { half, digest, promise_power }
@@ -47,7 +55,7 @@ impl Trace {
     }
 
     /// The trace of the council `cluster` in this `id`; `None` if the id has none.
-    fn in_id(id: u64, cluster: u64) -> Option<Self> {
+    pub(crate) fn in_id(id: u64, cluster: u64) -> Option<Self> {
         let bits = id as u32 ^ mask(id, cluster);
         let trace = Self {
             half: bits % (1 << PROMISE_AT),
@@ -55,11 +63,6 @@ impl Trace {
             promise_power: (bits % (1 << DIGEST_AT)) >> PROMISE_AT,
         };
         (bits >> ZEROS_AT == 0 && (trace.half != 0 || trace.digest == 0)).then_some(trace)
-    }
-
-    /// Whether this `id` has any trace of the council `cluster`.
-    pub(crate) fn is_any_in(id: u64, cluster: u64) -> bool {
-        Self::in_id(id, cluster).is_some()
     }
 
     /// Whether this `id` has a trace of the same voters of the council `cluster`.
@@ -103,7 +106,7 @@ mod tests {
         let voters: Vec<_, 7> =
             voters.iter().map(|id| Voter { id: *id, address: Address::NONE }).collect();
         let constants = Constants { promise_ms, ..Constants::DEFAULT };
-        Trace::of(&voters, &constants).written_into(mix(node), CLUSTER)
+        Trace::of(&Configuration::of(voters), &constants).written_into(mix(node), CLUSTER)
     }
 
     #[test]
@@ -117,6 +120,24 @@ mod tests {
         assert_eq!(find(&[first, new_id(2, &[4, 2, 3], 1_500)]), None, "the voters have changed");
         assert_eq!(find(&[1, 2].map(|node| new_id(node, &[1, 2, 3, 4, 5], 1_500))), None);
         assert_eq!(Trace::find_majority(CLUSTER + 1, [first, second].into_iter()), None);
+    }
+
+    #[test]
+    fn traces_from_a_change_count_only_together_and_for_a_majority_of_both_sets() {
+        let set =
+            |ids: &[u64]| ids.iter().map(|id| Voter { id: *id, address: Address::NONE }).collect();
+        let joint = |old, new| Configuration::of(set(old)).joint(&set(new)).unwrap();
+        let left = |configuration: &Configuration, ids: &[u64]| {
+            let trace = Trace::of(configuration, &Constants::DEFAULT);
+            let leaving = ids.iter().filter(|id| Trace::is_left_by(**id, configuration));
+            leaving.map(|id| trace.written_into(mix(*id), CLUSTER)).collect::<Vec<_, 7>>()
+        };
+        let is_lost = |ids: &[u64]| Trace::find_majority(CLUSTER, ids.iter().copied()).is_some();
+        let (swap, growth) = (joint(&[1, 2, 3], &[1, 2, 4]), joint(&[1, 2, 3], &[1, 2, 3, 4, 5]));
+        assert!(is_lost(&left(&swap, &[1, 2])));
+        assert!(!is_lost(&left(&swap, &[2, 3])), "nodes 1 and 4 may lead");
+        assert!(!is_lost(&[left(&swap, &[2])[0], new_id(3, &[1, 2, 3], 1_500)]));
+        assert!(!is_lost(&left(&growth, &[1, 2, 4])) && is_lost(&left(&growth, &[1, 2, 3])));
     }
 
     #[test]

@@ -32,15 +32,16 @@ impl Clock {
         (self.unix_ms, self.unix_at) = (unix_ms, now);
     }
 
-    /// The present time in Unix seconds; 0 if it is not known. In that case, `unix_ms` is not a time, but may count
-    /// the node's starts: see [`EPOCH_OF_A_CLOCK`].
-    pub(super) fn unix_secs(&self, now: Instant) -> u64 {
+    /// The present time in Unix milliseconds; 0 if it is not known. In that case, the field `unix_ms` is not a time,
+    /// but may count the node's starts: see [`EPOCH_OF_A_CLOCK`].
+    pub(super) fn unix_ms(&self, now: Instant) -> u64 {
         let has_clock = self.unix_ms >= EPOCH_OF_A_CLOCK;
-        if has_clock {
-            self.unix_ms.saturating_add(now.since(self.unix_at).as_millis()) / 1_000
-        } else {
-            0
-        }
+        if has_clock { self.unix_ms.saturating_add(now.since(self.unix_at).as_millis()) } else { 0 }
+    }
+
+    /// The same in seconds.
+    pub(super) fn unix_secs(&self, now: Instant) -> u64 {
+        self.unix_ms(now) / 1_000
     }
 }
 

@@ -88,8 +88,8 @@ impl<const N: usize> Node<N> {
         let live = swim.members(0).filter(|(_, member)| member.is_live());
         let members: Vec<Address, TOLD_MEMBERS> =
             live.map(|(_, member)| member.address).take(TOLD_MEMBERS).collect();
-        let told = voters.iter().map(|voter| voter.address).chain(members);
-        told.for_each(|address| swim.request_details(address));
+        voters.iter().for_each(|voter| swim.request_details(voter.address));
+        members.iter().for_each(|address| swim.request_details(*address));
     }
 
     /// Call this after each datagram, whose sender may have begun to stop.

@@ -2,7 +2,7 @@
 //! unable to read the claim. It also tells new members for how long clients may still rely on a leader there, and the
 //! next leader how great the fencing tokens were. Section 2.16 of `docs/wire.md` has the rules.
 
-use heapless::Vec;
+use heapless::{Vec, VecView};
 
 use super::Announcement;
 use super::protocols::Protocols;
@@ -75,7 +75,7 @@ impl EndNews {
     pub(super) fn pass_on(&mut self, ended: EndedCouncil, leader: Address) {
         if ended.term > self.last_term {
             self.last_term = ended.term;
-            self.behind = [leader].into_iter().collect();
+            self.behind = Vec::from_array([leader]);
             if self.ended.cluster == 0 {
                 self.ended = ended;
             }
@@ -108,6 +108,18 @@ impl EndNews {
         self.certain_until = now + CERTAIN_TIME;
         if self.is_final() {
             self.read_at = now;
+        }
+    }
+
+    /// This node belongs to the council `own`, which has a leader. If that is the next one, the former one must not lead.
+    pub(super) fn renew(&mut self, now: Instant, own: u64) {
+        if now >= self.until
+            && ![self.ended.cluster, own].contains(&0)
+            && !self.ended.is_founded_by(own)
+        {
+            let term = self.ended.term.max(self.last_term);
+            self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
+            self.note_certain();
         }
     }
 
@@ -148,7 +160,10 @@ impl EndNews {
         }
         let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
         if let Some(leader) = told.leader().filter(|_| is_behind && self.ended.cluster != 0) {
-            self.behind = [leader].into_iter().chain((from != leader).then_some(from)).collect();
+            self.behind = Vec::from_array([leader, from]);
+            if from == leader {
+                self.behind.pop();
+            }
         }
     }
 
@@ -188,20 +203,27 @@ impl EndNews {
         let leases_ms =
             self.leases_until.since(now).as_millis() as u32 + u32::from(self.has_leases(now));
         let own = protocols.own_address();
-        self.to.retain(|to| *to != own);
-        self.behind.retain(|to| *to != own);
         // With another cluster id, the news ends no council, but still tells of the leases.
         let cluster = self.ended.cluster ^ u64::from(!self.is_certain(now));
-        let told = self.to.pop().map(|to| (to, EndedCouncil { cluster, ..self.ended }));
+        // With the age 0 and a last term, the news would say that the claim has named this very end.
+        let is_unnamed = self.is_of_other_council && self.is_final();
+        let ended = EndedCouncil { cluster, ..self.ended };
+        let told = pop_other(&mut self.to, own)
+            .map(|to| (to, if is_unnamed { ended.inferred() } else { ended }));
         let last = EndedCouncil { term: self.last_term, ..self.ended };
-        let told = told.or_else(|| Some((self.behind.pop()?, last)));
+        let told = told.or_else(|| Some((pop_other(&mut self.behind, own)?, last)));
         let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let has_age = self.is_of_other_council || ended.is_inferred() && !self.is_final();
+        let has_age = (self.is_of_other_council || ended.is_inferred()) && !self.is_final();
         let age = now.since(self.read_at).as_millis().clamp(1, u32::MAX.into());
         let age_ms = if has_age { age as u32 } else { 0 };
         let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }
+}
+
+/// Takes the next address that is not this node's `own`.
+fn pop_other(addresses: &mut VecView<Address>, own: Address) -> Option<Address> {
+    core::iter::from_fn(|| addresses.pop()).find(|address| *address != own)
 }

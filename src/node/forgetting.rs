@@ -46,7 +46,7 @@ impl<const N: usize> Node<N> {
         let Protocols { council, swim, .. } = &self.protocols;
         let Record { cluster, state, .. } = council.record();
         let (configuration, voters) = (&state.configuration, state.configuration.old_set());
-        let trace = Trace::of(voters, &state.constants);
+        let trace = Trace::of(configuration, &state.constants);
         // `forgetting` counts those that have forgotten the council, or would do so.
         let (mut intact, mut forgetting) = (0, 0);
         for voter in voters {
@@ -63,15 +63,13 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Call this when the founding claim names a `founder`, and this node has no council, or has no vote and has known
-    /// no leader for a while. If most voters have forgotten the council of that claim, this node infers its end. So it
-    /// can found the next council, even if none of those voters can read the claim.
+    /// Call this with the `founder` in the founding claim if this node has no council, or has known no leader for a
+    /// while. If most voters have forgotten the council of that claim, or the one in which this node has no vote, the
+    /// node infers its end. So it can found the next council, even if none of those voters can read the claim.
     pub fn give_up_forgotten_council(&mut self, now: Instant, founder: u64) {
         let council = &self.protocols.council;
         let lost = match council.claimant() {
-            Some(_) if council.has_claimant(founder) && !council.has_vote() => {
-                council.as_inferred_end()
-            }
+            Some(_) if !council.has_vote() => council.as_inferred_end(),
             None if !council.ended().is_some_and(|it| it.is_founded_by(founder)) => {
                 EndedCouncil::of_claim(founder)
             }
@@ -140,7 +138,7 @@ impl<const N: usize> Node<N> {
         // A former voter may have believed one, too, and the other nodes count its trace.
         let me = council.me().id;
         let keeps_id =
-            !council.has_council() && (founder == me || Trace::is_any_in(me, ended.cluster));
+            !council.has_council() && (founder == me || Trace::in_id(me, ended.cluster).is_some());
         // This node may found the next council, and its cluster id has to be new. But its state directory may be from a
         // snapshot, with an id that has already founded one.
         let needs_id = founder == NOBODY || council.record().cluster != 0 && !keeps_id;

@@ -106,6 +106,7 @@ impl<const N: usize> Protocols<N> {
         }
     }
 
+    #[inline(never)]
     pub(super) fn own_address(&self) -> Address {
         self.council.me().address
     }

@@ -159,9 +159,14 @@ impl<const N: usize> Others<'_, N> {
                 .is_some_and(|(leader, ..)| swim.runs_first_release(leader.address))
     }
 
-    /// Whether this node is the only voter, and a member has answered that could take its vote.
+    /// Whether this node is the only voter, and a member has answered that is ready to take its vote.
     fn have_successor(&self) -> bool {
-        self.protocols.council.is_only_voter() && self.spares(Count::Answering, true) > 0
+        let Protocols { council, swim, .. } = self.protocols;
+        let is_ready = |it: &Voter| {
+            let condition = swim.condition(it.address);
+            condition.keeps_record() && !condition.is_unready()
+        };
+        council.is_only_voter() && self.count_staying(Count::Answering, &is_ready) > 0
     }
 
     fn is_other_voter_stopping(&self) -> bool {
@@ -262,16 +267,19 @@ impl<const N: usize> Others<'_, N> {
 
     /// At how many of these addresses this node expects a member that it has not found since its start.
     fn unfound<'a>(&self, count: Count, addresses: impl Iterator<Item = &'a Address>) -> usize {
-        let Protocols { swim, clock, .. } = self.protocols;
-        let expects = count == Count::Expected && self.now.since(clock.awake_since) < RESTART_TIME;
-        addresses.filter(|at| expects && swim.member(**at).is_none()).count()
+        let is_unfound = |at: &&Address| self.protocols.swim.member(**at).is_none();
+        if self.expects_unfound(count) { addresses.filter(is_unfound).count() } else { 0 }
+    }
+
+    fn expects_unfound(&self, count: Count) -> bool {
+        count == Count::Expected && self.now.since(self.protocols.clock.awake_since) < RESTART_TIME
     }
 
     /// Whether this member is among those that `count`. Another node may have its address.
     fn is_present(&self, member: &Voter, count: Count) -> bool {
         let swim = &self.protocols.swim;
         let Some((row, since)) = swim.member_with_last_change(member.address) else {
-            return self.unfound(count, [&member.address].into_iter()) > 0;
+            return self.expects_unfound(count);
         };
         let has_just_failed = row.state == State::Failed && self.now.since(since) < RESTART_TIME;
         swim.present_id(member.address).is_none_or(|id| id == member.id)
@@ -316,6 +324,7 @@ impl<const N: usize> Others<'_, N> {
             .filter(|it| !protocols.swim.condition(it.address).is_leaving())
     }
 
+    #[inline(never)]
     fn count_staying(&self, count: Count, matches: &dyn Fn(&Voter) -> bool) -> usize {
         self.staying(count).filter(matches).count()
     }

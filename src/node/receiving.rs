@@ -60,6 +60,9 @@ impl<const N: usize> Node<N> {
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
+                if self.announcements.known_leader(&self.protocols, now).is_some() {
+                    self.end_news.renew(now, self.protocols.council.record().cluster);
+                }
                 self.end_news.note_announcement(now, from, &announcement);
                 self.handle_announcement(now, from, announcement);
                 true
@@ -134,6 +137,7 @@ impl<const N: usize> Node<N> {
         token: Token,
         answer: Answered,
     ) {
+        self.announcements.handle_answer(now, from, token, answer.outcome);
         let next_token = self.protocols.swim.draw_token();
         if self.requests.handle_answer(now, from, token, answer, next_token) {
             self.announcements.note_not_leading(now, from);

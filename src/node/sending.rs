@@ -16,6 +16,7 @@ impl<const N: usize> Node<N> {
         requests.encode_next(protocols, announcements, now, out)
             // The requests that have just run may have caused a message.
             || has_run && self.encode_message(now, out)
+            || self.announcements.encode_question(&mut self.protocols, now, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)

@@ -32,13 +32,18 @@ impl<const N: usize> Node<N> {
         if self.may_have_ended_as(now, ended, age_ms == 0) && !self.may_have_missed_claim(now, age)
         {
             self.end_news.note_reading(if age_ms == 0 { Instant::ZERO } else { read_at });
-            if self.protocols.council.doubt_end(now, ended, read_at) {
+            // With an age, no last node has ended this council. So this node must not replace a claim that names it.
+            let is_as_told = ended.is_inferred() || age_ms == 0;
+            let inferred = self.protocols.council.as_inferred_end_after(&ended);
+            if self.protocols.council.doubt_end(
+                now,
+                if is_as_told { ended } else { inferred },
+                read_at,
+            ) {
                 self.follow_council(now);
-            } else if ended.is_inferred() || age_ms == 0 {
+            } else if is_as_told {
                 self.believe_end(now, ended);
             } else {
-                // No last node has ended this council, so this node must not replace a claim that names it.
-                let inferred = self.protocols.council.as_inferred_end_after(&ended);
                 self.learn_of_end(now, inferred, NOBODY);
                 self.announcements.note_claimed_end(&inferred);
                 self.protocols.council.rise_above_end(&self.protocols.clocks(now), &ended);

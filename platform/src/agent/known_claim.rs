@@ -373,6 +373,8 @@ impl KnownClaim {
             node.give_up_council_for_waiting_founder(now, self.entry.founder);
         } else if self.confirms(node.council()) {
             node.give_up_half_forgotten_council(now);
+        }
+        if node.knows_council() {
             node.give_up_forgotten_council(now, self.entry.founder);
         }
     }

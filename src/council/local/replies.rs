@@ -73,20 +73,24 @@ impl Replies {
 
     /// Drops the acknowledgement to this node, if there is one.
     pub(crate) fn drop_acknowledgement(&mut self, to: u64) {
-        self.replies
-            .retain(|reply| reply.to.id != to || !matches!(reply.answer, Answer::Ack { .. }));
+        self.retain(&|reply| reply.to.id != to || !matches!(reply.answer, Answer::Ack { .. }));
     }
 
     /// Drops granted votes and acknowledgements of earlier terms. Also drops a vote that was granted to another node
     /// than `voted_for`.
     pub(crate) fn drop_stale(&mut self, term: Term, voted_for: u64) {
-        self.replies.retain(|reply| match reply.answer {
+        self.retain(&|reply| match reply.answer {
             Answer::Vote(true) | Answer::VoteAndPreVote => {
                 reply.term == term && voted_for == reply.to.id
             }
             Answer::Ack { .. } => reply.term == term,
             _ => true,
         });
+    }
+
+    #[inline(never)]
+    fn retain(&mut self, keeps: &dyn Fn(&Reply) -> bool) {
+        self.replies.retain(keeps);
     }
 
     /// Takes the next answer that can be sent. Granted votes and acknowledgements wait until the disk has stored this

@@ -6,8 +6,8 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
-    has_origin_of_claim, is_of_other_claimant, is_recovered,
+    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Trace,
+    Version, has_origin_of_claim, is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -230,14 +230,16 @@ impl Announcements {
         self.next_founder = founder;
     }
 
-    /// Whether the announced council is the ended one, or has ended before it. The council of this node has not, nor
-    /// the one that the claim names.
+    /// Whether the announced council is the ended one, has ended before it, or is one that this node has forgotten as
+    /// a voter. The council of this node has not ended, nor the one that the claim names.
     pub(super) fn has_ended(&self, council: &Council, told: &Announcement) -> bool {
         let (cluster, term) = (told.cluster, told.id.term);
         let lives = cluster == council.record().cluster
             || EndedCouncil { cluster, term }.is_founded_by(self.next_founder);
+        let is_forgotten =
+            council.record().cluster == 0 && Trace::in_id(council.me().id, cluster).is_some();
         self.ended.includes(cluster, term)
-            || !lives && self.ended.is_after(cluster, term, council.checks_end())
+            || !lives && (is_forgotten || self.ended.is_after(cluster, term, council.checks_end()))
     }
 
     /// Notes that a council has ended. Also forgets all announcements, unless one of them is of a council that may

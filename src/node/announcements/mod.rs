@@ -5,10 +5,12 @@
 mod broadcast;
 mod intention;
 mod memory;
+mod old_leader;
 mod replaced_voters;
 mod rival;
 mod successor;
 mod unrelated;
+mod voter_ids;
 
 use heapless::Vec;
 
@@ -25,11 +27,10 @@ use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
 use intention::Intention;
 use memory::{RememberedCouncil, StateHolder, Told};
+use old_leader::Question;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
-
-/// This long after its first announcement, a node has read the member table of another one.
-const TABLE_TIME: Duration = Duration::from_secs(20);
+use voter_ids::VoterId;
 
 /// The member that made an announcement repeats it in every fourth datagram.
 const REMINDER_INTERVAL: u8 = 4;
@@ -42,9 +43,11 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct Announcements {
     /// The newest announcement of a leader; [`Announcement::NONE`] while none is known.
     latest: Announcement,
-    /// The node ids of the voters in `latest`, in the order of its addresses. `None` = not known yet; [`NOBODY`] =
-    /// another node has taken over the address.
-    ids: Vec<Option<u64>, BEACON_ADDRESSES>,
+    /// The node ids of the voters in `latest`, in the order of its addresses.
+    ids: Vec<VoterId, BEACON_ADDRESSES>,
+    /// When this node has got `latest`, in Unix milliseconds.
+    received_unix_ms: u64,
+    question: Question,
     /// How many voters still have to learn that this node has taken over the address of a lost voter.
     voters_to_tell: u8,
     /// The leader in `latest` leads no more.
@@ -98,6 +101,8 @@ impl Announcements {
     pub(super) const NONE: Self = Self {
         latest: Announcement::NONE,
         ids: Vec::new(),
+        received_unix_ms: 0,
+        question: Question::NONE,
         voters_to_tell: 0,
         is_leadership_over: false,
         term_known_at: Instant::ZERO,
@@ -129,11 +134,6 @@ impl Announcements {
 
     pub(super) fn poll_timeout(&self) -> Instant {
         self.broadcast.poll_timeout()
-    }
-
-    /// The announced voters with their `ids`, the leader first.
-    pub(super) fn voters(&self) -> impl Iterator<Item = (Address, Option<u64>)> {
-        self.latest.addresses.iter().copied().zip(self.ids.iter().copied())
     }
 
     pub(super) fn handle_announcement<const N: usize>(
@@ -219,7 +219,8 @@ impl Announcements {
                     self.successor.leader_to_tell = Some(from);
                 }
                 if announcement.id == self.latest.id && Some(from) == self.latest.leader() {
-                    self.is_leadership_over = false;
+                    // A leader of the first release also announces itself without a lease.
+                    self.is_leadership_over &= self.old_leader(protocols).is_some();
                     self.learn_ids(protocols);
                 }
             }
@@ -371,8 +372,9 @@ impl Announcements {
             self.had_leader = is_same && self.has_had_leader(now);
             self.term_known_at = now;
         }
-        self.ids = announcement.addresses.iter().map(|_| None).collect();
-        self.ids.iter_mut().take(1).for_each(|id| *id = Some(announcement.leader_id));
+        self.ids = announcement.addresses.iter().map(|_| VoterId::UNKNOWN).collect();
+        self.ids.iter_mut().take(1).for_each(|it| it.id = Some(announcement.leader_id));
+        self.received_unix_ms = protocols.clock.unix_ms(now);
         self.latest = announcement;
         self.is_leadership_over = false;
         self.sent = 0;
@@ -386,20 +388,10 @@ impl Announcements {
         protocols: &Protocols<N>,
         member: Address,
     ) {
+        self.correct_id(protocols, member);
         self.memory.learn_id(protocols);
         self.learn_unrelated_ids(protocols);
         self.ask_introduced_successor(protocols, member);
-    }
-
-    /// Adds missing `ids` from the member table. The id at this node's own address stays unknown, because the voter may
-    /// be an earlier node at this address.
-    fn learn_ids<const N: usize>(&mut self, protocols: &Protocols<N>) {
-        let own = protocols.own_address();
-        let unknown =
-            self.latest.addresses.iter().zip(&mut self.ids).filter(|(_, id)| id.is_none());
-        for (address, id) in unknown.filter(|(address, _)| **address != own) {
-            *id = protocols.swim.present_id(*address).filter(|id| *id != NOBODY);
-        }
     }
 
     /// A leader announces each version that it has committed.
@@ -439,7 +431,10 @@ impl Announcements {
         let is_new = self.sent < protocols.swim.transmit_limit();
         self.skipped = self.skipped.saturating_add(1);
         // A leader makes announcements. While there is no leader, a member announces the council that it remembers.
+        // All members repeat that a leadership is over, because some may not hear the former leader.
         let is_source = council.role() == Role::Leader
+            || self.is_leadership_over
+                && self.latest.leader().is_some_and(|it| self.memory.is_of(it))
             || self.memory.is_of(protocols.own_address()) && (!is_known || self.is_leadership_over);
         // A node that has taken over the address of a lost voter has to learn that a voter had this address.
         let is_to_voter = self.is_leadership_over && self.latest.addresses.contains(&out.to);
@@ -507,23 +502,9 @@ impl Announcements {
         let (leader, id) = self.voters().next().filter(|_| leads)?;
         // This node does not lead. A leader that was announced at this node's own address was an earlier node there.
         let is_there = may_be_other(protocols, &Voter { id: id?, address: leader });
-        // A leader of the first release does not tell the members when it has lost its quorum.
         let is_over =
             protocols.swim.runs_first_release(leader) && self.are_most_voters_gone(protocols, now);
         (is_there && !is_over).then_some((leader, self.latest.id.term))
-    }
-
-    /// Whether most of the announced voters have failed or left, or have been replaced at their addresses. A node does
-    /// not learn of members that have failed before it joined.
-    fn are_most_voters_gone<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
-        let swim = &protocols.swim;
-        let knows_all = now.since(self.term_known_at) >= TABLE_TIME && !swim.is_partial();
-        let is_gone = |(address, id): &(Address, Option<u64>)| {
-            swim.member(*address).map_or(knows_all, |it| {
-                !may_be_live(swim, &Voter { id: id.unwrap_or(it.id), address: *address })
-            })
-        };
-        self.voters().filter(is_gone).count() > self.latest.addresses.len() / 2
     }
 
     /// Whether the announced leader is another live member, and has not said that it leads no more.

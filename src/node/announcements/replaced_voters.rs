@@ -5,6 +5,7 @@
 //! prevent this, the new node tells them that it is not the voter: see "Forced recovery" in `docs/council.md`.
 
 use super::Announcements;
+use super::voter_ids::VoterId;
 use crate::address::Address;
 use crate::council::{Announcement, NOBODY, Version};
 use crate::node::protocols::Protocols;
@@ -73,7 +74,7 @@ impl Announcements {
         let id = protocols.swim.member(from).map(|member| member.id);
         let at = self.latest.addresses.iter().position(|address| *address == from);
         // This node may have mistaken the sender's id for that of the voter.
-        if let Some(voter_id) = at.and_then(|at| self.ids.get_mut(at))
+        if let Some(VoterId { id: voter_id, .. }) = at.and_then(|at| self.ids.get_mut(at))
             && (voter_id.is_none() || *voter_id == id)
         {
             *voter_id = Some(NOBODY);

@@ -145,8 +145,11 @@ impl Announcements {
             // If the leader is gone, the announcement may be old, and other nodes may have the addresses of the voters.
             let is_current = super::has_live_leader(protocols, announcement);
             let is_voter = |it: &Voter| is_current || it.address == member;
-            let live = others.filter(|it| is_voter(it) && may_be_other(protocols, it));
-            known.voters = leader.into_iter().chain(live).collect();
+            known.voters = leader.into_iter().collect();
+            for voter in others.filter(|it| is_voter(it) && may_be_other(protocols, it)) {
+                // There is room for all addresses of an announcement.
+                let _ = known.voters.push(voter);
+            }
             (known.cluster, known.term) = (cluster, id.term);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
         } else if known.cluster == cluster

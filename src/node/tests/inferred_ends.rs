@@ -392,11 +392,8 @@ fn other_nodes_give_up_a_council_only_if_most_voters_have_forgotten_it() {
         let member = cluster.start(4, None);
         cluster.run(10_000);
         let council = cluster.hosts[0].node.council();
-        let (id, founder) =
-            (council.record().cluster, council.mark().written_into(council.record().cluster));
-        // This claim names the end of another council.
-        let term = council.as_ended().term;
-        let ended = EndedCouncil { cluster: id ^ 1 << 40, term };
+        let founder = council.mark().written_into(council.record().cluster);
+        let ended = cluster.end_of_another_council();
         cluster.hosts.iter_mut().for_each(|host| host.cut = true);
         for host in &mut cluster.hosts[..forgetting] {
             assert!(host.node.note_ended_council(cluster.now, ended, NOBODY));
@@ -410,8 +407,14 @@ fn other_nodes_give_up_a_council_only_if_most_voters_have_forgotten_it() {
         cluster.run(30_000);
         for at in [member, new, cluster.position(1)] {
             let node = &mut cluster.hosts[at].node;
-            node.give_up_forgotten_council(cluster.now, founder ^ 1 << 41);
-            assert_eq!(node.last_lease_of_forgotten_council(), None, "the claim is another one");
+            if !node.knows_council() {
+                node.give_up_forgotten_council(cluster.now, founder ^ 1 << 41);
+                assert_eq!(
+                    node.last_lease_of_forgotten_council(),
+                    None,
+                    "the claim is another one"
+                );
+            }
             node.give_up_forgotten_council(cluster.now, founder);
             let lease = (forgetting == 2).then_some(Duration::from_secs(2));
             assert_eq!(node.last_lease_of_forgotten_council(), lease, "{forgetting} {at}");
@@ -431,4 +434,83 @@ fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_sta
         node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms });
         assert_eq!(node.council().ended().is_none(), is_ignored);
     }
+}
+
+impl Cluster {
+    /// The end of another council, as a claim without a founder names it.
+    fn end_of_another_council(&self) -> EndedCouncil {
+        let own = self.hosts[0].node.council().as_ended();
+        EndedCouncil { cluster: own.cluster ^ 1 << 40, ..own }
+    }
+}
+
+#[test]
+fn told_voters_keep_their_traces_when_they_read_the_claim_themselves() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let (id, ended) = (cluster.cluster_id(), cluster.end_of_another_council());
+    for at in 0..3 {
+        assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, NOBODY));
+        cluster.run(5_000);
+    }
+    for host in &mut cluster.hosts {
+        host.node.give_up_forgotten_council(cluster.now, id);
+        assert!(host.node.last_lease_of_forgotten_council().is_some());
+    }
+}
+
+#[test]
+fn voters_check_the_news_of_an_end_that_the_claim_has_not_named() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let ended = cluster.end_of_another_council();
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    assert!(cluster.hosts[2].node.note_ended_council(cluster.now, ended, NOBODY));
+    cluster.run(2_000);
+    for host in &mut cluster.hosts[..2] {
+        host.node.dismiss_told_end(cluster.now);
+        host.node.pass_end_check(cluster.now);
+    }
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
+/// Host 1 has read the claim, and has joined the next council. The other two cannot read the claim.
+#[test]
+fn former_voter_tells_lost_voters_that_return_later() {
+    for away_ms in [5_000, 100_000] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let ended = cluster.end_of_another_council();
+        let (disks, mut reader) = ([2, 1].map(|at| cluster.remove(at).disk), cluster.remove(0));
+        cluster.run(10_000);
+        cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
+        cluster.start(7, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        let founder = cluster.hosts[0].node.council().me().id;
+        reader.node.note_claim_read_at(cluster.now);
+        assert!(reader.node.note_ended_council(cluster.now, ended, founder));
+        reader.node.join(cluster.now, address(7)).unwrap();
+        cluster.hosts.push(reader);
+        cluster.run(away_ms);
+        for (host, disk) in [3, 2].into_iter().zip(&disks) {
+            cluster.start(host, disk.as_ref());
+        }
+        cluster.run(20_000);
+        let id = cluster.hosts[0].node.council().record().cluster;
+        assert!(
+            cluster.hosts.iter().all(|it| it.node.council().record().cluster == id),
+            "{away_ms}"
+        );
+    }
+}
+
+/// The terms of this council are above the end in the claim, so only the trace shows that the news is old.
+#[test]
+fn former_voter_believes_no_old_announcement_of_its_council() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let mut ended = cluster.end_of_another_council();
+    ended.term = cluster.hosts[0].node.first_term();
+    let node = &mut cluster.hosts[0].node;
+    let announcement = node.announcement().clone();
+    assert!(node.note_ended_council(cluster.now, ended, NOBODY));
+    node.handle_announcement(cluster.now, address(2), announcement);
+    assert!(!node.knows_council());
 }

@@ -1,6 +1,7 @@
 //! Which leader a node names, and when it stops naming that leader.
 
 use super::*;
+use crate::council::{Rule, Rules};
 
 impl Cluster {
     /// Three voters, the first of which leads, and host 4, the listener: a member without a vote.
@@ -349,4 +350,55 @@ fn leader_of_the_first_release_is_not_named_while_most_voters_are_gone() {
         cluster.hosts[late].node.handle_announcement(cluster.now, address(1), announcement.clone());
     }
     assert_eq!(cluster.hosts[late].node.leader(cluster.now, None).leader, None);
+}
+
+/// Host 4 never hears the leader, and misses the first news of its end, too.
+#[test]
+fn member_learns_from_any_other_that_the_leadership_is_over() {
+    let mut cluster = Cluster::with_a_listener();
+    let other = cluster.start(5, None);
+    cluster.hosts[other].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(10_000);
+    // The voters stay live, but can elect nobody.
+    cluster.walls = [[1, 2], [1, 3], [2, 3], [1, 4]].into();
+    cluster.hosts[3].cut = true;
+    cluster.run(20_000);
+    cluster.hosts[3].cut = false;
+    cluster.run(30_000);
+    assert_eq!((cluster.named_by(3), cluster.named_by(other)), (None, None));
+}
+
+/// All voters stay live. The member gets no announcement without a leader, but only the one that names it.
+#[test]
+fn member_asks_a_leader_of_the_first_release_whether_it_still_leads() {
+    let mut cluster =
+        Cluster { first_release: [1].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.add_listener();
+    cluster.hosts[0].node.protocols.council.set_rules(Rules::without(Rule::RetractLeadership));
+    let announcement = cluster.hosts[0].node.announcement().clone();
+    cluster.run(30_000);
+    assert_eq!(cluster.named_by(3), Some(address(1)));
+    cluster.walls = [[1, 2], [1, 3], [2, 3]].into();
+    cluster.run(15_000);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), announcement);
+    assert_eq!(cluster.named_by(3), None);
+}
+
+/// The member is away while host 2 is replaced at its address. It gets the announcement before the new details.
+#[test]
+fn member_with_an_old_table_does_not_take_a_new_voter_for_a_lost_one() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.add_listener();
+    cluster.hosts[3].node.set_tags(cluster.now, "voter=never").unwrap();
+    let mut listener = cluster.remove(3);
+    let (follower, leader) = if cluster.leader() == Some(1) { (3, 2) } else { (2, 1) };
+    cluster.remove(cluster.position(follower));
+    cluster.start(follower, None);
+    cluster.run(60_000);
+    let announcement = cluster.hosts[cluster.position(leader)].node.announcement().clone();
+    listener.node.handle_announcement(cluster.now, address(leader), announcement);
+    cluster.hosts.push(listener);
+    cluster.run(20_000);
+    let voters = cluster.hosts[3].node.voters(cluster.now);
+    assert!(voters.len() == 3 && voters.iter().all(|it| it.is_live), "{voters:?}");
 }

@@ -314,10 +314,11 @@ fn follower_that_stops_waits_for_the_stalled_disk_of_the_leader() {
     assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
 }
 
-/// Only host 2 says that it keeps its record. Its disk stalls for a while, or for good.
+/// Only host 2 says that it keeps its record. Its disk stalls for a while. A cloud may stop the machine of the only
+/// voter after 30 s.
 #[test]
 fn only_voter_that_stops_adds_voters_only_if_no_member_with_a_record_can_take_over() {
-    for (stalls_ms, voters) in [(60_000, [2].as_slice()), (150_000, &[1, 3, 4])] {
+    for (stalls_ms, voters) in [(18_000, [2].as_slice()), (25_000, &[1, 3, 4])] {
         let mut cluster = Cluster { first_release: [3, 4].into(), ..Cluster::founded(0) };
         cluster.diskless = [3, 4].into();
         for host in 2..=4 {

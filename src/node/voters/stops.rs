@@ -24,8 +24,11 @@ impl<const N: usize> Review<'_, N> {
             (self.has_enough_ready, self.adds_old_voters) = (true, true);
             return;
         }
-        let spares = || self.spares().filter(|c| self.is_durable_spare(c));
-        let (all, ready) = (spares().count(), spares().filter(|c| self.is_ready(c)).count());
+        let (mut all, mut ready) = (0, 0);
+        for spare in self.spares().filter(|c| self.is_durable_spare(c)) {
+            all += 1;
+            ready += usize::from(self.is_ready(&spare));
+        }
         self.has_enough_ready = self.is_at_stop && staying + ready >= majority;
         // Silent voters, and those that leave, are replaced first.
         if staying + all >= majority && self.voters().iter().all(|it| self.is_well(it)) {
@@ -57,6 +60,7 @@ impl<const N: usize> Review<'_, N> {
     }
 
     /// Whether nothing suggests that this member would fail as a learner.
+    #[inline(never)]
     pub(super) fn is_ready(&self, member: &PossibleVoter) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
         !swim.condition(member.voter.address).is_unready()

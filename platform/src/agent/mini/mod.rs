@@ -76,7 +76,12 @@ fn fail(status: c_int, why: fmt::Arguments<'_>) -> ! {
 
 /// Returns the value, or ends the program with the error.
 fn need<T>(result: Result<T, impl Into<StartError>>) -> T {
-    result.unwrap_or_else(|error| fail(1, format_args!("{}", error.into())))
+    result.unwrap_or_else(|error| refuse_start(&error.into()))
+}
+
+#[inline(never)]
+fn refuse_start(error: &StartError) -> ! {
+    fail(1, format_args!("{error}"))
 }
 
 /// Like [`need`], for a system call. The error says `what` the call was for.
