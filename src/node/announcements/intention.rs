@@ -421,7 +421,7 @@ impl Announcements {
             if self.latest.is_some() && !is_over {
                 self.latest.clone()
             } else {
-                Announcement::of_record(council.record(), protocols.own_address())
+                super::own_memory(protocols)
             }
         });
         answer.is_some().then_some((member, answer))

@@ -21,6 +21,17 @@ pub(super) fn time_to_elect(promise_ms: u32) -> Duration {
     Duration::from_millis(promise_ms.into()) + ELECTION_TIME
 }
 
+/// The announcement of this node while it knows no leader. An elected node names the term before its own. Otherwise, a
+/// late datagram would say that its leadership is over.
+#[inline(never)]
+pub(in crate::node) fn own_memory<const N: usize>(protocols: &Protocols<N>) -> Announcement {
+    let mut memory = Announcement::of_record(protocols.council.record(), protocols.own_address());
+    if protocols.council.role() == Role::Leader {
+        memory.id.term = memory.id.term.previous();
+    }
+    memory
+}
+
 /// Two founders may wait for each other's council. Then one of them waits this much longer, so that the other one is
 /// elected first.
 const TURN: Duration = Duration::from_secs(5);
@@ -203,7 +214,7 @@ impl Announcements {
 
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
         let council = &protocols.council;
-        let announcement = Announcement::of_record(council.record(), protocols.own_address());
+        let announcement = own_memory(protocols);
         if announcement.is_some() {
             self.memory =
                 RememberedCouncil { announcement, member_id: council.me().id, told_at: now };
@@ -306,6 +317,8 @@ impl Announcements {
             // the announcement, and the voters have had time to elect another one.
             let is_current = latest.id.term <= announcement.id.term
                 || member == Some(from) && self.has_had_time_for_election(now);
+            // Members would pass a wrong message around for ever, so only the leader itself is believed a second time.
+            let is_current = is_current && (member == Some(from) || !self.was_wrongly_over);
             let is_of_council = latest.cluster == announcement.cluster;
             if latest.leader() == member && is_of_council && is_current && !self.is_leadership_over
             {
@@ -465,10 +478,7 @@ impl Announcements {
         let is_due = !self.is_leadership_over && now.since(self.led_at) >= lease;
         // After a pause, a leader may send a datagram before it has checked its lease, and may then go on in its term.
         if self.is_former_leader(council) && is_due && council.follows(Rule::RetractLeadership) {
-            self.retract_leader(
-                now,
-                Announcement::of_record(council.record(), protocols.own_address()),
-            );
+            self.retract_leader(now, own_memory(protocols));
         }
     }
 

@@ -26,6 +26,7 @@ use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
 use intention::Intention;
+pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
 use old_leader::Question;
 use successor::Successor;
@@ -52,6 +53,8 @@ pub(super) struct Announcements {
     voters_to_tell: u8,
     /// The leader in `latest` leads no more.
     is_leadership_over: bool,
+    /// That leader has announced itself again after this node had heard so.
+    was_wrongly_over: bool,
     /// When this node first learned of the term in `latest`.
     term_known_at: Instant,
     /// The council already had a leader in an earlier term than that of `latest`. Only leaders since the start of this
@@ -105,6 +108,7 @@ impl Announcements {
         question: Question::NONE,
         voters_to_tell: 0,
         is_leadership_over: false,
+        was_wrongly_over: false,
         term_known_at: Instant::ZERO,
         had_leader: false,
         led_at: Instant::ZERO,
@@ -219,6 +223,7 @@ impl Announcements {
                     self.successor.leader_to_tell = Some(from);
                 }
                 if announcement.id == self.latest.id && Some(from) == self.latest.leader() {
+                    self.was_wrongly_over |= self.is_leadership_over;
                     // A leader of the first release also announces itself without a lease.
                     self.is_leadership_over &= self.old_leader(protocols).is_some();
                     self.learn_ids(protocols);
@@ -370,7 +375,7 @@ impl Announcements {
         if announcement.id.term != self.latest.id.term {
             let is_same = announcement.cluster == self.latest.cluster;
             self.had_leader = is_same && self.has_had_leader(now);
-            self.term_known_at = now;
+            (self.term_known_at, self.was_wrongly_over) = (now, false);
         }
         self.ids = announcement.addresses.iter().map(|_| VoterId::UNKNOWN).collect();
         self.ids.iter_mut().take(1).for_each(|it| it.id = Some(announcement.leader_id));
@@ -462,7 +467,7 @@ impl Announcements {
             Some(remembered)
         } else {
             // Members of earlier councils have to learn of this council, even while it has no leader.
-            of_record = Announcement::of_record(council.record(), protocols.own_address());
+            of_record = own_memory(protocols);
             Some(&of_record).filter(|it| is_known && it.is_some())
         };
         if announcement.is_some_and(|it| leader::encode_beacon(it, &mut out.builder)) {

@@ -402,3 +402,24 @@ fn member_with_an_old_table_does_not_take_a_new_voter_for_a_lost_one() {
     let voters = cluster.hosts[3].node.voters(cluster.now);
     assert!(voters.len() == 3 && voters.iter().all(|it| it.is_live), "{voters:?}");
 }
+
+/// The datagram of the elected node arrives after its first announcement.
+#[test]
+fn late_announcement_of_an_elected_node_does_not_end_its_leadership() {
+    let mut cluster = Cluster::with_a_listener();
+    let late = announcements::own_memory(&cluster.hosts[0].node.protocols);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), late);
+    assert_eq!(cluster.named_by(3), Some(address(1)));
+}
+
+#[test]
+fn wrong_news_that_a_leadership_is_over_dies_out() {
+    let mut cluster = Cluster::with_a_listener();
+    (5..=9).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(20_000);
+    let wrong = Announcement::of_record(cluster.hosts[0].node.council().record(), address(1));
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(2), wrong);
+    assert_eq!(cluster.named_by(3), None);
+    cluster.run(120_000);
+    assert!((0..9).all(|at| cluster.named_by(at) == Some(address(1))));
+}
