@@ -28,7 +28,7 @@ PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft
 # - The standard library is built with the program, for size. A panic stops the process at once and
 #   without a message, so no text for messages is linked.
 # - musl-gcc links the program, without unwind tables, without a build id, and without padding between pages.
-# - Values are computed again, instead of kept in registers for later.
+# - Values are computed again, instead of kept in registers for later. Blocks are laid out for few jumps.
 # - The portable code for encryption is the smallest, and fast enough.
 # - `no_io_statics` removes the messages of std::io::Error, which the agent never prints.
 NO_UNWIND := $(TARGET_DIR)/no-unwind
@@ -37,7 +37,7 @@ TINY_FLAGS := $(SYMBOLS) -Zunstable-options -Cpanic=immediate-abort -Zlocation-d
 	-Clinker=musl-gcc -Clink-self-contained=no -Lnative=$(NO_UNWIND) \
 	-Clink-arg=-Wl,-z,noseparate-code -Clink-arg=-Wl,-z,norelro -Clink-arg=-Wl,--build-id=none \
 	-Clink-arg=-Wl,--no-eh-frame-hdr -Clink-arg=-Wl,-z,common-page-size=16 \
-	-Cllvm-args=-disable-machine-licm -Cllvm-args=-disable-machine-cse \
+	-Cllvm-args=-disable-machine-licm -Cllvm-args=-disable-machine-cse -Cllvm-args=-apply-ext-tsp-for-size \
 	$(PORTABLE_CIPHER)
 BUILD_STD := -Zbuild-std=std,panic_abort -Zbuild-std-features=optimize_for_size
 

@@ -134,7 +134,7 @@ impl Council {
         let may_keep_claim = ended.is_inferred() || !ended.is_founded_by(*cluster);
         let (configuration, me) = (&state.configuration, self.settings.me.id);
         if may_keep_claim && self.has_vote() && Trace::is_left_by(me, configuration) {
-            Trace::of(configuration, &state.constants).written_into(drawn, *cluster)
+            Trace::of(me, configuration, &state.constants).written_into(drawn, *cluster)
         } else if let Some(former) = self.ended() {
             Trace::in_id(me, former.cluster)
                 .map_or(drawn, |it| it.written_into(drawn, former.cluster))

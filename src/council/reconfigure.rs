@@ -16,7 +16,7 @@ const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
-/// stay until the leader tries that learner again.
+/// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
@@ -73,6 +73,13 @@ impl Council {
         } else {
             Constants::SHORTEST_CHANGE_TIMEOUT
         }
+    }
+
+    /// How long the joint configuration may take while a node that leaves or stops waits for it.
+    fn least_joint_time(&self) -> Duration {
+        let is_passed_on =
+            self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
+        if is_passed_on { LEARNER_TIMEOUT_AT_STOP } else { Constants::SHORTEST_CHANGE_TIMEOUT }
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -222,7 +229,7 @@ impl Council {
             let limit = if self.awaits_learners() {
                 self.least_learning_time()
             } else {
-                Constants::SHORTEST_CHANGE_TIMEOUT
+                self.least_joint_time()
             };
             self.change.limit_step(now.mono + limit);
             let is_distant = |it: &Voter| self.has_newest(it.id) && !self.is_near(now, it.id);
@@ -468,7 +475,8 @@ impl Council {
     fn propose_joint_configuration(&mut self, now: &Now) {
         let target = self.change.target().clone();
         let version = self.next_version();
-        let until = now.mono + self.record.state.constants.change_timeout();
+        let until =
+            now.mono + self.record.state.constants.change_timeout().max(self.least_joint_time());
         self.change.propose_joint(version, until, now.mono + LONGEST_WRITE);
         if !self.follows(Rule::JointFirst) {
             return self.propose_new_configuration(now, target);

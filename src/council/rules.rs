@@ -72,7 +72,7 @@ pub enum Rule {
     DoubtLeader,
     /// A leader changes constants only if they are still those that the sender of the request has read.
     CompareConstants,
-    /// A former leader tells all members that it leads no more.
+    /// A former leader tells all members that it leads no more, and the voters repeat what they know of the leader.
     RetractLeadership,
     /// A node does not vote while another live member has its id.
     SharedIdAbstains,

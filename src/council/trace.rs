@@ -13,11 +13,9 @@ const TRACE: u32 = u32::MAX >> 1;
 
 const PROMISE_AT: u32 = 2;
 const DIGEST_AT: u32 = 6;
+const SEAT_AT: u32 = 19;
 
-/// All bits from this one on are 0. So few random ids look like a trace.
-const ZEROS_AT: u32 = 19;
-
-/// Several sets of voters may have left traces, and so may two random ids among 8,192.
+/// Several sets of voters may have left traces, and so may one random id in about 1,400.
 const TRACES: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +26,8 @@ pub(crate) struct Trace {
     digest: u32,
     /// The longest promise was at most 2 to this power, in seconds.
     promise_power: u32,
+    /// How many voters have a lower id. So a voter counts once, even if it has had several ids since.
+    seat: u32,
 }
 
 impl Trace {
@@ -38,19 +38,23 @@ impl Trace {
             || is_in(configuration.old_set()) && is_in(configuration.new_set())
     }
 
-    /// The trace of each of these voters.
-    pub(crate) fn of(configuration: &Configuration, constants: &Constants) -> Self {
+    /// The trace of the voter with this `id`.
+    pub(crate) fn of(id: u64, configuration: &Configuration, constants: &Constants) -> Self {
         let (old, new) = (configuration.old_set(), configuration.new_set());
         let half = old.len().max(new.len()) as u32 / 2;
         let sum = old.iter().chain(new).map(|voter| mix(voter.id)).fold(0, u64::wrapping_add);
-        let digest = if half == 0 { 0 } else { sum as u32 % (1 << (ZEROS_AT - DIGEST_AT)) };
+        let digest = if half == 0 { 0 } else { sum as u32 % (1 << (SEAT_AT - DIGEST_AT)) };
         let promise_power = constants.promise_ms.div_ceil(1_000).next_power_of_two().ilog2();
-        Self { half, digest, promise_power }
+        let seat = old.iter().filter(|voter| voter.id < id).count() as u32;
+        Self { half, digest, promise_power, seat }
     }
 
     /// The `id` with this trace of the council `cluster` as its lower half.
     pub(crate) fn written_into(self, id: u64, cluster: u64) -> u64 {
-        let bits = self.half | self.promise_power << PROMISE_AT | self.digest << DIGEST_AT;
+        let bits = self.half
+            | self.promise_power << PROMISE_AT
+            | self.digest << DIGEST_AT
+            | self.seat << SEAT_AT;
         id >> 32 << 32 | u64::from(bits ^ mask(id, cluster))
     }
 
@@ -59,32 +63,37 @@ impl Trace {
         let bits = id as u32 ^ mask(id, cluster);
         let trace = Self {
             half: bits % (1 << PROMISE_AT),
-            digest: bits >> DIGEST_AT,
+            digest: (bits % (1 << SEAT_AT)) >> DIGEST_AT,
+            seat: bits >> SEAT_AT,
             promise_power: (bits % (1 << DIGEST_AT)) >> PROMISE_AT,
         };
-        (bits >> ZEROS_AT == 0 && (trace.half != 0 || trace.digest == 0)).then_some(trace)
+        (trace.seat <= 2 * trace.half && (trace.half != 0 || trace.digest == 0)).then_some(trace)
     }
 
     /// Whether this `id` has a trace of the same voters of the council `cluster`.
     pub(crate) fn is_in(self, id: u64, cluster: u64) -> bool {
-        Self::in_id(id, cluster).is_some_and(|it| (it.half, it.digest) == (self.half, self.digest))
+        Self::in_id(id, cluster).is_some_and(|it| self.has_voters_of(it))
     }
 
     /// Looks for the traces of a majority of one set of voters in these `ids`. That council can neither elect a leader
     /// nor have changed its voters since. Returns how long its last leader may have gone on leading.
     pub(crate) fn find_majority(cluster: u64, ids: impl Iterator<Item = u64>) -> Option<Duration> {
-        let mut found: Vec<(u64, Self), TRACES> = Vec::new();
-        for (id, trace) in ids.filter_map(|id| Some((id, Self::in_id(id, cluster)?))) {
-            // A member that has moved may be known at two addresses.
-            if !found.contains(&(id, trace)) && found.push((id, trace)).is_err() {
+        let mut found: Vec<Self, TRACES> = Vec::new();
+        for trace in ids.filter_map(|id| Self::in_id(id, cluster)) {
+            if !found.contains(&trace) && found.push(trace).is_err() {
                 break;
             }
         }
-        found.iter().find_map(|(_, trace)| {
-            let same = || found.iter().filter(|(id, _)| trace.is_in(*id, cluster));
-            let power = same().map(|(_, it)| it.promise_power).max()?;
-            (same().count() > trace.half as usize).then(|| Duration::from_secs(1 << power))
+        found.iter().find_map(|trace| {
+            let same = || found.iter().filter(|it| trace.has_voters_of(**it));
+            let power = same().map(|it| it.promise_power).max()?;
+            let seats = same().fold(0_u32, |seats, it| seats | 1 << it.seat);
+            (seats.count_ones() > trace.half).then(|| Duration::from_secs(1 << power))
         })
+    }
+
+    const fn has_voters_of(self, other: Self) -> bool {
+        self.half == other.half && self.digest == other.digest
     }
 }
 
@@ -106,7 +115,7 @@ mod tests {
         let voters: Vec<_, 7> =
             voters.iter().map(|id| Voter { id: *id, address: Address::NONE }).collect();
         let constants = Constants { promise_ms, ..Constants::DEFAULT };
-        Trace::of(&Configuration::of(voters), &constants).written_into(mix(node), CLUSTER)
+        Trace::of(node, &Configuration::of(voters), &constants).written_into(mix(node), CLUSTER)
     }
 
     #[test]
@@ -117,6 +126,8 @@ mod tests {
         assert_eq!(find(&[first, second]), Some(Duration::from_secs(1_024)));
         assert_eq!(find(&[new_id(1, &[1], 1_500)]), Some(Duration::from_secs(2)));
         assert_eq!(find(&[first, first]), None, "one node at two addresses");
+        let again = Trace::in_id(first, CLUSTER).unwrap().written_into(mix(9), CLUSTER);
+        assert_eq!(find(&[first, again]), None, "one node with two ids");
         assert_eq!(find(&[first, new_id(2, &[4, 2, 3], 1_500)]), None, "the voters have changed");
         assert_eq!(find(&[1, 2].map(|node| new_id(node, &[1, 2, 3, 4, 5], 1_500))), None);
         assert_eq!(Trace::find_majority(CLUSTER + 1, [first, second].into_iter()), None);
@@ -128,9 +139,9 @@ mod tests {
             |ids: &[u64]| ids.iter().map(|id| Voter { id: *id, address: Address::NONE }).collect();
         let joint = |old, new| Configuration::of(set(old)).joint(&set(new)).unwrap();
         let left = |configuration: &Configuration, ids: &[u64]| {
-            let trace = Trace::of(configuration, &Constants::DEFAULT);
+            let trace = |id| Trace::of(id, configuration, &Constants::DEFAULT);
             let leaving = ids.iter().filter(|id| Trace::is_left_by(**id, configuration));
-            leaving.map(|id| trace.written_into(mix(*id), CLUSTER)).collect::<Vec<_, 7>>()
+            leaving.map(|id| trace(*id).written_into(mix(*id), CLUSTER)).collect::<Vec<_, 7>>()
         };
         let is_lost = |ids: &[u64]| Trace::find_majority(CLUSTER, ids.iter().copied()).is_some();
         let (swap, growth) = (joint(&[1, 2, 3], &[1, 2, 4]), joint(&[1, 2, 3], &[1, 2, 3, 4, 5]));

@@ -189,6 +189,9 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
+        if self.hears_former_council(now) {
+            self.end_news.renew(now);
+        }
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
             if council.note_removed_claim(now) || !council.may_clear_removal() {
@@ -209,6 +212,13 @@ impl<const N: usize> Node<N> {
                 self.end_news.tell_of_gone(gone, leader);
             }
         }
+    }
+
+    /// Whether this node belongs to the next council, and has just heard a voter of the ended one. That voter may be
+    /// unable to read the claim. So the driver reads it, and this node then tells the voter of the end.
+    #[must_use]
+    pub fn hears_former_council(&self, now: Instant) -> bool {
+        self.end_news.hears_former_council(now, self.protocols.council.record().cluster)
     }
 
     /// Whether the `founder` in the founding claim is a voter of this node's council. If the first release has founded

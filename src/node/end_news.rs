@@ -16,6 +16,9 @@ use crate::wire::{Outgoing, leader};
 /// unless it has a sign of another council: a mark, or a leader.
 const CERTAIN_TIME: Duration = Duration::from_secs(6);
 
+/// The driver has this time to read the claim for a voter of the ended council.
+const HEARING_TIME: Duration = Duration::from_secs(15);
+
 #[derive(Debug)]
 pub(super) struct EndNews {
     /// The former cluster id of this node, and the term that the claim has.
@@ -34,6 +37,8 @@ pub(super) struct EndNews {
     behind: Vec<Address, 2>,
     /// Until when clients may rely on a leader of an ended council, which need not be that of this node.
     leases_until: Instant,
+    /// Until when this node needs the claim, because it has heard a voter of that council too late to tell it.
+    hears_until: Instant,
     /// The nodes that still have to be told.
     to: Vec<Address, COUNCIL_PEERS>,
 }
@@ -48,6 +53,7 @@ impl EndNews {
         last_term: Term::ZERO,
         behind: Vec::new(),
         leases_until: Instant::ZERO,
+        hears_until: Instant::ZERO,
         to: Vec::new(),
     };
 
@@ -62,11 +68,11 @@ impl EndNews {
     /// there, so it tells only a leader with a lower one.
     pub(super) fn restore_predecessor(&mut self, council: &Council, ended: EndedCouncil) {
         let Record { cluster, term, .. } = *council.record();
-        if self.ended.cluster == 0
-            && ![0, ended.cluster].contains(&cluster)
-            && !council.has_council()
-        {
-            (self.ended, self.last_term) = (ended, term.previous());
+        if self.ended.cluster == 0 && ![0, ended.cluster].contains(&cluster) {
+            self.ended = ended;
+            if !council.has_council() {
+                self.last_term = term.previous();
+            }
         }
     }
 
@@ -111,16 +117,16 @@ impl EndNews {
         }
     }
 
-    /// This node belongs to the council `own`, which has a leader. If that is the next one, the former one must not lead.
-    pub(super) fn renew(&mut self, now: Instant, own: u64) {
-        if now >= self.until
-            && ![self.ended.cluster, own].contains(&0)
-            && !self.ended.is_founded_by(own)
-        {
-            let term = self.ended.term.max(self.last_term);
-            self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
-            self.note_certain();
-        }
+    /// See [`Node::hears_former_council`](super::Node::hears_former_council). `own` is the cluster id of this node.
+    pub(super) fn hears_former_council(&self, now: Instant, own: u64) -> bool {
+        now < self.hears_until && own != 0 && !self.ended.is_founded_by(own)
+    }
+
+    /// The claim has just named the next council, so the former one is still gone.
+    pub(super) fn renew(&mut self, now: Instant) {
+        let term = self.ended.term.max(self.last_term);
+        self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
+        self.note_certain();
     }
 
     /// No node will give the claim to the ended council.
@@ -169,8 +175,13 @@ impl EndNews {
 
     /// Notes that a node has spoken for the council with this cluster id.
     pub(super) fn note_voter(&mut self, now: Instant, voter: Address, cluster: u64) {
-        if cluster == self.ended.cluster && now < self.until && self.is_certain(now) {
+        if cluster != self.ended.cluster || cluster == 0 {
+            return;
+        }
+        if now < self.until && self.is_certain(now) {
             self.tell(voter);
+        } else {
+            self.hears_until = now + HEARING_TIME;
         }
     }
 

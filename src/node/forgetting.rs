@@ -46,7 +46,7 @@ impl<const N: usize> Node<N> {
         let Protocols { council, swim, .. } = &self.protocols;
         let Record { cluster, state, .. } = council.record();
         let (configuration, voters) = (&state.configuration, state.configuration.old_set());
-        let trace = Trace::of(configuration, &state.constants);
+        let trace = Trace::of(council.me().id, configuration, &state.constants);
         // `forgetting` counts those that have forgotten the council, or would do so.
         let (mut intact, mut forgetting) = (0, 0);
         for voter in voters {

@@ -60,9 +60,6 @@ impl<const N: usize> Node<N> {
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
-                if self.announcements.known_leader(&self.protocols, now).is_some() {
-                    self.end_news.renew(now, self.protocols.council.record().cluster);
-                }
                 self.end_news.note_announcement(now, from, &announcement);
                 self.handle_announcement(now, from, announcement);
                 true

@@ -248,7 +248,7 @@ impl Announcements {
         let lives = cluster == council.record().cluster
             || EndedCouncil { cluster, term }.is_founded_by(self.next_founder);
         let is_forgotten =
-            council.record().cluster == 0 && Trace::in_id(council.me().id, cluster).is_some();
+            council.ended().is_some() && Trace::in_id(council.me().id, cluster).is_some();
         self.ended.includes(cluster, term)
             || !lives && (is_forgotten || self.ended.is_after(cluster, term, council.checks_end()))
     }
@@ -320,10 +320,20 @@ impl Announcements {
             // Members would pass a wrong message around for ever, so only the leader itself is believed a second time.
             let is_current = is_current && (member == Some(from) || !self.was_wrongly_over);
             let is_of_council = latest.cluster == announcement.cluster;
-            if latest.leader() == member && is_of_council && is_current && !self.is_leadership_over
-            {
+            // The answer to a request may have ended the leadership already, but other members need this announcement.
+            let is_news = !self.is_leadership_over
+                || !member.is_some_and(|it| self.memory.is_of(it))
+                || self.memory.announcement.id < announcement.id;
+            if latest.leader() == member && is_of_council && is_current && is_news {
                 self.retract_leader(now, announcement);
+            } else if is_of_council
+                && announcement.id.seq > 0
+                && announcement.id.term > latest.id.term
+            {
+                // Only a later leader can have made this version.
+                self.is_leadership_over = true;
             }
+
             return;
         }
         if self.remembering_member(protocols).is_some() {

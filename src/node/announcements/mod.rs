@@ -18,7 +18,7 @@ use super::protocols::{Protocols, may_be_live};
 use super::reports::Reports;
 use crate::address::Address;
 use crate::council::{
-    Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Term, Voter, relation,
+    Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Rule, Term, Voter, relation,
 };
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
@@ -35,6 +35,9 @@ use voter_ids::VoterId;
 
 /// The member that made an announcement repeats it in every fourth datagram.
 const REMINDER_INTERVAL: u8 = 4;
+
+/// Each other voter repeats it once in this many datagrams, for nodes that have missed it and do not hear its maker.
+const SLOW_REMINDER_INTERVAL: u8 = 16;
 
 /// At most once in this time, this node announces its own council to the leader of another one, or to a member that
 /// knows no leader.
@@ -443,7 +446,11 @@ impl Announcements {
             || self.memory.is_of(protocols.own_address()) && (!is_known || self.is_leadership_over);
         // A node that has taken over the address of a lost voter has to learn that a voter had this address.
         let is_to_voter = self.is_leadership_over && self.latest.addresses.contains(&out.to);
-        let is_reminder = (is_source || is_to_voter) && self.skipped >= REMINDER_INTERVAL;
+        let is_reminder = (is_source || is_to_voter) && self.skipped >= REMINDER_INTERVAL
+            || is_known
+                && self.skipped >= SLOW_REMINDER_INTERVAL
+                && council.has_vote()
+                && council.follows(Rule::RetractLeadership);
         let is_introduction = out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE);
         // A challenge or a refusal must not be longer than the datagram that it answers.
         let is_limited = out.builder.has(kind::CHALLENGE) || out.builder.has(kind::REFUSED);

@@ -493,7 +493,13 @@ fn former_voter_tells_lost_voters_that_return_later() {
         for (host, disk) in [3, 2].into_iter().zip(&disks) {
             cluster.start(host, disk.as_ref());
         }
-        cluster.run(20_000);
+        for _ in 0..20 {
+            cluster.run(1_000);
+            let node = &mut cluster.hosts[1].node;
+            if node.hears_former_council(cluster.now) {
+                node.handle_own_claim(cluster.now, founder);
+            }
+        }
         let id = cluster.hosts[0].node.council().record().cluster;
         assert!(
             cluster.hosts.iter().all(|it| it.node.council().record().cluster == id),

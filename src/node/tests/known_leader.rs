@@ -423,3 +423,38 @@ fn wrong_news_that_a_leadership_is_over_dies_out() {
     cluster.run(120_000);
     assert!((0..9).all(|at| cluster.named_by(at) == Some(address(1))));
 }
+
+/// The listener misses a transfer, and never hears the next leader. That one may lose its quorum.
+#[test]
+fn member_that_has_missed_a_transfer_stops_naming_the_earlier_leader() {
+    for loses_quorum in [false, true] {
+        let mut cluster = Cluster::with_a_listener();
+        cluster.walls = [[2, 4]].into();
+        let listener = cluster.remove(3);
+        cluster.transfer_at_once(cluster.hosts[1].node.council().me().id);
+        cluster.run(1_000);
+        if loses_quorum {
+            cluster.walls.extend([[1, 2], [1, 3], [2, 3]]);
+        }
+        cluster.run(3_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.announcements.sent = u8::MAX);
+        cluster.hosts.push(listener);
+        cluster.run(30_000);
+        assert_eq!(cluster.named_by(3), (!loses_quorum).then_some(address(2)));
+    }
+}
+
+/// Host 5 has had the answer "not me" before the announcement.
+#[test]
+fn member_passes_the_end_of_a_leadership_on_although_it_has_known_it() {
+    let mut cluster = Cluster::with_a_listener();
+    let other = cluster.start(5, None);
+    cluster.hosts[other].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(10_000);
+    cluster.walls = [[1, 2], [1, 3], [2, 3], [1, 4], [2, 4], [3, 4]].into();
+    for _ in 0..100 {
+        cluster.hosts[other].node.announcements.note_not_leading(cluster.now, address(1));
+        cluster.run(100);
+    }
+    assert_eq!(cluster.named_by(3), None);
+}

@@ -271,7 +271,7 @@ fn founder_waits_until_all_members_that_remember_a_first_version_are_gone() {
     assert!(cluster.leader().is_some());
 }
 
-/// Only the leader repeats its announcement.
+/// Only the leader repeats its announcement. The rare reminders of the voters are switched off here.
 #[test]
 fn restarted_member_stops_its_announcements_when_it_knows_a_leader() {
     let mut cluster = Cluster::with_three_voters();
@@ -279,6 +279,8 @@ fn restarted_member_stops_its_announcements_when_it_knows_a_leader() {
     cluster.run(60_000);
     let leader = cluster.leader().unwrap();
     for at in (0..4).filter(|at| *at != leader) {
+        let rules = crate::council::Rules::without(crate::council::Rule::RetractLeadership);
+        cluster.hosts[at].node.protocols.council.set_rules(rules);
         let reminds = (0..8).any(|_| cluster.next_ping_has_announcement(at));
         assert!(!reminds, "{}", cluster.hosts[at].address);
     }

@@ -479,3 +479,20 @@ fn rules_of_transfers_are_needed() {
         leader_that_leaves_does_not_repeat_a_failed_transfer_again_and_again,
     );
 }
+
+#[test]
+fn only_voter_passes_its_vote_to_a_member_whose_writes_take_over_10_s() {
+    for leaves in [false, true] {
+        let mut cluster = Cluster::founded(1);
+        cluster.run(10_000);
+        cluster.hosts[1].write_time = Duration::from_millis(10_100);
+        let node = &mut cluster.hosts[0].node;
+        if leaves {
+            node.leave(cluster.now)
+        } else {
+            node.stop(cluster.now)
+        }
+        cluster.run(100_000);
+        assert_eq!(cluster.voters(1), [2], "{leaves}");
+    }
+}

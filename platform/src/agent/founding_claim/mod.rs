@@ -388,7 +388,7 @@ impl FoundingClaim {
         }
         let doubts = Doubts {
             lacks_leader: self.lacks_leader(now, node),
-            hears_other: node.other_council().is_some(),
+            hears_other: node.other_council().is_some() || node.hears_former_council(now),
         };
         let before = core::mem::replace(&mut self.doubts, doubts);
         doubts.lacks_leader && !before.lacks_leader
