@@ -1,6 +1,6 @@
-//! A voter that forgets its council leaves a *trace* in its new node id, unless the founding claim names the end of that
-//! council. So each member can find out whether most voters have forgotten the council, even if it knows only the claim.
-//! The section "Ending" of `docs/council.md` has the bits.
+//! A voter that forgets its council leaves a *trace* in its new node id, unless the founding claim names the end of
+//! that council. So each member can find out whether most voters have forgotten the council, even if it knows only the
+//! claim. The section "Ending" of `docs/council.md` has the bits.
 
 use heapless::Vec;
 

@@ -1,5 +1,5 @@
-//! A node forgets a council that has ended, or that can have no leader any more. Then it can found or join the next one.
-//! The section "Ending" of `docs/council.md` has the rules.
+//! A node forgets a council that has ended, or that can have no leader any more. Then it can found or join the next
+//! one. The section "Ending" of `docs/council.md` has the rules.
 
 use super::Node;
 use super::founding::Founders;
