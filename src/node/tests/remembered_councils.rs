@@ -279,7 +279,7 @@ fn restarted_member_stops_its_announcements_when_it_knows_a_leader() {
     cluster.run(60_000);
     let leader = cluster.leader().unwrap();
     for at in (0..4).filter(|at| *at != leader) {
-        let rules = crate::council::Rules::without(crate::council::Rule::RetractLeadership);
+        let rules = crate::council::Rules::without(Rule::RetractLeadership);
         cluster.hosts[at].node.protocols.council.set_rules(rules);
         let reminds = (0..8).any(|_| cluster.next_ping_has_announcement(at));
         assert!(!reminds, "{}", cluster.hosts[at].address);
