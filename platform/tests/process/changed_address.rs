@@ -15,9 +15,11 @@ use serde_json::Value;
 use crate::electing::{Council, hosts, voters_at, wait_for_probes};
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command_with_default_signals, eventually, midge,
-    request, run, stderr, write_program,
+    released, request, run, stderr, write_program,
 };
-use crate::late_network::{DEFAULT_ROUTE, in_network, ip, start_on_other_host, wait_for_link};
+use crate::late_network::{
+    DEFAULT_ROUTE, in_network, ip, start_on_other_host, start_program_on_other_host, wait_for_link,
+};
 
 /// The options of an agent that is bound to all addresses, and chooses the one that it advertises.
 fn options(more: &[&str]) -> Options {
@@ -451,12 +453,20 @@ fn member_drops_the_copied_record_of_a_voter_that_runs() {
 }
 
 /// A member on the second machine is cut off while the only voter is replaced, so it still announces the former voter.
-/// The new voter starts at another address, where it has no vote, and finds this member.
+/// The new voter starts at another address, where it has no vote, and finds this member. That runs the last release,
+/// because a later one drops its old news when it hears of the newer version.
 #[test]
 fn voter_away_from_its_address_does_not_lose_its_vote_to_old_news() {
-    in_network("", || {
-        let host = ["--bind=0.0.0.0:6434", "--advertise=10.2.0.3", "--period=200", "--voter=never"];
-        let (other, directory) = start_on_other_host(&[&host[..], &["--join=10.2.0.2"]].concat());
+    let program = released();
+    in_network("", move || {
+        let host = [
+            "--bind=0.0.0.0:6434",
+            "--advertise=10.2.0.3",
+            "--period=200",
+            "--tag=voter=never",
+            "--join=10.2.0.2",
+        ];
+        let (other, directory) = start_program_on_other_host(program, &host);
         let states = Directory::new();
         let start = |name, port, join: &str, more: &[&str]| {
             let state = format!("--state-dir={}", states.path(name).display());
