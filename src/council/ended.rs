@@ -186,14 +186,14 @@ impl Council {
 
     /// How this node's council is described if its end [is inferred](EndedCouncil::is_inferred).
     pub(crate) fn as_inferred_end(&self) -> EndedCouncil {
-        EndedCouncil { cluster: self.record.cluster, term: self.record.term.without_number() }
+        EndedCouncil { cluster: self.record.cluster, term: self.record.term }.inferred()
     }
 
     /// The same, if this node is about to [rise above](Self::rise_above_end) an `other` end. A leader of its council
     /// may learn that term from it, so the end has to include that generation.
     pub(crate) fn as_inferred_end_after(&self, other: &EndedCouncil) -> EndedCouncil {
-        let term = self.record.term.max(other.term).without_number();
-        EndedCouncil { cluster: self.record.cluster, term }
+        let term = self.record.term.max(other.term);
+        EndedCouncil { cluster: self.record.cluster, term }.inferred()
     }
 
     /// Whether this node is the only voter.

@@ -249,6 +249,14 @@ fn nodes_that_have_never_read_their_claim_do_not_lead_beside_the_founder_of_a_ne
     council.agents[1].wait_for_log(&["former_cluster=ended"]);
 }
 
+/// All voters fail, return to the claim of another founder, and forget their cluster.
+fn forget_for_another_founder(store: &Store, council: &mut Council) {
+    lose_all(store, council);
+    store.put_claim(OTHER_FOUNDER);
+    council.restart(&[0, 1, 2]);
+    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+}
+
 /// The holder of an unused claim gives it to a cluster whose voters have just read it. The test plays that node. Then
 /// all voters restart, or none.
 #[test]
@@ -257,10 +265,7 @@ fn former_voter_takes_a_claim_that_was_given_to_its_forgotten_cluster() {
         let store = Store::new(REPLACING_COMMAND);
         let mut council = store.found();
         let (token, claim) = (council.leader_after(0).token, store.claim());
-        lose_all(&store, &mut council);
-        store.put_claim(OTHER_FOUNDER);
-        council.restart(&[0, 1, 2]);
-        council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+        forget_for_another_founder(&store, &mut council);
         if restarts {
             council.agents.iter().for_each(|agent| agent.signal(Signal::SIGTERM));
             council.agents.iter_mut().for_each(|agent| _ = agent.wait_for_end());
@@ -282,10 +287,7 @@ fn new_node_takes_a_claim_that_was_given_to_a_forgotten_cluster() {
     let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
     let mut council = store.found();
     let (token, claim) = (council.leader_after(0).token, store.claim());
-    lose_all(&store, &mut council);
-    store.put_claim(OTHER_FOUNDER);
-    council.restart(&[0, 1, 2]);
-    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    forget_for_another_founder(&store, &mut council);
     fs::write(store.hanging_marker(), "").unwrap();
     store.put_claim(&format!("{}00000000", &claim[..8]));
     council.join(new_node(&store, council.agents[0].addr()));

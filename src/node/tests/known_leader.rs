@@ -14,10 +14,16 @@ impl Cluster {
     }
 
     fn add_listener(&mut self) {
-        let listener = self.start(4, None);
+        self.add_listener_at(4);
+    }
+
+    /// Returns the index of the new node.
+    fn add_listener_at(&mut self, host: u8) -> usize {
+        let listener = self.start(host, None);
         self.hosts[listener].node.set_tags(self.now, "voter=never").unwrap();
         self.run(10_000);
         assert_eq!(self.named_by(listener), Some(address(1)));
+        listener
     }
 
     /// All voters have restarted, and their new leader still waits for earlier leases to end. The listener has just
@@ -356,9 +362,7 @@ fn leader_of_the_first_release_is_not_named_while_most_voters_are_gone() {
 #[test]
 fn member_learns_from_any_other_that_the_leadership_is_over() {
     let mut cluster = Cluster::with_a_listener();
-    let other = cluster.start(5, None);
-    cluster.hosts[other].node.set_tags(cluster.now, "voter=never").unwrap();
-    cluster.run(10_000);
+    let other = cluster.add_listener_at(5);
     // The voters stay live, but can elect nobody.
     cluster.walls = [[1, 2], [1, 3], [2, 3], [1, 4]].into();
     cluster.hosts[3].cut = true;
@@ -448,9 +452,7 @@ fn member_that_has_missed_a_transfer_stops_naming_the_earlier_leader() {
 #[test]
 fn member_passes_the_end_of_a_leadership_on_although_it_has_known_it() {
     let mut cluster = Cluster::with_a_listener();
-    let other = cluster.start(5, None);
-    cluster.hosts[other].node.set_tags(cluster.now, "voter=never").unwrap();
-    cluster.run(10_000);
+    let other = cluster.add_listener_at(5);
     cluster.walls = [[1, 2], [1, 3], [2, 3], [1, 4], [2, 4], [3, 4]].into();
     for _ in 0..100 {
         cluster.hosts[other].node.announcements.note_not_leading(cluster.now, address(1));
