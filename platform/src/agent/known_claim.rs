@@ -207,17 +207,31 @@ impl KnownClaim {
     pub(super) fn awaits_commit(&self, council: &Council) -> bool {
         self.standing == Standing::Outdated
             && council.has_claimant(self.entry.founder)
-            && council.has_council()
-            && council.has_vote()
+            && may_mark(council)
             && council.settled_mark().is_none()
     }
 
     /// Whether this node has got a mark to write since its last reading, and the entry lacked it. Or whether the node
     /// has to do more about a removal now.
-    pub(super) fn may_have_new_mark(&self, council: &Council) -> bool {
+    pub(super) fn may_have_new_mark<const N: usize>(&self, node: &Node<N>) -> bool {
+        let council = node.council();
         let marked = self.entry.mark().filter(|_| council.has_claimant(self.entry.founder));
         council.settled_mark().is_some_and(|mark| ![self.own_mark, marked].contains(&Some(mark)))
+            || self.standing == Standing::Fitting && self.has_to_hide_founder(node)
             || self.part_in_removal(council) > self.part_in_removal
+    }
+
+    /// Whether this node has to replace the founder's id in the entry by the first mark. Otherwise a snapshot of the
+    /// founder's disk from before the founding could use the claim again, and voters of an earlier council might take
+    /// it for their own. That is no reason to delay a leader, or to try for ever.
+    fn has_to_hide_founder<const N: usize>(&self, node: &Node<N>) -> bool {
+        let council = node.council();
+        council.has_claimant(self.entry.founder)
+            && self.entry.mark().is_none()
+            && may_mark(council)
+            && council.committed() != Version::ZERO
+            && self.failed_marks < MARK_ATTEMPTS
+            && node.end_check_since().is_none()
     }
 
     fn part_in_removal(&self, council: &Council) -> PartInRemoval {
@@ -475,18 +489,11 @@ impl KnownClaim {
         let unmarked =
             if is_recovered(council.record().cluster) { 0 } else { node.first_term().generation() };
         let generation = self.entry.mark().map_or(unmarked, ClaimMark::generation);
-        let may_mark = council.has_vote() && council.has_council();
-        // Otherwise a snapshot of the founder's disk from before the founding could use the claim again, and voters of
-        // an earlier council might take it for their own. That is no reason to delay a leader, or to try for ever.
-        let hides_founder = self.entry.mark().is_none()
-            && council.committed() != Version::ZERO
-            && self.failed_marks < MARK_ATTEMPTS
-            && node.end_check_since().is_none();
         if self.entry.replaces(council.mark()) {
             Standing::Replaced
-        } else if may_mark
+        } else if may_mark(council)
             && (generation < council.mark().generation()
-                || hides_founder
+                || self.has_to_hide_founder(node)
                 || self.part_in_removal(council) == PartInRemoval::Clears)
         {
             Standing::Outdated
@@ -494,6 +501,10 @@ impl KnownClaim {
             Standing::Fitting
         }
     }
+}
+
+fn may_mark(council: &Council) -> bool {
+    council.has_vote() && council.has_council()
 }
 
 fn is_of_other_origin(council: &Council, ended: EndedCouncil) -> bool {

@@ -14,6 +14,7 @@ use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{
     Directory, Options, eventually, midge, released, request, run, skip, stderr, stdout,
 };
+use crate::scaled_to_zero::{REPLACING_COMMAND, Store};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -115,6 +116,16 @@ fn slow_disks_only_delay_an_election() {
     council.agents[next.agent].wait_for_log(&[why]);
     assert!(!council.agents[next.agent].log().contains("the disk does not answer"));
     council.check_claims();
+}
+
+/// The founder reads its claim again before it has stored its first version. It may write the mark only after that.
+#[test]
+fn founder_with_a_slow_disk_marks_its_claim() {
+    let (disk, store) = (SlowDisk::new(), Store::new(REPLACING_COMMAND));
+    disk.slow_down();
+    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
+    let council = Council::start(vec![disk.voter(&["--state-dir=STATE", &command])]);
+    store.wait_until_read(&council.agents);
 }
 
 #[test]

@@ -407,7 +407,7 @@ impl FoundingClaim {
     ) -> bool {
         // An earlier leader may have begun to lead without the claim, and all nodes that knew this may be gone.
         let is_unread = self.read_at < council_since
-            || self.known.may_have_new_mark(node.council())
+            || self.known.may_have_new_mark(node)
             || self.known.may_be_renewed(now, node);
         let may_be_from_backup = match self.known.predecessor {
             // A member that has joined after the store was restored does not know the last end. It could take the
