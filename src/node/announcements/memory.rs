@@ -310,31 +310,8 @@ impl Announcements {
             self.answer_leaderless_member(protocols, now, from, &announcement);
         }
         self.wait_for_other_council(protocols, now, from, &announcement);
-        let latest = &self.latest;
-        if latest.is_some() {
-            // An announcement with an earlier term than `latest` is usually old. But a leader that has restarted with a
-            // disk from a backup also announces an earlier term. So the term does not matter if the leader itself sends
-            // the announcement, and the voters have had time to elect another one.
-            let is_current = latest.id.term <= announcement.id.term
-                || member == Some(from) && self.has_had_time_for_election(now);
-            // Members would pass a wrong message around for ever, so only the leader itself is believed a second time.
-            let is_current = is_current && (member == Some(from) || !self.was_wrongly_over);
-            let is_of_council = latest.cluster == announcement.cluster;
-            // The answer to a request may have ended the leadership already, but other members need this announcement.
-            let is_news = !self.is_leadership_over
-                || !member.is_some_and(|it| self.memory.is_of(it))
-                || self.memory.announcement.id < announcement.id;
-            if latest.leader() == member && is_of_council && is_current && is_news {
-                self.retract_leader(now, announcement);
-            } else if is_of_council
-                && announcement.id.seq > 0
-                && announcement.id.term > latest.id.term
-            {
-                // Only a later leader can have made this version.
-                self.is_leadership_over = true;
-            }
-
-            return;
+        if self.latest.is_some() {
+            return self.note_end_of_leadership(now, from, announcement);
         }
         if self.remembering_member(protocols).is_some() {
             return;
@@ -344,6 +321,31 @@ impl Announcements {
         self.memory = RememberedCouncil { announcement, member_id: NOBODY, told_at };
         self.memory.learn_id(protocols);
         self.sent = 0;
+    }
+
+    /// Checks whether an announcement without a leader shows that the leadership in `latest` is over.
+    fn note_end_of_leadership(&mut self, now: Instant, from: Address, announcement: Announcement) {
+        let (latest, member) = (&self.latest, announcement.addresses.first().copied());
+        if latest.cluster != announcement.cluster {
+            return;
+        }
+        // An announcement with an earlier term than `latest` is usually old. But a leader that has restarted with a
+        // disk from a backup also announces an earlier term. So the term does not matter if the leader itself sends the
+        // announcement, and the voters have had time to elect another one.
+        let is_current = latest.id.term <= announcement.id.term
+            || member == Some(from) && self.has_had_time_for_election(now);
+        // Members would pass a wrong message around for ever, so only the leader itself is believed a second time.
+        let is_current = is_current && (member == Some(from) || !self.was_wrongly_over);
+        // The answer to a request may have ended the leadership already, but other members need this announcement.
+        let is_news = !self.is_leadership_over
+            || !member.is_some_and(|it| self.memory.is_of(it))
+            || self.memory.announcement.id < announcement.id;
+        if latest.leader() == member && is_current && is_news {
+            self.retract_leader(now, announcement);
+        } else if announcement.id.seq > 0 && announcement.id.term > latest.id.term {
+            // Only a later leader can have made this version.
+            self.is_leadership_over = true;
+        }
     }
 
     /// Handles an announcement that names no leader, or a leader that this node does not believe yet. Returns whether

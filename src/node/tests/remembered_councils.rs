@@ -2,6 +2,7 @@
 //! is live.
 
 use super::*;
+use crate::council::Trace;
 
 /// The record of a voter whose council is gone.
 fn old_record() -> Record {
@@ -54,6 +55,21 @@ fn founder_stores_the_council_that_a_member_remembers() {
     cluster.run(20_000);
     assert_eq!(cluster.known_leaders(), [Some(address(11)); 2]);
     assert!(cluster.token(founder) > record.term.token());
+}
+
+/// A random id may look like that of a voter which has forgotten this council.
+#[test]
+fn new_node_with_an_id_like_a_trace_stores_a_remembered_council() {
+    let record = old_record();
+    let (configuration, constants) = (&record.state.configuration, &record.state.constants);
+    let id = Trace::of(0, configuration, constants).written_into(7 << 32, record.cluster);
+    let mut cluster = Cluster { nodes_started: 50, ..Cluster::new() };
+    cluster.start(12, None);
+    cluster.hosts[0].node.handle_disruption(cluster.now, Some(id));
+    assert_eq!(cluster.hosts[0].node.council().me().id, id);
+    cluster.start(3, Some(&record));
+    cluster.run(5_000);
+    assert_eq!(cluster.hosts[0].disk.as_ref().map(|it| it.cluster), Some(record.cluster));
 }
 
 /// The member that remembers the council is gone when the founder starts. That council was founded with a list.
