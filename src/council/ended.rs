@@ -131,15 +131,40 @@ impl Council {
     /// The id that this node takes when it forgets its council, or learns of another end: see [`Trace`].
     pub(crate) fn id_after_end(&self, ended: &EndedCouncil, drawn: u64) -> u64 {
         let Record { cluster, state, .. } = self.record.get();
+        if self.leaves_trace(ended) {
+            let trace = Trace::of(self.settings.me.id, &state.configuration, &state.constants);
+            return trace.written_into(drawn, *cluster);
+        }
+        let former = self.participation.forgotten.cluster;
+        self.own_trace(former).map_or(drawn, |it| it.written_into(drawn, former))
+    }
+
+    /// Whether this node leaves a trace of its council when it learns of this end.
+    fn leaves_trace(&self, ended: &EndedCouncil) -> bool {
+        let Record { cluster, state, .. } = self.record.get();
         let may_keep_claim = ended.is_inferred() || !ended.is_founded_by(*cluster);
-        let (configuration, me) = (&state.configuration, self.settings.me.id);
-        if may_keep_claim && self.has_vote() && Trace::is_left_by(me, configuration) {
-            Trace::of(me, configuration, &state.constants).written_into(drawn, *cluster)
-        } else if let Some(former) = self.ended() {
-            Trace::in_id(me, former.cluster)
-                .map_or(drawn, |it| it.written_into(drawn, former.cluster))
-        } else {
-            drawn
+        may_keep_claim
+            && self.has_vote()
+            && Trace::is_left_by(self.settings.me.id, &state.configuration)
+    }
+
+    /// The trace of the council `cluster` in the id of this node. A random id may look like one.
+    pub(crate) fn own_trace(&self, cluster: u64) -> Option<Trace> {
+        Trace::in_id(self.settings.me.id, cluster)
+            .filter(|_| self.forgotten().is_some_and(|it| it.cluster == cluster))
+    }
+
+    /// The last council that this node has forgotten, as an [inferred](EndedCouncil::is_inferred) end. One in which the
+    /// node has had a vote counts before later ones. Store it with each record, and pass it to
+    /// [`Node::restore_forgotten_council`](crate::Node::restore_forgotten_council) after a restart.
+    #[must_use]
+    pub fn forgotten(&self) -> Option<EndedCouncil> {
+        Some(self.participation.forgotten).filter(|it| it.cluster != 0)
+    }
+
+    pub(crate) const fn restore_forgotten(&mut self, council: EndedCouncil) {
+        if self.participation.forgotten.cluster == 0 {
+            self.participation.forgotten = council;
         }
     }
 
@@ -222,6 +247,10 @@ impl Council {
     /// lost voters that have returned may have had greater fencing tokens than the claim says.
     pub(crate) fn note_end(&mut self, now: &Now, ended: &EndedCouncil, new_id: Option<u64>) {
         let last_term = self.as_ended_after(ended).term;
+        let keeps_trace = self.own_trace(self.participation.forgotten.cluster).is_some();
+        if self.record.cluster != 0 && (self.leaves_trace(ended) || !keeps_trace) {
+            self.participation.forgotten = self.as_inferred_end_after(ended);
+        }
         match new_id {
             Some(id) => self.replace_id(now, id),
             None => self.leave_council(now),

@@ -186,6 +186,8 @@ pub struct Council {
     leadership: Leadership,
     change: VoterChange,
     failed_learners: FailedLearners,
+    /// Until when this leader remembers that a learner has been slow.
+    expects_slow_disks_until: Instant,
     peers: Peers,
     replies: Replies,
     participation: Participation,
@@ -222,6 +224,7 @@ impl Council {
         leadership: Leadership::NONE,
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
+        expects_slow_disks_until: Instant::ZERO,
         peers: Peers::NONE,
         replies: Replies::NONE,
         participation: Participation::FULL,

@@ -16,8 +16,12 @@ const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
-/// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
+/// stay until the leader tries that learner again. The successor of an only voter has as long for the next step, if
+/// a learner has lately been slow.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
+
+/// A learner is slow if its first write takes this long. The next one may then exceed the usual 10 s.
+const SLOW_LEARNING: Duration = Duration::from_secs(7);
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
 /// another election before the present one has ended.
@@ -76,10 +80,15 @@ impl Council {
     }
 
     /// How long the joint configuration may take while a node that leaves or stops waits for it.
-    fn least_joint_time(&self) -> Duration {
+    fn least_joint_time(&self, now: &Now) -> Duration {
         let is_passed_on =
             self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
-        if is_passed_on { LEARNER_TIMEOUT_AT_STOP } else { Constants::SHORTEST_CHANGE_TIMEOUT }
+        let may_be_slow = now.mono < self.expects_slow_disks_until;
+        if is_passed_on && may_be_slow {
+            LEARNER_TIMEOUT_AT_STOP
+        } else {
+            Constants::SHORTEST_CHANGE_TIMEOUT
+        }
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -224,12 +233,15 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
+        if self.awaits_learners() && now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING {
+            self.expects_slow_disks_until = now.mono + LONGEST_WRITE;
+        }
         if self.is_change_urgent() || self.is_learning_urgent(now) {
             // A node that leaves or stops gives up after a while, however long the lease is.
             let limit = if self.awaits_learners() {
                 self.least_learning_time()
             } else {
-                self.least_joint_time()
+                self.least_joint_time(now)
             };
             self.change.limit_step(now.mono + limit);
             let is_distant = |it: &Voter| self.has_newest(it.id) && !self.is_near(now, it.id);
@@ -476,7 +488,7 @@ impl Council {
         let target = self.change.target().clone();
         let version = self.next_version();
         let until =
-            now.mono + self.record.state.constants.change_timeout().max(self.least_joint_time());
+            now.mono + self.record.state.constants.change_timeout().max(self.least_joint_time(now));
         self.change.propose_joint(version, until, now.mono + LONGEST_WRITE);
         if !self.follows(Rule::JointFirst) {
             return self.propose_new_configuration(now, target);

@@ -72,7 +72,8 @@ pub enum Rule {
     DoubtLeader,
     /// A leader changes constants only if they are still those that the sender of the request has read.
     CompareConstants,
-    /// A former leader tells all members that it leads no more, and the voters repeat what they know of the leader.
+    /// A former leader tells all members that it leads no more, the voters repeat what they know of the leader,
+    /// and members in doubt ask for a confirmation.
     RetractLeadership,
     /// A node does not vote while another live member has its id.
     SharedIdAbstains,

@@ -15,7 +15,7 @@ const PROMISE_AT: u32 = 2;
 const DIGEST_AT: u32 = 6;
 const SEAT_AT: u32 = 19;
 
-/// Several sets of voters may have left traces, and so may one random id in about 1,400.
+/// Several sets of voters may have left traces, and so may one random id in about 1,100.
 const TRACES: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -124,6 +124,21 @@ impl<const N: usize> Swim<N> {
         self.is_known_to_lack(address, LOCKS_PROTOCOL)
     }
 
+    /// Whether a live member may speak only the protocol of the first release.
+    pub(crate) fn has_first_release_member(&self) -> bool {
+        self.table.protocol() < LOCKS_PROTOCOL
+    }
+
+    /// How many members are live, this node included.
+    pub(crate) fn live_count(&self) -> u32 {
+        self.table.live_count()
+    }
+
+    /// When a ping of this node has last got no answer in time.
+    pub(crate) const fn missed_ack_at(&self) -> Instant {
+        self.probing.missed_ack_at
+    }
+
     /// Whether the highest protocol of a member is known, and lower than `protocol`.
     fn is_known_to_lack(&self, address: Address, protocol: u8) -> bool {
         let highest = self.find(&address).map_or(0, |slot| self.row(slot).protocol_high);

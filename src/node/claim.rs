@@ -58,6 +58,12 @@ impl<const N: usize> Node<N> {
         self.end_news.restore_predecessor(&self.protocols.council, ended);
     }
 
+    /// Call this after a restart, with the last council that this node has
+    /// [forgotten](crate::council::Council::forgotten). The node then tells voters of that council of its end.
+    pub const fn restore_forgotten_council(&mut self, council: EndedCouncil) {
+        self.protocols.council.restore_forgotten(council);
+    }
+
     /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the
     /// next one; 0 = the claim names none. If this node belongs to the ended council, it forgets that council, and can
     /// found the next one. The same holds if the node belongs to another council, whose founder the claim does not
@@ -189,9 +195,7 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
-        if self.hears_former_council(now) {
-            self.end_news.renew(now);
-        }
+        self.note_live_council(now);
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
             if council.note_removed_claim(now) || !council.may_clear_removal() {
@@ -214,8 +218,16 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// The council of this node has just turned out to hold the claim, or to have a leader with a valid lease.
+    pub(super) fn note_live_council(&mut self, now: Instant) {
+        if self.hears_former_council(now) {
+            self.end_news.renew(now);
+        }
+    }
+
     /// Whether this node belongs to the next council, and has just heard a voter of the ended one. That voter may be
-    /// unable to read the claim. So the driver reads it, and this node then tells the voter of the end.
+    /// unable to read the claim. This node tells it of the end as soon as its own leader confirms that it leads, or the
+    /// driver has read the claim.
     #[must_use]
     pub fn hears_former_council(&self, now: Instant) -> bool {
         self.end_news.hears_former_council(now, self.protocols.council.record().cluster)
@@ -228,7 +240,7 @@ impl<const N: usize> Node<N> {
         let council = &self.protocols.council;
         // Without a leader, a new founder may have the address of a lost voter that the announcement names.
         let is_announced = || {
-            self.leader(now, None).leader.is_some()
+            self.may_have_leader(now)
                 && self.voters(now).iter().any(|voter| voter.id == founder && voter.is_live)
         };
         council.record().state.configuration.contains(founder) || is_announced()

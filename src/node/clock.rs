@@ -14,7 +14,7 @@ const ROUNDING_US: u64 = 1;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     pub(super) reading: Reading,
-    /// When this node started, or when its periodic tasks last noticed a long pause.
+    /// When this node started, or when it last noticed a long pause.
     pub(super) awake_since: Instant,
     /// Unix time in milliseconds at `unix_at`. Until the driver passes a Unix time, this is the epoch of this node.
     unix_ms: u64,

@@ -11,7 +11,7 @@ use super::{
     FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
 };
 use crate::address::Address;
-use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Round};
+use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Role, Round};
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Instant, TimeWindow};
 use crate::wire::Token;
@@ -23,6 +23,14 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn leader(&self, now: Instant, window: Option<TimeWindow>) -> Leadership {
         find_leader(&self.protocols, &self.announcements, &Now { mono: now, window })
+    }
+
+    /// Whether this node is elected, or knows a [`leader`](Self::leader), or only lacks a confirmation of that leader
+    /// because it reaches no voter.
+    #[must_use]
+    pub fn may_have_leader(&self, now: Instant) -> bool {
+        self.protocols.council.role() == Role::Leader
+            || self.announcements.known_leader(&self.protocols, now).is_some()
     }
 
     /// The leader before the last [`Event::Leader`](crate::Event::Leader); `None` if there was none.

@@ -16,7 +16,7 @@ use crate::wire::{Outgoing, leader};
 /// unless it has a sign of another council: a mark, or a leader.
 const CERTAIN_TIME: Duration = Duration::from_secs(6);
 
-/// The driver has this time to read the claim for a voter of the ended council.
+/// After it has heard a voter of the ended council, a node tries for this long to find out whether its own one lives.
 const HEARING_TIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
@@ -37,7 +37,9 @@ pub(super) struct EndNews {
     behind: Vec<Address, 2>,
     /// Until when clients may rely on a leader of an ended council, which need not be that of this node.
     leases_until: Instant,
-    /// Until when this node needs the claim, because it has heard a voter of that council too late to tell it.
+    /// The last voter of that council that this node has heard too late to tell it.
+    heard: Address,
+    /// Until when this node needs a sign that its own council lives, so that it can tell that voter.
     hears_until: Instant,
     /// The nodes that still have to be told.
     to: Vec<Address, COUNCIL_PEERS>,
@@ -53,6 +55,7 @@ impl EndNews {
         last_term: Term::ZERO,
         behind: Vec::new(),
         leases_until: Instant::ZERO,
+        heard: Address::NONE,
         hears_until: Instant::ZERO,
         to: Vec::new(),
     };
@@ -122,11 +125,13 @@ impl EndNews {
         now < self.hears_until && own != 0 && !self.ended.is_founded_by(own)
     }
 
-    /// The claim has just named the next council, so the former one is still gone.
+    /// The next council lives, so the former one is still gone.
     pub(super) fn renew(&mut self, now: Instant) {
         let term = self.ended.term.max(self.last_term);
         self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
         self.note_certain();
+        self.hears_until = Instant::ZERO;
+        self.tell(self.heard);
     }
 
     /// No node will give the claim to the ended council.
@@ -157,9 +162,15 @@ impl EndNews {
         now < self.leases_until
     }
 
-    pub(super) fn note_announcement(&mut self, now: Instant, from: Address, told: &Announcement) {
+    pub(super) fn note_announcement(
+        &mut self,
+        council: &Council,
+        now: Instant,
+        from: Address,
+        told: &Announcement,
+    ) {
         if told.addresses.contains(&from) {
-            self.note_voter(now, from, told.cluster);
+            self.note_voter(council, now, from, told.cluster);
         }
         if told.leader().is_some() && told.cluster != self.ended.cluster {
             self.note_certain();
@@ -174,14 +185,28 @@ impl EndNews {
     }
 
     /// Notes that a node has spoken for the council with this cluster id.
-    pub(super) fn note_voter(&mut self, now: Instant, voter: Address, cluster: u64) {
+    pub(super) fn note_voter(
+        &mut self,
+        council: &Council,
+        now: Instant,
+        voter: Address,
+        cluster: u64,
+    ) {
+        // This node may have restarted, or have learned of a later end.
+        if let Some(forgotten) = council.forgotten()
+            && forgotten.cluster == cluster
+            && cluster != self.ended.cluster
+            && ![0, cluster].contains(&council.record().cluster)
+        {
+            (self.ended, self.until) = (forgotten, Instant::ZERO);
+        }
         if cluster != self.ended.cluster || cluster == 0 {
             return;
         }
         if now < self.until && self.is_certain(now) {
             self.tell(voter);
         } else {
-            self.hears_until = now + HEARING_TIME;
+            (self.heard, self.hears_until) = (voter, now + HEARING_TIME);
         }
     }
 
@@ -189,6 +214,21 @@ impl EndNews {
     pub(super) fn note_member(&mut self, now: Instant, member: Address) {
         if self.ended.cluster != 0 && self.has_leases(now) {
             self.tell(member);
+        }
+    }
+
+    /// Call this before [`encode_next`](Self::encode_next). This node was paused, or out of touch with the next council,
+    /// `at` this instant. An operator may have removed the claim meanwhile, so the node needs a later sign of that
+    /// council.
+    pub(super) fn note_absence(&mut self, now: Instant, at: Instant) {
+        let may_be_undone = self.ended.is_inferred() || self.is_of_other_council;
+        if let Some(to) = self.to.last()
+            && may_be_undone
+            && at + TELLING_TIME > self.until
+        {
+            self.ended = self.ended.inferred();
+            (self.until, self.certain_until) = (Instant::ZERO, Instant::ZERO);
+            (self.heard, self.hears_until) = (*to, now + HEARING_TIME);
         }
     }
 

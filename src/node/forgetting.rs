@@ -4,7 +4,7 @@
 use super::Node;
 use super::founding::Founders;
 use super::protocols::Protocols;
-use crate::council::{EndedCouncil, NOBODY, OF_CLAIMANT, Record, Trace};
+use crate::council::{EndedCouncil, NOBODY, OF_CLAIMANT, Record, Trace, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -45,20 +45,30 @@ impl<const N: usize> Node<N> {
     pub fn give_up_half_forgotten_council(&mut self, now: Instant) {
         let Protocols { council, swim, .. } = &self.protocols;
         let Record { cluster, state, .. } = council.record();
-        let (configuration, voters) = (&state.configuration, state.configuration.old_set());
-        let trace = Trace::of(council.me().id, configuration, &state.constants);
-        // `forgetting` counts those that have forgotten the council, or would do so.
-        let (mut intact, mut forgetting) = (0, 0);
-        for voter in voters {
-            let Some(member) = swim.member(voter.address) else { continue };
-            let is_intact = member.is_live() && [voter.id, NOBODY].contains(&member.id);
-            let would_forget = is_intact && !swim.runs_first_release(voter.address);
-            intact += usize::from(is_intact);
-            let has_forgotten = member.id != voter.id && trace.is_in(member.id, *cluster);
-            forgetting += usize::from(would_forget || has_forgotten);
-        }
-        let half = voters.len() / 2;
-        if council.has_vote() && !configuration.is_joint() && intact <= half && forgetting > half {
+        let (configuration, me) = (&state.configuration, council.me().id);
+        let trace = Trace::of(me, configuration, &state.constants);
+        let is_intact = |voter: &Voter| {
+            let member = swim.member(voter.address);
+            member.is_some_and(|it| it.is_live() && [voter.id, NOBODY].contains(&it.id))
+        };
+        // This voter has left a trace, or would do so.
+        let leaves_trace = |voter: &&Voter| {
+            let has_trace = |it: Member<'_>| it.id != voter.id && trace.is_in(it.id, *cluster);
+            let would_forget = is_intact(voter) && !swim.runs_first_release(voter.address);
+            Trace::is_left_by(voter.id, configuration)
+                && (would_forget || swim.member(voter.address).is_some_and(has_trace))
+        };
+        let (old, new) = (configuration.old_set(), configuration.new_set());
+        let lacks_majority = [old, new].iter().any(|set| {
+            !set.is_empty() && set.iter().filter(|it| is_intact(it)).count() <= set.len() / 2
+        });
+        let are_traces_enough =
+            old.iter().filter(leaves_trace).count() > old.len().max(new.len()) / 2;
+        if council.has_vote()
+            && Trace::is_left_by(me, configuration)
+            && lacks_majority
+            && are_traces_enough
+        {
             self.learn_of_end(now, council.as_inferred_end(), NOBODY);
         }
     }
@@ -138,7 +148,7 @@ impl<const N: usize> Node<N> {
         // A former voter may have believed one, too, and the other nodes count its trace.
         let me = council.me().id;
         let keeps_id =
-            !council.has_council() && (founder == me || Trace::in_id(me, ended.cluster).is_some());
+            !council.has_council() && (founder == me || council.own_trace(ended.cluster).is_some());
         // This node may found the next council, and its cluster id has to be new. But its state directory may be from a
         // snapshot, with an id that has already founded one.
         let needs_id = founder == NOBODY || council.record().cluster != 0 && !keeps_id;

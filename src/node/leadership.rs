@@ -83,7 +83,7 @@ pub(super) fn find_leader<const N: usize>(
         let valid = council.claim(clocks).map_or(Validity::No, Validity::Yes);
         return Leadership { leader: Some(protocols.own_address()), term, valid };
     }
-    match announcements.known_leader(protocols, clocks.mono) {
+    match announcements.named_leader(protocols, clocks.mono) {
         Some((leader, term)) => Leadership { leader: Some(leader), term, valid: Validity::Unknown },
         None => {
             let term = term.max(announcements.latest().id.term);
@@ -99,7 +99,7 @@ pub(super) fn find_voters<const N: usize>(
     announcements: &Announcements,
     now: Instant,
 ) -> Vec<VoterStatus, BEACON_ADDRESSES> {
-    let leader = announcements.known_leader(protocols, now).map(|(address, _)| address);
+    let leader = announcements.named_leader(protocols, now).map(|(address, _)| address);
     let mut voters = Vec::new();
     let mut add = |address, id| {
         // There is room for all voters.

@@ -244,6 +244,7 @@ impl<const N: usize> Node<N> {
         self.inquiry_rounds.handle_timeout(&mut self.protocols, now);
         // Membership is last, because a task may have told it to leave.
         self.protocols.swim.handle_timeout(now);
+        self.announcements.handle_timeout(&self.protocols, now);
         self.handle_introduction(now);
     }
 
@@ -289,7 +290,7 @@ impl<const N: usize> Node<N> {
     pub fn poll_event(&mut self) -> Option<Event> {
         let Self { now, protocols, announcements, reports, id_conflicts, .. } = self;
         protocols.swim.poll_event().or_else(|| id_conflicts.poll_event(*now)).or_else(|| {
-            let leader = announcements.known_leader(protocols, *now);
+            let leader = announcements.named_leader(protocols, *now);
             reports.poll_event(*now, &protocols.council, leader, &announcements.latest().addresses)
         })
     }

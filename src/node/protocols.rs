@@ -71,9 +71,14 @@ impl<const N: usize> Protocols<N> {
         self.council.note_first_release(|voter| self.swim.runs_first_release(voter.address));
     }
 
-    /// Tells the council if this node was paused. The membership shows that, because it always has a timer.
+    /// Whether this node has just been paused. The membership shows that, because it always has a timer.
+    pub(super) fn was_paused(&self, now: Instant) -> bool {
+        self.swim.poll_timeout().is_some_and(|due| now.since(due) >= PAUSE)
+    }
+
     pub(super) fn notice_pause(&mut self, now: Instant) {
-        if self.swim.poll_timeout().is_some_and(|due| now.since(due) >= PAUSE) {
+        if self.was_paused(now) {
+            self.clock.awake_since = now;
             self.council.note_pause(now);
         }
     }

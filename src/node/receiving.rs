@@ -60,7 +60,7 @@ impl<const N: usize> Node<N> {
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
-                self.end_news.note_announcement(now, from, &announcement);
+                self.end_news.note_announcement(&self.protocols.council, now, from, &announcement);
                 self.handle_announcement(now, from, announcement);
                 true
             }
@@ -87,7 +87,11 @@ impl<const N: usize> Node<N> {
             kind::CHANGE_FROM => section.change_from().is_some(),
             kind::ANSWER => {
                 let Some((token, answer)) = section.answer() else { return false };
-                self.handle_answer(now, from, token, answer);
+                // The announcement comes first, so this node has handled it already.
+                let mut added = received.sections.of_part(kind::BEACON..=kind::BEACON);
+                let added = added.next().and_then(|section| section.beacon());
+                let is_confirmed = added.is_some_and(|it| self.announcements.is_confirmed_by(&it));
+                self.handle_answer(now, (from, token), answer, is_confirmed);
                 true
             }
             kind::INQUIRY => {
@@ -100,7 +104,7 @@ impl<const N: usize> Node<N> {
 
     /// Returns `false` if the section is refused.
     fn handle_inquiry(&mut self, now: Instant, from: Address, told: &Inquiry) -> bool {
-        self.end_news.note_voter(now, from, told.cluster);
+        self.end_news.note_voter(&self.protocols.council, now, from, told.cluster);
         let is_accepted = self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, told);
         if let Some(term) = told.removal.filter(|_| is_accepted) {
             self.protocols.update_least_term(now);
@@ -127,16 +131,20 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// `is_confirmed` = the announcement of the known leader has come with the answer.
     pub(super) fn handle_answer(
         &mut self,
         now: Instant,
-        from: Address,
-        token: Token,
+        (from, token): (Address, Token),
         answer: Answered,
+        is_confirmed: bool,
     ) {
-        self.announcements.handle_answer(now, from, token, answer.outcome);
+        let Self { protocols, announcements, .. } = self;
+        if announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed) {
+            self.note_live_council(now);
+        }
         let next_token = self.protocols.swim.draw_token();
-        if self.requests.handle_answer(now, from, token, answer, next_token) {
+        if self.requests.handle_answer(now, from, token, answer, next_token) && !is_confirmed {
             self.announcements.note_not_leading(now, from);
         }
     }

@@ -65,7 +65,9 @@ impl<const N: usize> Node<N> {
     /// A member may have given the claim to the council since. If not, the reader tells this node again.
     fn may_have_missed_claim(&self, now: Instant, age: Duration) -> bool {
         let Protocols { council, clock, .. } = &self.protocols;
-        !council.checks_end() && age >= LATE_READING && age > now.since(clock.awake_since)
+        !council.checks_end()
+            && age >= LATE_READING
+            && (age > now.since(clock.awake_since) || self.protocols.was_paused(now))
     }
 
     /// Whether news of this end concerns the council of this node. `is_final` = no later claim can undo the end.

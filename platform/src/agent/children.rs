@@ -466,6 +466,7 @@ impl<'m> Children<'m> {
                                 (RETRY_PAUSE, 0)
                             } else if voting.claim.is_outstanding()
                                 || voting.claim.may_delay_founder(node)
+                                || node.hears_former_council(now)
                             {
                                 UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {

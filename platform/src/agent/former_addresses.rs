@@ -94,7 +94,7 @@ impl FormerAddresses {
     /// unable to reach it.
     pub(super) fn update<const N: usize>(&mut self, now: Instant, node: &Node<N>, voting: &Voting) {
         let Some(former) = self.first() else { return };
-        let has_leader = !is_alone(&node.status()) && node.leader(now, None).leader.is_some();
+        let has_leader = !is_alone(&node.status()) && node.may_have_leader(now);
         if has_leader && !voting.must_return(now, former, node) {
             self.0.clear();
         }

@@ -487,7 +487,7 @@ pub(super) const fn is_alone(status: &Status) -> bool {
 
 /// Whether the node knows a council, but no leader. The other voters may have moved to other addresses.
 pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
-    node.knows_council() && node.leader(now, None).leader.is_none()
+    node.knows_council() && !node.may_have_leader(now)
 }
 
 /// Whether an inquiry has just begun, so that an elected node waits for the seeds of this one even if their source

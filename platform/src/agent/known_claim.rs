@@ -367,8 +367,7 @@ impl KnownClaim {
     /// cluster id or the mark has to tell which claim the council has had.
     fn note_first_reading<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let council = node.council();
-        let is_in_doubt =
-            || node.end_check_since().is_some() || node.leader(now, None).leader.is_none();
+        let is_in_doubt = || node.end_check_since().is_some() || !node.may_have_leader(now);
         if let Some(claimant) = council.claimant()
             && self.first_founder(council) == 0
             && (node.has_origin_of_claim() || node.is_marked(self.entry.founder))
@@ -418,7 +417,7 @@ impl KnownClaim {
                 Level::Warn,
                 format_args!("bootstrap_claim=other founder={founder:016x} note=\"{loss}\""),
             ),
-            Some(loss @ LostClaim::ToRecovery) if node.leader(now, None).leader.is_some() => {
+            Some(loss @ LostClaim::ToRecovery) if node.may_have_leader(now) => {
                 say(Level::Warn, format_args!("bootstrap_claim=recovered note=\"{loss}\""));
             }
             _ => {}

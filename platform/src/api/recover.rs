@@ -46,7 +46,7 @@ impl fmt::Display for Refusal {
 impl<const N: usize> Api<'_, N> {
     /// Why this node would refuse a recovery now; `None` if it would not.
     pub(super) fn refusal_of_recovery(&self) -> Option<Refusal> {
-        let has_leader = self.node.leader(self.now, None).leader.is_some();
+        let has_leader = self.node.may_have_leader(self.now);
         let broken_disk = self.voting.disk.filter(|trouble| *trouble != Trouble::Slow);
         if let Some(trouble) = broken_disk.filter(|_| !has_leader) {
             return Some(Refusal::Disk(trouble));

@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 762 | 16 | the cluster id and the term of the last council that the node has forgotten; zeroes if there is none |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
 //! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
 //! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |
@@ -53,6 +54,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const FORGOTTEN_AT: usize = ONLY_GIVES_AT - 16;
 const ONLY_GIVES_AT: usize = VOTERS_AT - 1;
 const VOTER_BYTES: usize = 8 + 18;
 const VOTERS_AT: usize = OFFER_AT - VOTERS * VOTER_BYTES;
@@ -139,7 +141,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..ONLY_GIVES_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..FORGOTTEN_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -202,6 +204,8 @@ pub(crate) struct ClaimNotes {
     pub(crate) first_term: Term,
     /// The last council that the node knows to have ended.
     pub(crate) predecessor: Option<EndedCouncil>,
+    /// See [`midge::council::Council::forgotten`].
+    pub(crate) forgotten: Option<EndedCouncil>,
     /// The node has ended its council, and no claim can name its present id.
     pub(crate) has_unused_id: bool,
     /// The founder in the first claim that the node has read for the council in the record; 0 = none.
@@ -215,6 +219,7 @@ impl ClaimNotes {
     pub(super) const NONE: Self = Self {
         first_term: Term::ZERO,
         predecessor: None,
+        forgotten: None,
         has_unused_id: false,
         first_founder: 0,
         offer: Offer::NONE,
@@ -227,8 +232,10 @@ impl ClaimNotes {
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
-        put(PREDECESSOR_AT, self.predecessor.map_or(0, |ended| ended.cluster));
-        put(PREDECESSOR_AT + 8, self.predecessor.map_or(0, |ended| ended.term.token()));
+        for (at, council) in [(PREDECESSOR_AT, self.predecessor), (FORGOTTEN_AT, self.forgotten)] {
+            put(at, council.map_or(0, |ended| ended.cluster));
+            put(at + 8, council.map_or(0, |ended| ended.term.token()));
+        }
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
@@ -236,11 +243,14 @@ impl ClaimNotes {
 
     pub(super) fn decode(slot: &Slot) -> Self {
         let term = |at: usize| Term::from_token(number(&slot[at..at + 8])).unwrap_or(Term::ZERO);
-        let cluster = number(&slot[PREDECESSOR_AT..PREDECESSOR_AT + 8]);
-        let predecessor = EndedCouncil { cluster, term: term(PREDECESSOR_AT + 8) };
+        let council = |at: usize| {
+            let cluster = number(&slot[at..at + 8]);
+            (cluster != 0).then_some(EndedCouncil { cluster, term: term(at + 8) })
+        };
         Self {
             first_term: term(FIRST_TERM_AT),
-            predecessor: (cluster != 0).then_some(predecessor),
+            predecessor: council(PREDECESSOR_AT),
+            forgotten: council(FORGOTTEN_AT),
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),
             offer: Offer {

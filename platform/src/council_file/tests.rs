@@ -172,6 +172,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
     let notes = ClaimNotes {
         first_term: largest().term,
         predecessor,
+        forgotten: Some(midge::council::EndedCouncil { cluster: u64::MAX - 2, term: term(9) }),
         has_unused_id: true,
         first_founder: u64::MAX,
         offer: Offer { id: u64::MAX - 1, only_gives: true },

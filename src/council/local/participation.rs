@@ -1,7 +1,7 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
-use crate::council::ClaimMark;
+use crate::council::{ClaimMark, EndedCouncil};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Participation {
@@ -31,6 +31,8 @@ pub(crate) struct Participation {
     pub(crate) unreplaced_mark: Option<ClaimMark>,
     /// The latest generation in the marks that the node has read.
     pub(crate) marked_generation: u16,
+    /// See `Council::forgotten`; [`EndedCouncil::NONE`] = there is none.
+    pub(crate) forgotten: EndedCouncil,
 }
 
 impl Participation {
@@ -47,5 +49,6 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
+        forgotten: EndedCouncil::NONE,
     };
 }

@@ -10,6 +10,8 @@ pub(crate) struct Probing {
     pub(crate) probe: Probe,
     /// Whether the last probe has failed.
     pub(crate) has_last_probe_failed: bool,
+    /// When the first ping of a probe has last got no answer in time.
+    pub(crate) missed_ack_at: Instant,
     pub(crate) round_trip: RoundTrip,
     /// The number in the last ack of a member.
     pub(crate) last_ack: Token,
@@ -23,6 +25,7 @@ impl Probing {
     pub(crate) const NONE: Self = Self {
         probe: Probe::NONE,
         has_last_probe_failed: false,
+        missed_ack_at: Instant::ZERO,
         round_trip: RoundTrip::UNKNOWN,
         last_ack: Token([0; 4]),
         failed: [None; REMEMBERED],

@@ -6,8 +6,8 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Trace,
-    Version, has_origin_of_claim, is_of_other_claimant, is_recovered,
+    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
+    has_origin_of_claim, is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -247,8 +247,7 @@ impl Announcements {
         let (cluster, term) = (told.cluster, told.id.term);
         let lives = cluster == council.record().cluster
             || EndedCouncil { cluster, term }.is_founded_by(self.next_founder);
-        let is_forgotten =
-            council.ended().is_some() && Trace::in_id(council.me().id, cluster).is_some();
+        let is_forgotten = council.ended().is_some() && council.own_trace(cluster).is_some();
         self.ended.includes(cluster, term)
             || !lives && (is_forgotten || self.ended.is_after(cluster, term, council.checks_end()))
     }
@@ -334,14 +333,17 @@ impl Announcements {
         // announcement, and the voters have had time to elect another one.
         let is_current = latest.id.term <= announcement.id.term
             || member == Some(from) && self.has_had_time_for_election(now);
-        // Members would pass a wrong message around for ever, so only the leader itself is believed a second time.
-        let is_current = is_current && (member == Some(from) || !self.was_wrongly_over);
         // The answer to a request may have ended the leadership already, but other members need this announcement.
         let is_news = !self.is_leadership_over
             || !member.is_some_and(|it| self.memory.is_of(it))
             || self.memory.announcement.id < announcement.id;
         if latest.leader() == member && is_current && is_news {
-            self.retract_leader(now, announcement);
+            // Members would pass a wrong message around for ever, so only the leader itself is believed a second time.
+            if self.was_wrongly_over && member != Some(from) {
+                self.confirmation.note_denial();
+            } else {
+                self.retract_leader(now, announcement);
+            }
         } else if announcement.id.seq > 0 && announcement.id.term > latest.id.term {
             // Only a later leader can have made this version.
             self.is_leadership_over = true;
@@ -417,7 +419,9 @@ impl Announcements {
     ) {
         let council = &protocols.council;
         let relation = council.relation_to(announcement.cluster, announcement.id.term);
-        if matches!(relation, Relation::Same | Relation::Predecessor)
+        // A new node may have heard of a lost council first. Without its state, that node can still change over.
+        let may_change_over = relation == Relation::Unrelated && announcement.id.seq == 0;
+        if (matches!(relation, Relation::Same | Relation::Predecessor) || may_change_over)
             && self.knows_leader(council)
             && now.since(self.announced_at) >= ANNOUNCE_INTERVAL
         {
@@ -428,7 +432,7 @@ impl Announcements {
 
     /// Whether this node knows a leader. Only then does it answer members that know none. Otherwise, two nodes that
     /// know no leader would answer each other for ever.
-    fn knows_leader(&self, council: &Council) -> bool {
+    pub(super) fn knows_leader(&self, council: &Council) -> bool {
         self.latest.is_some() && !self.is_leadership_over && !self.is_former_leader(council)
     }
 

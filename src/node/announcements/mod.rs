@@ -3,9 +3,9 @@
 //! Section 2.12 of `docs/wire.md` says when nodes make, send and accept announcements.
 
 mod broadcast;
+mod confirmation;
 mod intention;
 mod memory;
-mod old_leader;
 mod replaced_voters;
 mod rival;
 mod successor;
@@ -18,17 +18,17 @@ use super::protocols::{Protocols, may_be_live};
 use super::reports::Reports;
 use crate::address::Address;
 use crate::council::{
-    Announcement, EndedCouncil, NOBODY, Now, Relation, Role, Rule, Term, Voter, relation,
+    Announcement, Council, EndedCouncil, NOBODY, Now, Relation, Role, Rule, Term, Voter, relation,
 };
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, kind, leader};
 use broadcast::Broadcast;
+use confirmation::Confirmation;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
-use old_leader::Question;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
@@ -51,7 +51,7 @@ pub(super) struct Announcements {
     ids: Vec<VoterId, BEACON_ADDRESSES>,
     /// When this node has got `latest`, in Unix milliseconds.
     received_unix_ms: u64,
-    question: Question,
+    confirmation: Confirmation,
     /// How many voters still have to learn that this node has taken over the address of a lost voter.
     voters_to_tell: u8,
     /// The leader in `latest` leads no more.
@@ -108,7 +108,7 @@ impl Announcements {
         latest: Announcement::NONE,
         ids: Vec::new(),
         received_unix_ms: 0,
-        question: Question::NONE,
+        confirmation: Confirmation::NONE,
         voters_to_tell: 0,
         is_leadership_over: false,
         was_wrongly_over: false,
@@ -226,9 +226,10 @@ impl Announcements {
                     self.successor.leader_to_tell = Some(from);
                 }
                 if announcement.id == self.latest.id && Some(from) == self.latest.leader() {
-                    self.was_wrongly_over |= self.is_leadership_over;
-                    // A leader of the first release also announces itself without a lease.
-                    self.is_leadership_over &= self.old_leader(protocols).is_some();
+                    if !self.has_old_leader(protocols) {
+                        self.note_leading();
+                        self.confirmation.reset();
+                    }
                     self.learn_ids(protocols);
                 }
             }
@@ -379,6 +380,7 @@ impl Announcements {
             let is_same = announcement.cluster == self.latest.cluster;
             self.had_leader = is_same && self.has_had_leader(now);
             (self.term_known_at, self.was_wrongly_over) = (now, false);
+            self.confirmation.start_again();
         }
         self.ids = announcement.addresses.iter().map(|_| VoterId::UNKNOWN).collect();
         self.ids.iter_mut().take(1).for_each(|it| it.id = Some(announcement.leader_id));
@@ -507,16 +509,32 @@ impl Announcements {
         }
         // A voter that hears no leader believes an announcement only if it has a greater term than the voter, or if
         // other voters seem to hear a leader.
-        let believes = !council.has_vote()
-            || self.latest.id.term > term
-            || council.is_cut_off_from_leader(now);
+        let believes = self.relies_on_announcement(council) || council.is_cut_off_from_leader(now);
         let leads = believes && !self.is_leadership_over;
-        let (leader, id) = self.voters().next().filter(|_| leads)?;
-        // This node does not lead. A leader that was announced at this node's own address was an earlier node there.
-        let is_there = may_be_other(protocols, &Voter { id: id?, address: leader });
-        let is_over =
-            protocols.swim.runs_first_release(leader) && self.are_most_voters_gone(protocols, now);
-        (is_there && !is_over).then_some((leader, self.latest.id.term))
+        self.live_leader(protocols).filter(|_| leads).map(|leader| (leader, self.latest.id.term))
+    }
+
+    /// The same, but only as long as the leader or a voter [confirms](confirmation) it.
+    pub(super) fn named_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<(Address, Term)> {
+        let has_expired =
+            self.confirmation.has_expired() && self.relies_on_announcement(&protocols.council);
+        self.known_leader(protocols, now).filter(|_| !has_expired)
+    }
+
+    /// Whether this node gets no heartbeats of the announced leader, so that it would not notice their end.
+    fn relies_on_announcement(&self, council: &Council) -> bool {
+        !council.has_vote() || self.latest.id.term > council.record().term
+    }
+
+    /// The announced leader, if it may be a live member. A leader that was announced at this node's own address was
+    /// this node, or an earlier one there.
+    fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
+        let (address, id) = self.voters().next()?;
+        may_be_other(protocols, &Voter { id: id?, address }).then_some(address)
     }
 
     /// Whether the announced leader is another live member, and has not said that it leads no more.

@@ -1,7 +1,7 @@
 //! The founding claim names another founder, so nodes infer that their council has ended. They may be wrong.
 
 use super::*;
-use crate::council::{EndedCouncil, NOBODY, ToldEnd};
+use crate::council::{EndedCouncil, NOBODY, ToldEnd, Trace};
 
 /// The node has the claim, and is cut off from the council that it has joined. Voters of the first release never read
 /// the claim, so they may have a leader.
@@ -378,7 +378,8 @@ fn node_tells_of_an_inferred_end_only_soon_after_it_has_read_the_claim() {
         let leader = cluster.leader().unwrap();
         let (from, told) =
             (cluster.hosts[leader].address, cluster.hosts[leader].node.announcement().clone());
-        cluster.hosts[0].node.end_news.note_announcement(cluster.now, from, &told);
+        let node = &mut cluster.hosts[0].node;
+        node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
         cluster.run(20_000);
         assert_eq!(cluster.leader().is_none(), reads_again);
     }
@@ -473,13 +474,13 @@ fn voters_check_the_news_of_an_end_that_the_claim_has_not_named() {
     assert_eq!(cluster.leader(), Some(0));
 }
 
-/// Host 1 has read the claim, and has joined the next council. The other two cannot read the claim.
-#[test]
-fn former_voter_tells_lost_voters_that_return_later() {
-    for away_ms in [5_000, 100_000] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
+impl Cluster {
+    /// The three voters are lost, and host 7 founds the next council. Host 1 returns, reads the claim with a mark, and
+    /// joins host 7. Also returns the disks of hosts 2 and 3, which cannot read the claim.
+    fn with_a_former_voter() -> (Self, [Option<Record>; 2]) {
+        let mut cluster = Self::founded_with_the_claim(1_000);
         let ended = cluster.end_of_another_council();
-        let (disks, mut reader) = ([2, 1].map(|at| cluster.remove(at).disk), cluster.remove(0));
+        let (disks, mut reader) = ([1, 1].map(|at| cluster.remove(at).disk), cluster.remove(0));
         cluster.run(10_000);
         cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
         cluster.start(7, None);
@@ -489,23 +490,91 @@ fn former_voter_tells_lost_voters_that_return_later() {
         assert!(reader.node.note_ended_council(cluster.now, ended, founder));
         reader.node.join(cluster.now, address(7)).unwrap();
         cluster.hosts.push(reader);
-        cluster.run(away_ms);
-        for (host, disk) in [3, 2].into_iter().zip(&disks) {
-            cluster.start(host, disk.as_ref());
+        (cluster, disks)
+    }
+
+    fn start_lost_voters(&mut self, disks: &[Option<Record>; 2]) {
+        for (host, disk) in [2, 3].into_iter().zip(disks) {
+            self.start(host, disk.as_ref());
         }
-        for _ in 0..20 {
-            cluster.run(1_000);
-            let node = &mut cluster.hosts[1].node;
-            if node.hears_former_council(cluster.now) {
-                node.handle_own_claim(cluster.now, founder);
-            }
+    }
+}
+
+/// Host 1 does not read the claim again. `Cluster::leader` panics if two nodes lead.
+#[test]
+fn former_voter_tells_lost_voters_that_return_later() {
+    for (away_ms, restarts) in [(5_000, false), (100_000, false), (100_000, true)] {
+        let (mut cluster, disks) = Cluster::with_a_former_voter();
+        cluster.run(away_ms);
+        if restarts {
+            cluster.restart_host(1);
+            cluster.run(5_000);
+        }
+        cluster.start_lost_voters(&disks);
+        for _ in 0..200 {
+            cluster.run(100);
+            assert_eq!(cluster.leader(), Some(0), "{away_ms} ms");
         }
         let id = cluster.hosts[0].node.council().record().cluster;
-        assert!(
-            cluster.hosts.iter().all(|it| it.node.council().record().cluster == id),
-            "{away_ms}"
-        );
+        assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == id));
     }
+}
+
+/// The next council is lost, too. So an operator may have removed its claim, and the first one may have it again.
+#[test]
+fn former_voter_does_not_end_its_council_when_it_has_lost_the_next_one() {
+    for is_paused in [false, true] {
+        let (mut cluster, disks) = Cluster::with_a_former_voter();
+        cluster.run(5_000);
+        cluster.remove(0);
+        let paused = is_paused.then(|| cluster.remove(0));
+        cluster.run(10_000);
+        cluster.start_lost_voters(&disks);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+        let leader = &cluster.hosts[cluster.leader().unwrap()];
+        let (from, told) = (leader.address, leader.node.announcement().clone());
+        cluster.hosts.extend(paused);
+        let at = cluster.position(1);
+        let node = &mut cluster.hosts[at].node;
+        node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
+        cluster.run(20_000);
+        let leader = &cluster.hosts[cluster.leader().unwrap()].node;
+        assert_eq!(leader.council().record().cluster, disks[0].as_ref().unwrap().cluster);
+    }
+}
+
+#[test]
+fn trace_survives_further_ends() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let first = cluster.hosts[0].node.council().record().cluster;
+    let mut ended = cluster.end_of_another_council();
+    for _ in 0..4 {
+        let node = &mut cluster.hosts[0].node;
+        assert!(node.note_ended_council(cluster.now, ended, NOBODY));
+        assert!(Trace::in_id(node.council().me().id, first).is_some());
+        ended = EndedCouncil { cluster: ended.cluster ^ 5 << 32, term: ended.term.next() };
+        cluster.restart_host(1);
+        cluster.hosts.rotate_right(1);
+    }
+}
+
+/// Host 3 is gone, and the leader replaces it by host 4. Host 2 forgets the council during that change.
+#[test]
+fn voter_forgets_a_council_that_another_one_has_forgotten_during_a_change() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.remove(2);
+    cluster.hosts[1].write_time = Duration::from_millis(500);
+    cluster.start(4, None);
+    let is_joint =
+        |it: &Cluster| it.hosts[1].node.council().record().state.configuration.is_joint();
+    cluster.run_until("the change", is_joint);
+    cluster.forget_alone(1);
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None);
+    let node = &mut cluster.hosts[0].node;
+    node.give_up_half_forgotten_council(cluster.now);
+    assert!(node.last_lease_of_forgotten_council().is_some());
 }
 
 /// The terms of this council are above the end in the claim, so only the trace shows that the news is old.

@@ -204,7 +204,7 @@ fn member_that_says_it_does_not_lead_is_no_longer_named() {
         let token = node.ask(now, LeaderRequest::Confirm { for_ms }).unwrap();
         let (term, constants) = (Term::ZERO, Constants::DEFAULT);
         let answer = Answered { outcome: Outcome::NotLeader, term, constants };
-        node.handle_answer(now, by, token, answer);
+        node.handle_answer(now, (by, token), answer, false);
         node.leader(now, None).leader
     };
     assert_eq!(refuse(address(2), 100), Some(address(1)), "host 2 never led");
@@ -227,7 +227,7 @@ fn member_sends_no_empty_announcement_after_the_leader_answers_that_it_does_not_
     let token = node.ask(now, LeaderRequest::Confirm { for_ms: 0 }).unwrap();
     let (term, constants) = (Term::ZERO, Constants::DEFAULT);
     let answer = Answered { outcome: Outcome::NotLeader, term, constants };
-    node.handle_answer(now, address(1), token, answer);
+    node.handle_answer(now, (address(1), token), answer, false);
     // This makes an announcement due, as after a change of voters.
     node.announcements.sent = 0;
     let before: List<_> = cluster.hosts.iter().map(|host| host.node.stats()).collect();
@@ -459,4 +459,85 @@ fn member_passes_the_end_of_a_leadership_on_although_it_has_known_it() {
         cluster.run(100);
     }
     assert_eq!(cluster.named_by(3), None);
+}
+
+/// Host 1 has lost its vote, and the listener has missed that. It reaches only host 1. The next leader may be gone.
+#[test]
+fn member_learns_of_the_next_leader_from_a_former_voter() {
+    for is_gone in [false, true] {
+        let mut cluster = Cluster::with_a_listener();
+        let listener = cluster.remove(3);
+        cluster.start(5, None);
+        cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run_until("host 1 has no vote", |it| !it.hosts[0].node.council().has_vote());
+        cluster.run(1_000);
+        let leader = cluster.hosts[cluster.leader().unwrap()].address;
+        cluster.hosts.iter_mut().for_each(|host| host.node.announcements.sent = u8::MAX);
+        cluster.hosts.truncate(if is_gone { 1 } else { 4 });
+        cluster.walls = [[2, 4], [3, 4], [5, 4]].into();
+        cluster.hosts.push(listener);
+        let at = cluster.position(4);
+        let ms = cluster.run_until("the news", |it| it.named_by(at) != Some(address(1)));
+        assert!(ms < 15_000 && (is_gone || cluster.named_by(at) == Some(leader)), "{ms} ms");
+    }
+}
+
+/// The listener reaches the leader only through host 5, so that the leader stays a live member.
+#[test]
+fn member_names_a_leader_only_while_that_or_a_voter_confirms_it() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.add_listener_at(5);
+    cluster.walls = [[1, 4], [2, 4]].into();
+    let events = cluster.hosts[3].events.len();
+    cluster.run(60_000);
+    assert!(!cluster.hosts[3].events[events..].iter().any(|it| matches!(it, Event::Leader { .. })));
+    cluster.walls.push([3, 4]);
+    cluster.run(25_000);
+    assert_eq!((cluster.named_by(3), cluster.last_event(3).0), (None, None));
+    assert!(cluster.hosts[3].node.may_have_leader(cluster.now), "silence shows no end");
+    cluster.walls.pop();
+    cluster.run(8_000);
+    assert_eq!(cluster.named_by(3), Some(address(1)));
+}
+
+/// The listener is cut off from the leader, whose last announcement arrives after the news of its end.
+#[test]
+fn late_announcement_does_not_hide_the_end_of_a_leadership() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.add_listener_at(5);
+    let late = cluster.hosts[0].node.announcement().clone();
+    cluster.walls = [[1, 2], [1, 3], [2, 3], [1, 4]].into();
+    cluster.run_until("the end", |it| it.named_by(3).is_none());
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), late);
+    assert_eq!(cluster.named_by(3), Some(address(1)));
+    cluster.run(20_000);
+    assert_eq!(cluster.named_by(3), None);
+}
+
+/// The request asks for more than the lease that the leader has left.
+#[test]
+fn leader_that_refuses_a_client_lease_is_still_named() {
+    let mut cluster = Cluster::with_a_listener();
+    let lease_ms = Constants::DEFAULT.lease_ms;
+    let delay = Duration::from_millis((lease_ms * 3 / 10).into());
+    cluster.distant = [(2, delay), (3, delay)].to_vec();
+    cluster.run(2_000);
+    let request = LeaderRequest::Confirm { for_ms: lease_ms / 2 };
+    cluster.hosts[3].node.ask(cluster.now, request).unwrap();
+    for _ in 0..2_000 {
+        cluster.run(1);
+        assert_eq!(cluster.named_by(3), Some(address(1)));
+    }
+}
+
+/// Only leaders and nodes that found or leave a council run periodic tasks.
+#[test]
+fn followers_and_other_members_notice_their_pause() {
+    for host in [2, 4] {
+        let mut cluster = Cluster::with_a_listener();
+        let mut paused = cluster.remove(cluster.position(host));
+        cluster.run(3_000);
+        paused.node.handle_timeout(cluster.now);
+        assert_eq!(paused.node.protocols.clock.awake_since, cluster.now);
+    }
 }

@@ -153,8 +153,6 @@ fn restarted_council_waits_for_leases_in_a_recovered_one_that_it_overtook() {
 /// lease, and a client relies on its leader for 30 s.
 #[test]
 fn council_waits_for_longer_leases_in_a_rival_that_it_overtakes() {
-    // With these `nodes_started`, the council with the shorter lease has the greater cluster id. So that council
-    // overtakes the other one.
     for nodes_started in [0, 10] {
         let mut cluster = Cluster { nodes_started, ..Cluster::new() };
         cluster.start(1, None);
@@ -174,10 +172,13 @@ fn council_waits_for_longer_leases_in_a_rival_that_it_overtakes() {
             cluster.hosts[at].node.recover(now).unwrap();
         }
         cluster.run(5_000);
+        // The council with the greater cluster id overtakes the other one.
+        cluster.hosts.sort_by_key(|host| host.node.council().record().cluster);
         cluster.raise_lease();
         let generation =
             |cluster: &Cluster| cluster.hosts[1].node.council().record().term.generation();
         let (before, mut lease_end) = (generation(&cluster), cluster.now);
+        let deadline = cluster.now + Duration::from_secs(120);
         cluster.walls.clear();
         while generation(&cluster) == before || !cluster.claims(1) {
             let now = cluster.now;
@@ -185,6 +186,7 @@ fn council_waits_for_longer_leases_in_a_rival_that_it_overtakes() {
                 lease_end = now + Duration::from_secs(30);
             }
             cluster.run(1);
+            assert!(cluster.now < deadline, "no leader");
         }
         assert!(cluster.now >= lease_end, "two leaders");
     }

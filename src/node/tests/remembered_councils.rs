@@ -13,20 +13,23 @@ fn old_record() -> Record {
 #[test]
 fn new_members_follow_the_leader_and_not_a_voter_of_a_lost_council() {
     let record = old_record();
-    let mut cluster = Cluster::led_by(11);
-    cluster.start(12, None);
-    cluster.start(13, None);
-    cluster.run(20_000);
-    let old = cluster.start(3, Some(&record));
-    cluster.run(20_000);
-    // Nodes join through the first host of the list. From here on, this is the old voter.
-    cluster.hosts.swap(0, old);
-    for host in 14..18 {
-        cluster.start(host, None);
+    for more_nodes in 0..25 {
+        let mut cluster = Cluster::led_by(11);
+        cluster.nodes_started += more_nodes;
+        cluster.start(12, None);
+        cluster.start(13, None);
+        cluster.run(20_000);
+        let old = cluster.start(3, Some(&record));
+        cluster.run(20_000);
+        // Nodes join through the first host of the list. From here on, this is the old voter.
+        cluster.hosts.swap(0, old);
+        for host in 14..18 {
+            cluster.start(host, None);
+        }
+        cluster.run(3_000);
+        let leaders = cluster.known_leaders();
+        assert!(leaders[1..].iter().all(|leader| *leader == Some(address(11))), "{leaders:?}");
     }
-    cluster.run(3_000);
-    let leaders = cluster.known_leaders();
-    assert!(leaders[1..].iter().all(|leader| *leader == Some(address(11))), "{leaders:?}");
 }
 
 /// The voters of the council may come back at any time, also when that member is gone, and the founder has restarted.

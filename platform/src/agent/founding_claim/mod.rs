@@ -233,7 +233,7 @@ impl FoundingClaim {
         self.known.former_voters.update(now, node);
         let is_newly_lost = self.known.former_voters.is_council_lost() && !was_lost;
         let remembers = node.knows_council() || node.remembering_member().is_some();
-        let is_leaderless = remembers && node.leader(now, None).leader.is_none();
+        let is_leaderless = remembers && !node.may_have_leader(now);
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
@@ -431,7 +431,7 @@ impl FoundingClaim {
         let is_outdated = self.known.standing == Standing::Outdated;
         (is_unread || may_be_from_backup || may_have_changed || may_get_mark || is_outdated)
             && node.council().claimant().is_some()
-            && node.leader(now, None).leader.is_some()
+            && node.may_have_leader(now)
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.

@@ -213,7 +213,7 @@ impl Voting {
     fn awaits_disk<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
         let awaits_commit = !self.has_seen_commit
             && !has_commit_in_term(node.council())
-            && node.leader(now, None).leader.is_some();
+            && node.may_have_leader(now);
         node.council().has_vote()
             && self.file.as_ref().is_some_and(|file| !file.has_written() || awaits_commit)
     }
@@ -254,6 +254,9 @@ impl Voting {
         if let Some(ended) = file.notes().predecessor {
             node.restore_predecessor(ended);
         }
+        if let Some(council) = file.notes().forgotten {
+            node.restore_forgotten_council(council);
+        }
 
         self.has_seen_commit |= has_commit_in_term(node.council());
         if self.has_seen_commit {
@@ -271,6 +274,7 @@ impl Voting {
             let notes = ClaimNotes {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
+                forgotten: node.council().forgotten(),
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
                 offer: self.claim.known.offer_to_store(now, node),

@@ -1,0 +1,189 @@
+//! A node that gets no heartbeats knows the leader only from an announcement, and may miss the next one. So it asks for
+//! a *confirmation* when it has a reason for doubt. It stops naming the leader if it gets none.
+
+use super::Announcements;
+use crate::address::Address;
+use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Role, Rule};
+use crate::node::protocols::Protocols;
+use crate::time::{Duration, Instant};
+use crate::wire::{Outgoing, Token, leader};
+
+/// After a confirmation, a node waits this long before it asks again.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// A node that names no leader asks this often, because the leader may have got another lease.
+const OVER_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Both intervals are at least this long for each live member, so that the leader gets few questions.
+const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(20);
+
+/// Without an answer, a node asks the next voter after this time. That is just less than the default protocol period,
+/// after which the node has a timeout.
+const RETRY_INTERVAL: Duration = Duration::from_millis(900);
+
+/// A node stops naming the leader after this many questions without a confirmation.
+const ATTEMPTS: u8 = 10;
+
+#[derive(Debug)]
+pub(super) struct Confirmation {
+    token: Token,
+    asked_at: Instant,
+    is_due: bool,
+    /// How many questions this node has sent since the last confirmation, or the last answer of the leader.
+    unanswered: u8,
+    /// The position of the voter that gets the next question. The leader has position 0.
+    next_voter: u8,
+    /// The leader has answered "not me", or a member has said that its leadership is over.
+    is_denied: bool,
+}
+
+impl Confirmation {
+    pub(super) const NONE: Self = Self {
+        token: Token([0; 4]),
+        asked_at: Instant::ZERO,
+        is_due: false,
+        unanswered: 0,
+        next_voter: 0,
+        is_denied: false,
+    };
+
+    pub(super) const fn has_expired(&self) -> bool {
+        self.unanswered > ATTEMPTS
+    }
+
+    pub(super) const fn note_denial(&mut self) {
+        self.is_denied = true;
+    }
+
+    /// The leader has shown that it leads, or another one was announced.
+    pub(super) const fn reset(&mut self) {
+        (self.unanswered, self.next_voter, self.is_denied) = (0, 0, false);
+    }
+
+    /// Another member has announced a new leader. If the last one was in doubt, this node asks the new one, too.
+    pub(super) fn start_again(&mut self) {
+        (self.unanswered, self.next_voter) = (self.unanswered.min(1), 0);
+    }
+}
+
+impl Announcements {
+    /// Encodes the question whether the announced leader still leads; returns `false` if none is due.
+    /// `is_needed` = this node needs the answer, even if it has no doubt.
+    pub(in crate::node) fn encode_question<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        is_needed: bool,
+        out: &mut Outgoing<'_>,
+    ) -> bool {
+        let is_due = (core::mem::take(&mut self.confirmation.is_due) || is_needed)
+            && now >= self.confirmation.asked_at + RETRY_INTERVAL
+            && self.live_leader(protocols).is_some();
+        if !is_due {
+            return false;
+        }
+        let (confirmation, voters) = (&mut self.confirmation, &self.latest.addresses);
+        let at = usize::from(confirmation.next_voter) % voters.len().max(1);
+        confirmation.token = protocols.swim.draw_token();
+        confirmation.asked_at = now;
+        confirmation.unanswered = confirmation.unanswered.saturating_add(1);
+        confirmation.next_voter = at as u8 + 1;
+        let request = LeaderRequest::Confirm { for_ms: 0 };
+        voters.get(at).is_some_and(|to| {
+            *to != protocols.own_address()
+                && protocols.swim.start_datagram(to, out)
+                && leader::encode_ask(confirmation.token, &request, &mut out.builder)
+        })
+    }
+
+    /// Checks whether this node has a reason to ask.
+    pub(in crate::node) fn handle_timeout<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) {
+        let Protocols { council, swim, clock, .. } = protocols;
+        let Confirmation { asked_at, unanswered, is_denied, .. } = self.confirmation;
+        let least = INTERVAL_PER_MEMBER.times(swim.live_count());
+        let has_waited = |interval: Duration| now >= asked_at + interval.max(least);
+        // Members of the first release do not pass on that a leadership is over.
+        let may_have_missed_news = swim.has_first_release_member()
+            || swim.missed_ack_at().max(clock.awake_since) > asked_at.max(self.term_known_at);
+        let is_due = if self.is_leadership_over || self.confirmation.has_expired() {
+            has_waited(OVER_INTERVAL)
+        } else {
+            unanswered > 0
+                || is_denied && has_waited(OVER_INTERVAL)
+                || may_have_missed_news && has_waited(INTERVAL)
+        };
+        // A voter may have missed that a leader of the first release has got another lease.
+        let may_have_missed_lease = self.is_leadership_over && self.has_old_leader(protocols);
+        self.confirmation.is_due = is_due
+            && (self.relies_on_announcement(council) || may_have_missed_lease)
+            && (council.follows(Rule::RetractLeadership) || self.has_old_leader(protocols));
+    }
+
+    /// The announcement that this node adds to an answer "not me". A voter adds it only if it knows that the leader
+    /// still leads.
+    pub(in crate::node) fn for_refusal<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<&Announcement> {
+        let council = &protocols.council;
+        let is_current = if council.has_vote() || council.role() == Role::Leader {
+            self.known_leader(protocols, now).is_some_and(|(_, term)| term == self.latest.id.term)
+        } else {
+            self.knows_leader(council)
+        };
+        Some(&self.latest).filter(|_| is_current)
+    }
+
+    /// Whether an announcement that has come with an answer confirms the leader that this node knows.
+    pub(in crate::node) fn is_confirmed_by(&self, added: &Announcement) -> bool {
+        (added.cluster, added.id.term) == (self.latest.cluster, self.latest.id.term)
+    }
+
+    /// Handles an answer if it belongs to the last question. `is_confirmed` = [an announcement](Self::is_confirmed_by)
+    /// has come with it. Returns whether the leader has answered with a valid lease.
+    pub(in crate::node) fn handle_answer<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        (from, token): (Address, Token),
+        answer: &Answered,
+        is_confirmed: bool,
+    ) -> bool {
+        if token != self.confirmation.token || !self.latest.addresses.contains(&from) {
+            return false;
+        }
+        let is_of_leader = self.latest.leader() == Some(from);
+        let leads = answer.outcome == Outcome::Done;
+        if leads && !(is_of_leader && answer.term == self.latest.id.term) {
+            // This node has missed the announcement of that term. It comes with the details.
+            protocols.swim.request_details(from);
+        } else if leads || is_confirmed {
+            self.confirmation.reset();
+            // A voter may have missed the end of the leadership for the length of a lease.
+            if is_of_leader {
+                self.note_leading();
+            }
+        } else if is_of_leader {
+            self.confirmation.reset();
+            self.confirmation.note_denial();
+            self.note_not_leading(now, from);
+        }
+        leads
+    }
+
+    /// The announced leader has shown that it still leads.
+    pub(super) const fn note_leading(&mut self) {
+        self.was_wrongly_over |= self.is_leadership_over;
+        self.is_leadership_over = false;
+    }
+
+    /// Whether the announced leader runs the first release. Such a leader also announces itself without a lease.
+    pub(super) fn has_old_leader<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.latest.leader().is_some_and(|it| protocols.swim.runs_first_release(it))
+    }
+}
