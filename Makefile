@@ -29,6 +29,7 @@ PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft
 #   without a message, so no text for messages is linked.
 # - musl-gcc links the program, without unwind tables, without a build id, and without padding between pages.
 # - Values are computed again, instead of kept in registers for later. Blocks are laid out for few jumps.
+# - A `match` becomes comparisons, because these are smaller than a table of addresses.
 # - The portable code for encryption is the smallest, and fast enough.
 # - `no_io_statics` removes the messages of std::io::Error, which the agent never prints.
 NO_UNWIND := $(TARGET_DIR)/no-unwind
@@ -38,7 +39,7 @@ TINY_FLAGS := $(SYMBOLS) -Zunstable-options -Cpanic=immediate-abort -Zlocation-d
 	-Clink-arg=-Wl,-z,noseparate-code -Clink-arg=-Wl,-z,norelro -Clink-arg=-Wl,--build-id=none \
 	-Clink-arg=-Wl,--no-eh-frame-hdr -Clink-arg=-Wl,-z,common-page-size=16 \
 	-Cllvm-args=-disable-machine-licm -Cllvm-args=-disable-machine-cse -Cllvm-args=-apply-ext-tsp-for-size \
-	$(PORTABLE_CIPHER)
+	-Cjump-tables=no $(PORTABLE_CIPHER)
 BUILD_STD := -Zbuild-std=std,panic_abort -Zbuild-std-features=optimize_for_size
 
 # Builds PROGRAM with these flags.

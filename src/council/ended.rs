@@ -162,6 +162,14 @@ impl Council {
         Some(self.participation.forgotten).filter(|it| it.cluster != 0)
     }
 
+    /// This node is about to forget its council because of this end.
+    pub(crate) fn note_forgotten(&mut self, ended: &EndedCouncil) {
+        let keeps_trace = self.own_trace(self.participation.forgotten.cluster).is_some();
+        if self.record.cluster != 0 && (self.leaves_trace(ended) || !keeps_trace) {
+            self.participation.forgotten = self.as_inferred_end_after(ended);
+        }
+    }
+
     pub(crate) const fn restore_forgotten(&mut self, council: EndedCouncil) {
         if self.participation.forgotten.cluster == 0 {
             self.participation.forgotten = council;
@@ -247,10 +255,7 @@ impl Council {
     /// lost voters that have returned may have had greater fencing tokens than the claim says.
     pub(crate) fn note_end(&mut self, now: &Now, ended: &EndedCouncil, new_id: Option<u64>) {
         let last_term = self.as_ended_after(ended).term;
-        let keeps_trace = self.own_trace(self.participation.forgotten.cluster).is_some();
-        if self.record.cluster != 0 && (self.leaves_trace(ended) || !keeps_trace) {
-            self.participation.forgotten = self.as_inferred_end_after(ended);
-        }
+        self.note_forgotten(ended);
         match new_id {
             Some(id) => self.replace_id(now, id),
             None => self.leave_council(now),

@@ -20,7 +20,10 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 /// a learner has lately been slow.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
-/// A learner is slow if its first write takes this long. The next one may then exceed the usual 10 s.
+/// Otherwise that successor has this long: for a write of 10 s, and a round trip.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(11);
+
+/// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
@@ -83,11 +86,12 @@ impl Council {
     fn least_joint_time(&self, now: &Now) -> Duration {
         let is_passed_on =
             self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
-        let may_be_slow = now.mono < self.expects_slow_disks_until;
-        if is_passed_on && may_be_slow {
+        if !is_passed_on {
+            Constants::SHORTEST_CHANGE_TIMEOUT
+        } else if now.mono < self.expects_slow_disks_until {
             LEARNER_TIMEOUT_AT_STOP
         } else {
-            Constants::SHORTEST_CHANGE_TIMEOUT
+            SUCCESSOR_TIMEOUT
         }
     }
 

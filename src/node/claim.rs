@@ -195,7 +195,9 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
-        self.note_live_council(now);
+        if self.hears_former_council(now) {
+            self.end_news.renew(now);
+        }
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
             if council.note_removed_claim(now) || !council.may_clear_removal() {
@@ -218,11 +220,12 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// The council of this node has just turned out to hold the claim, or to have a leader with a valid lease.
-    pub(super) fn note_live_council(&mut self, now: Instant) {
-        if self.hears_former_council(now) {
-            self.end_news.renew(now);
-        }
+    /// Whether a valid lease in the council of this node would let it tell a voter of a former one of the end. It would
+    /// not while this node needs the claim, because its leader may have begun to lead without that.
+    pub(super) fn needs_lease_as_sign(&self, now: Instant) -> bool {
+        self.hears_former_council(now)
+            && self.end_check_since().is_none()
+            && !self.end_news.is_only_heard()
     }
 
     /// Whether this node belongs to the next council, and has just heard a voter of the ended one. That voter may be

@@ -7,7 +7,9 @@ use heapless::{Vec, VecView};
 use super::Announcement;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term, ToldEnd};
+use crate::council::{
+    Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term, ToldEnd, has_origin_of_claim,
+};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -30,6 +32,8 @@ pub(super) struct EndNews {
     read_at: Instant,
     /// The claim has named the end of another council. A member may still give that claim to the former one.
     is_of_other_council: bool,
+    /// This node has only heard of that council, and no claim has shown its end yet.
+    is_only_heard: bool,
     /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
     last_term: Term,
     /// The nodes that have to be told of `last_term`: the leader of another council, and the member that has announced
@@ -52,6 +56,7 @@ impl EndNews {
         certain_until: Instant::ZERO,
         read_at: Instant::ZERO,
         is_of_other_council: false,
+        is_only_heard: false,
         last_term: Term::ZERO,
         behind: Vec::new(),
         leases_until: Instant::ZERO,
@@ -113,7 +118,7 @@ impl EndNews {
 
     /// The claim has just shown this end.
     pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil) {
-        (self.ended, self.until) = (ended, now + TELLING_TIME);
+        (self.ended, self.until, self.is_only_heard) = (ended, now + TELLING_TIME, false);
         self.certain_until = now + CERTAIN_TIME;
         if self.is_final() {
             self.read_at = now;
@@ -137,6 +142,10 @@ impl EndNews {
     /// No node will give the claim to the ended council.
     pub(super) const fn note_certain(&mut self) {
         (self.certain_until, self.read_at) = (self.until, Instant::ZERO);
+    }
+
+    pub(super) const fn is_only_heard(&self) -> bool {
+        self.is_only_heard
     }
 
     pub(super) fn is_final(&self) -> bool {
@@ -170,6 +179,17 @@ impl EndNews {
         told: &Announcement,
     ) {
         if told.addresses.contains(&from) {
+            // There is one claim at a time. So if it names the council of this node, the other one has ended.
+            let (cluster, term) = (told.cluster, told.id.term);
+            if council.checks_end()
+                && council.claimant().is_some()
+                && !council.has_claimant(cluster)
+                && has_origin_of_claim(cluster, term)
+                && cluster != self.ended.cluster
+            {
+                self.ended = EndedCouncil { cluster, term }.inferred();
+                (self.until, self.is_only_heard) = (Instant::ZERO, true);
+            }
             self.note_voter(council, now, from, told.cluster);
         }
         if told.leader().is_some() && told.cluster != self.ended.cluster {
@@ -195,10 +215,10 @@ impl EndNews {
         // This node may have restarted, or have learned of a later end.
         if let Some(forgotten) = council.forgotten()
             && forgotten.cluster == cluster
-            && cluster != self.ended.cluster
+            && (cluster != self.ended.cluster || self.is_only_heard)
             && ![0, cluster].contains(&council.record().cluster)
         {
-            (self.ended, self.until) = (forgotten, Instant::ZERO);
+            (self.ended, self.until, self.is_only_heard) = (forgotten, Instant::ZERO, false);
         }
         if cluster != self.ended.cluster || cluster == 0 {
             return;
@@ -217,14 +237,15 @@ impl EndNews {
         }
     }
 
-    /// Call this before [`encode_next`](Self::encode_next). This node was paused, or out of touch with the next council,
-    /// `at` this instant. An operator may have removed the claim meanwhile, so the node needs a later sign of that
-    /// council.
-    pub(super) fn note_absence(&mut self, now: Instant, at: Instant) {
+    /// Call this before [`encode_next`](Self::encode_next). An operator may have removed the claim while this node was
+    /// paused, so the node then needs a new sign of the next council.
+    pub(super) fn check_pause<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
         let may_be_undone = self.ended.is_inferred() || self.is_of_other_council;
+        // After a pause, the driver may pass the waiting datagrams before the timeout.
         if let Some(to) = self.to.last()
             && may_be_undone
-            && at + TELLING_TIME > self.until
+            && (protocols.clock.awake_since + TELLING_TIME > self.until
+                || protocols.was_paused(now))
         {
             self.ended = self.ended.inferred();
             (self.until, self.certain_until) = (Instant::ZERO, Instant::ZERO);

@@ -153,9 +153,18 @@ impl<const N: usize> Protocols<N> {
         if self.council.record().cluster == 0 {
             return;
         }
-        let is_successor = self.council.relation_to(cluster, term) == Relation::Successor;
-        if self.council.has_council() || !is_successor {
-            let id = self.draw_id();
+        let relation = self.council.relation_to(cluster, term);
+        if self.council.has_council() || relation != Relation::Successor {
+            let mut id = self.draw_id();
+            if relation == Relation::Unrelated
+                && self.council.checks_end()
+                && self.council.has_vote()
+            {
+                // The claim may still name the former council. The trace lets other nodes replace that claim.
+                let own = self.council.as_inferred_end();
+                id = self.council.id_after_end(&own, id);
+                self.council.note_forgotten(&own);
+            }
             self.council.replace_id(clocks, id);
             self.swim.set_id(clocks.mono, id);
         }

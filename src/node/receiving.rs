@@ -140,8 +140,10 @@ impl<const N: usize> Node<N> {
         is_confirmed: bool,
     ) {
         let Self { protocols, announcements, .. } = self;
-        if announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed) {
-            self.note_live_council(now);
+        if announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed)
+            && self.needs_lease_as_sign(now)
+        {
+            self.end_news.renew(now);
         }
         let next_token = self.protocols.swim.draw_token();
         if self.requests.handle_answer(now, from, token, answer, next_token) && !is_confirmed {

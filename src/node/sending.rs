@@ -1,7 +1,6 @@
 //! Encodes the datagrams of the council, in the order of their urgency.
 
 use super::Node;
-use super::protocols::Protocols;
 use crate::council::Outcome;
 use crate::time::Instant;
 use crate::wire::{Outgoing, council as codec, leader};
@@ -14,10 +13,10 @@ impl<const N: usize> Node<N> {
             return true;
         }
         let has_run = self.run_own_requests(now);
-        self.end_news.note_absence(now, self.last_absence(now));
-        let needs_sign = self.hears_former_council(now);
+        self.end_news.check_pause(&self.protocols, now);
+        let needs_sign = self.needs_lease_as_sign(now);
         if needs_sign && self.protocols.council.claim(&self.protocols.clocks(now)).is_ok() {
-            self.note_live_council(now);
+            self.end_news.renew(now);
         }
         let Self { protocols, announcements, requests, .. } = self;
         requests.encode_next(protocols, announcements, now, out)
@@ -29,19 +28,6 @@ impl<const N: usize> Node<N> {
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)
-    }
-
-    /// When this node was last paused, or has missed an ack as a member of a council.
-    fn last_absence(&self, now: Instant) -> Instant {
-        let Protocols { council, swim, clock, .. } = &self.protocols;
-        // After a pause, the driver may pass the waiting datagrams before the timeout.
-        if self.protocols.was_paused(now) {
-            now
-        } else if council.record().cluster == 0 {
-            clock.awake_since
-        } else {
-            clock.awake_since.max(swim.missed_ack_at())
-        }
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
@@ -65,7 +51,11 @@ impl<const N: usize> Node<N> {
         let next = self.answers.poll_answer(&mut self.protocols.council, &clocks);
         let Some((to, token, answer)) = next else { return false };
         let is_refusal = answer.outcome == Outcome::NotLeader;
-        let added = self.announcements.for_refusal(&self.protocols, now).filter(|_| is_refusal);
+        let added = if is_refusal {
+            self.announcements.prepare_refusal(&self.protocols, now, to)
+        } else {
+            None
+        };
         self.protocols.swim.start_datagram(&to, out)
             && added.is_none_or(|it| leader::encode_beacon(it, &mut out.builder))
             && leader::encode_answer(token, &answer, &mut out.builder)

@@ -3,7 +3,7 @@
 
 use super::Announcements;
 use crate::address::Address;
-use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Role, Rule};
+use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Rule};
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, Token, leader};
@@ -84,7 +84,10 @@ impl Announcements {
         }
         let (confirmation, voters) = (&mut self.confirmation, &self.latest.addresses);
         let at = usize::from(confirmation.next_voter) % voters.len().max(1);
-        confirmation.token = protocols.swim.draw_token();
+        // The answer to an earlier question may still come.
+        if confirmation.unanswered == 0 {
+            confirmation.token = protocols.swim.draw_token();
+        }
         confirmation.asked_at = now;
         confirmation.unanswered = confirmation.unanswered.saturating_add(1);
         confirmation.next_voter = at as u8 + 1;
@@ -119,24 +122,27 @@ impl Announcements {
         // A voter may have missed that a leader of the first release has got another lease.
         let may_have_missed_lease = self.is_leadership_over && self.has_old_leader(protocols);
         self.confirmation.is_due = is_due
-            && (self.relies_on_announcement(council) || may_have_missed_lease)
+            && (self.relies_on_announcement(council, now) || may_have_missed_lease)
             && (council.follows(Rule::RetractLeadership) || self.has_old_leader(protocols));
     }
 
-    /// The announcement that this node adds to an answer "not me". A voter adds it only if it knows that the leader
-    /// still leads.
-    pub(in crate::node) fn for_refusal<const N: usize>(
-        &self,
+    /// This node is about to answer "not me". Returns the announcement that it adds as a confirmation, if it hears that
+    /// leader itself. A node without a vote sends its announcement separately, because it may be news for the member.
+    pub(in crate::node) fn prepare_refusal<const N: usize>(
+        &mut self,
         protocols: &Protocols<N>,
         now: Instant,
+        member: Address,
     ) -> Option<&Announcement> {
         let council = &protocols.council;
-        let is_current = if council.has_vote() || council.role() == Role::Leader {
-            self.known_leader(protocols, now).is_some_and(|(_, term)| term == self.latest.id.term)
-        } else {
-            self.knows_leader(council)
-        };
-        Some(&self.latest).filter(|_| is_current)
+        if super::heard_leader(protocols, now).is_some_and(|(_, term)| term == self.latest.id.term)
+        {
+            return Some(&self.latest);
+        }
+        if !council.has_vote() && self.knows_leader(council) {
+            self.send_announcement_to(member);
+        }
+        None
     }
 
     /// Whether an announcement that has come with an answer confirms the leader that this node knows.

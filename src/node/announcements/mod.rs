@@ -18,7 +18,8 @@ use super::protocols::{Protocols, may_be_live};
 use super::reports::Reports;
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, Now, Relation, Role, Rule, Term, Voter, relation,
+    Announcement, Council, EndedCouncil, NOBODY, Now, Record, Relation, Role, Rule, Term, Voter,
+    relation,
 };
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
@@ -497,19 +498,14 @@ impl Announcements {
         now: Instant,
     ) -> Option<(Address, Term)> {
         let council = &protocols.council;
-        let term = council.record().term;
-        if council.role() == Role::Leader {
-            let has_lease = council.claim(&protocols.clocks(now)).is_ok();
-            return has_lease.then_some((protocols.own_address(), term));
-        }
-        if let Some((leader, heard_in, at)) = council.last_leader()
-            && now.since(at) < council.record().state.constants.lease()
-        {
-            return Some((leader.address, heard_in));
+        let heard = heard_leader(protocols, now);
+        if heard.is_some() || council.role() == Role::Leader {
+            return heard;
         }
         // A voter that hears no leader believes an announcement only if it has a greater term than the voter, or if
         // other voters seem to hear a leader.
-        let believes = self.relies_on_announcement(council) || council.is_cut_off_from_leader(now);
+        let believes =
+            self.relies_on_announcement(council, now) || council.is_cut_off_from_leader(now);
         let leads = believes && !self.is_leadership_over;
         self.live_leader(protocols).filter(|_| leads).map(|leader| (leader, self.latest.id.term))
     }
@@ -521,13 +517,15 @@ impl Announcements {
         now: Instant,
     ) -> Option<(Address, Term)> {
         let has_expired =
-            self.confirmation.has_expired() && self.relies_on_announcement(&protocols.council);
-        self.known_leader(protocols, now).filter(|_| !has_expired)
+            self.confirmation.has_expired() && self.relies_on_announcement(&protocols.council, now);
+        if has_expired { heard_leader(protocols, now) } else { self.known_leader(protocols, now) }
     }
 
     /// Whether this node gets no heartbeats of the announced leader, so that it would not notice their end.
-    fn relies_on_announcement(&self, council: &Council) -> bool {
-        !council.has_vote() || self.latest.id.term > council.record().term
+    fn relies_on_announcement(&self, council: &Council, now: Instant) -> bool {
+        !council.has_vote()
+            || self.latest.id.term > council.record().term
+            || council.is_refused_as_outdated(now)
     }
 
     /// The announced leader, if it may be a live member. A leader that was announced at this node's own address was
@@ -550,6 +548,18 @@ impl Announcements {
         let is_over = protocols.council.relation_to(cluster, id.term) == Relation::Predecessor;
         (is_over || state.id >= id) && !state.configuration.is_empty()
     }
+}
+
+/// This node, if it has a valid lease, or the leader whose heartbeat it has got within a lease.
+fn heard_leader<const N: usize>(protocols: &Protocols<N>, now: Instant) -> Option<(Address, Term)> {
+    let council = &protocols.council;
+    let Record { term, ref state, .. } = *council.record();
+    if council.role() == Role::Leader {
+        let has_lease = council.claim(&protocols.clocks(now)).is_ok();
+        return has_lease.then_some((protocols.own_address(), term));
+    }
+    let (leader, heard_in, at) = council.last_leader()?;
+    (now.since(at) < state.constants.lease()).then_some((leader.address, heard_in))
 }
 
 /// Whether the announced leader is a live member. Members may still announce a leader that has failed, or one whose

@@ -478,7 +478,7 @@ impl Cluster {
     /// The three voters are lost, and host 7 founds the next council. Host 1 returns, reads the claim with a mark, and
     /// joins host 7. Also returns the disks of hosts 2 and 3, which cannot read the claim.
     fn with_a_former_voter() -> (Self, [Option<Record>; 2]) {
-        let mut cluster = Self::founded_with_the_claim(1_000);
+        let mut cluster = Self { now: IN_2027, ..Self::new() }.found_with_the_claim(1_000);
         let ended = cluster.end_of_another_council();
         let (disks, mut reader) = ([1, 1].map(|at| cluster.remove(at).disk), cluster.remove(0));
         cluster.run(10_000);
@@ -520,27 +520,63 @@ fn former_voter_tells_lost_voters_that_return_later() {
     }
 }
 
-/// The next council is lost, too. So an operator may have removed its claim, and the first one may have it again.
+/// The next council is lost meanwhile. So an operator may have removed its claim, and the first one may have it again.
 #[test]
-fn former_voter_does_not_end_its_council_when_it_has_lost_the_next_one() {
-    for is_paused in [false, true] {
+fn former_voter_does_not_end_its_council_after_a_pause() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.run(5_000);
+    cluster.remove(0);
+    let mut paused = cluster.remove(0);
+    cluster.run(10_000);
+    cluster.start_lost_voters(&disks);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    let leader = &cluster.hosts[cluster.leader().unwrap()];
+    let (from, told) = (leader.address, leader.node.announcement().clone());
+    let node = &mut paused.node;
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
+    cluster.hosts.push(paused);
+    cluster.run(20_000);
+    let leader = &cluster.hosts[cluster.leader().unwrap()].node;
+    assert_eq!(leader.council().record().cluster, disks[0].as_ref().unwrap().cluster);
+}
+
+/// Host 7 has never belonged to the first council. Its own lease does not show that this council has ended.
+#[test]
+fn node_tells_voters_of_an_unknown_council_when_it_has_read_its_own_claim() {
+    for reads in [false, true] {
         let (mut cluster, disks) = Cluster::with_a_former_voter();
-        cluster.run(5_000);
-        cluster.remove(0);
-        let paused = is_paused.then(|| cluster.remove(0));
+        cluster.remove(1);
         cluster.run(10_000);
+        cluster.hosts[0].node.set_checks_end(true);
         cluster.start_lost_voters(&disks);
-        cluster.run_until("a leader", |it| it.leader().is_some());
-        let leader = &cluster.hosts[cluster.leader().unwrap()];
-        let (from, told) = (leader.address, leader.node.announcement().clone());
-        cluster.hosts.extend(paused);
-        let at = cluster.position(1);
-        let node = &mut cluster.hosts[at].node;
-        node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
-        cluster.run(20_000);
-        let leader = &cluster.hosts[cluster.leader().unwrap()].node;
-        assert_eq!(leader.council().record().cluster, disks[0].as_ref().unwrap().cluster);
+        for _ in 0..100 {
+            cluster.run(100);
+            let node = &mut cluster.hosts[0].node;
+            if reads && node.hears_former_council(cluster.now) {
+                node.handle_own_claim(cluster.now, node.council().me().id);
+            }
+        }
+        let first = disks[0].as_ref().unwrap().cluster;
+        assert_eq!(cluster.hosts[1].node.council().record().cluster != first, reads);
     }
+}
+
+/// The claim still names the council of host 7, which that host has left for one with greater tokens.
+#[test]
+fn founder_that_changes_over_leaves_a_trace() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.remove(1);
+    cluster.run(5_000);
+    let founder = cluster.remove(0).disk;
+    cluster.run(10_000);
+    cluster.start_lost_voters(&disks);
+    cluster.run(20_000);
+    let at = cluster.start(7, founder.as_ref());
+    cluster.hosts[at].node.set_checks_end(true);
+    cluster.run(5_000);
+    let council = cluster.hosts[at].node.council();
+    assert_eq!(council.record().cluster, disks[0].as_ref().unwrap().cluster);
+    assert!(Trace::in_id(council.me().id, founder.unwrap().cluster).is_some());
 }
 
 #[test]

@@ -541,3 +541,45 @@ fn followers_and_other_members_notice_their_pause() {
         assert_eq!(paused.node.protocols.clock.awake_since, cluster.now);
     }
 }
+
+/// Host 2 has missed a version, so the other follower refuses it although no node leads.
+#[test]
+fn voter_that_is_refused_for_its_version_does_not_name_a_former_leader() {
+    let mut cluster = Cluster::founded_with(Constants { voters: 5, ..Constants::DEFAULT }, 4);
+    cluster.run(20_000);
+    cluster.add_listener_at(6);
+    cluster.walls = [[1, 2]].into();
+    cluster.change_constants(Constants { voters: 5, drift_ppm: 600, ..Constants::DEFAULT });
+    cluster.run(3_000);
+    assert_eq!(cluster.named_by(1), Some(address(1)));
+    cluster.walls.push([1, 3]);
+    cluster.hosts.drain(3..5);
+    cluster.run(30_000);
+    assert_eq!((cluster.named_by(1), cluster.named_by(2)), (None, None));
+}
+
+/// The new nodes reach each other, but not the former leader.
+#[test]
+fn replaced_voters_do_not_confirm_a_former_leader_to_each_other() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.hosts.drain(1..3);
+    cluster.walls = [[1, 2], [1, 3]].into();
+    cluster.hosts.swap(0, 1);
+    let new = [2, 3].map(|host| cluster.start(host, None));
+    cluster.run(40_000);
+    assert!(new.iter().all(|at| cluster.hosts[*at].node.announcement().is_some()));
+    assert_eq!(new.map(|at| cluster.named_by(at)), [None; 2]);
+}
+
+/// The announcements of such a leader are no confirmations.
+#[test]
+fn late_answers_confirm_a_leader_of_the_first_release() {
+    let mut cluster =
+        Cluster { first_release: [1].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.add_listener();
+    cluster.distant = [(4, Duration::from_millis(600))].into();
+    for _ in 0..600 {
+        cluster.run(100);
+        assert_eq!(cluster.named_by(3), Some(address(1)));
+    }
+}
