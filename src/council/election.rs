@@ -180,7 +180,7 @@ impl Council {
         } else if !granted && message.term > self.record.term {
             self.enter_term(now, message.term);
         } else if !granted && self.has_heard_no_leader_for_a_lease(now) {
-            self.election.note_refusal(now.mono, accepted > self.record.state.id);
+            self.election.note_refusal(now.mono);
         }
     }
 
@@ -577,12 +577,6 @@ impl Council {
     /// When this node was elected; `None` if it is not the leader.
     pub(crate) fn elected_at(&self) -> Option<Instant> {
         (self.role == Role::Leader).then(|| self.leadership.elected_at())
-    }
-
-    /// Whether another voter has lately refused this node a pre-vote, and has a newer version. That is reason enough,
-    /// so the refusal does not show whether that voter hears a leader.
-    pub(crate) fn is_refused_as_outdated(&self, now: Instant) -> bool {
-        self.is_cut_off_from_leader(now) && self.election.was_outdated()
     }
 
     /// Whether other voters seem to hear a leader that this node cannot hear.

@@ -128,10 +128,11 @@ pub(crate) const fn cluster_of_claimant(id: u64) -> u64 {
 }
 
 impl Council {
-    /// The id that this node takes when it forgets its council, or learns of another end: see [`Trace`].
-    pub(crate) fn id_after_end(&self, ended: &EndedCouncil, drawn: u64) -> u64 {
+    /// The id that this node takes when it forgets its council, or learns of another end: see [`Trace`]. `founder` is
+    /// the one that the claim names.
+    pub(crate) fn id_after_end(&self, ended: &EndedCouncil, founder: u64, drawn: u64) -> u64 {
         let Record { cluster, state, .. } = self.record.get();
-        if self.leaves_trace(ended) {
+        if self.leaves_trace(ended, founder) {
             let trace = Trace::of(self.settings.me.id, &state.configuration, &state.constants);
             return trace.written_into(drawn, *cluster);
         }
@@ -140,10 +141,15 @@ impl Council {
     }
 
     /// Whether this node leaves a trace of its council when it learns of this end.
-    fn leaves_trace(&self, ended: &EndedCouncil) -> bool {
+    fn leaves_trace(&self, ended: &EndedCouncil, founder: u64) -> bool {
         let Record { cluster, state, .. } = self.record.get();
         let may_keep_claim = ended.is_inferred() || !ended.is_founded_by(*cluster);
+        // Other nodes need the trace of the council that the claim names.
+        let former = self.participation.forgotten;
+        let has_needed_trace =
+            former.is_founded_by(founder) && self.own_trace(former.cluster).is_some();
         may_keep_claim
+            && !has_needed_trace
             && self.has_vote()
             && Trace::is_left_by(self.settings.me.id, &state.configuration)
     }
@@ -163,9 +169,9 @@ impl Council {
     }
 
     /// This node is about to forget its council because of this end.
-    pub(crate) fn note_forgotten(&mut self, ended: &EndedCouncil) {
+    pub(crate) fn note_forgotten(&mut self, ended: &EndedCouncil, founder: u64) {
         let keeps_trace = self.own_trace(self.participation.forgotten.cluster).is_some();
-        if self.record.cluster != 0 && (self.leaves_trace(ended) || !keeps_trace) {
+        if self.record.cluster != 0 && (self.leaves_trace(ended, founder) || !keeps_trace) {
             self.participation.forgotten = self.as_inferred_end_after(ended);
         }
     }
@@ -255,7 +261,6 @@ impl Council {
     /// lost voters that have returned may have had greater fencing tokens than the claim says.
     pub(crate) fn note_end(&mut self, now: &Now, ended: &EndedCouncil, new_id: Option<u64>) {
         let last_term = self.as_ended_after(ended).term;
-        self.note_forgotten(ended);
         match new_id {
             Some(id) => self.replace_id(now, id),
             None => self.leave_council(now),

@@ -187,7 +187,7 @@ pub struct Council {
     change: VoterChange,
     failed_learners: FailedLearners,
     /// Until when this leader remembers that a learner has been slow.
-    expects_slow_disks_until: Instant,
+    expects_slow_learners_until: Instant,
     peers: Peers,
     replies: Replies,
     participation: Participation,
@@ -224,7 +224,7 @@ impl Council {
         leadership: Leadership::NONE,
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
-        expects_slow_disks_until: Instant::ZERO,
+        expects_slow_learners_until: Instant::ZERO,
         peers: Peers::NONE,
         replies: Replies::NONE,
         participation: Participation::FULL,

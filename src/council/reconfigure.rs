@@ -26,6 +26,9 @@ const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(11);
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
 
+/// So is a learner whose answers take this long.
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(500);
+
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
 /// another election before the present one has ended.
 pub(super) const ROUND_TRIPS_A_LEASE: u32 = 4;
@@ -88,7 +91,7 @@ impl Council {
             self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
         if !is_passed_on {
             Constants::SHORTEST_CHANGE_TIMEOUT
-        } else if now.mono < self.expects_slow_disks_until {
+        } else if now.mono < self.expects_slow_learners_until {
             LEARNER_TIMEOUT_AT_STOP
         } else {
             SUCCESSOR_TIMEOUT
@@ -237,8 +240,12 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
-        if self.awaits_learners() && now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING {
-            self.expects_slow_disks_until = now.mono + LONGEST_WRITE;
+        let is_far = |it: &Voter| self.round_trip(it.id).is_some_and(|it| it >= LONG_ROUND_TRIP);
+        if self.awaits_learners()
+            && (now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING
+                || self.learners().any(is_far))
+        {
+            self.expects_slow_learners_until = now.mono + LONGEST_WRITE;
         }
         if self.is_change_urgent() || self.is_learning_urgent(now) {
             // A node that leaves or stops gives up after a while, however long the lease is.

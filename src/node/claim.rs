@@ -195,7 +195,10 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
-        if self.hears_former_council(now) {
+        // The claim may be outdated, and the other council a later one. Then this one hardly has a leader that has read
+        // the claim before.
+        let is_settled = || self.may_have_leader(now) && self.end_check_since().is_none();
+        if self.hears_former_council(now) && (!self.end_news.is_only_heard() || is_settled()) {
             self.end_news.renew(now);
         }
         if ClaimMark::shows_removal(founder) {

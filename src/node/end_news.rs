@@ -32,7 +32,7 @@ pub(super) struct EndNews {
     read_at: Instant,
     /// The claim has named the end of another council. A member may still give that claim to the former one.
     is_of_other_council: bool,
-    /// This node has only heard of that council, and no claim has shown its end yet.
+    /// This node has only heard of that council, or has changed over from it. No claim has shown its end yet.
     is_only_heard: bool,
     /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
     last_term: Term,
@@ -144,6 +144,11 @@ impl EndNews {
         (self.certain_until, self.read_at) = (self.until, Instant::ZERO);
     }
 
+    /// This `council` has ended if the claim names that of this node.
+    pub(super) const fn suspect(&mut self, council: EndedCouncil) {
+        (self.ended, self.until, self.is_only_heard) = (council, Instant::ZERO, true);
+    }
+
     pub(super) const fn is_only_heard(&self) -> bool {
         self.is_only_heard
     }
@@ -187,8 +192,7 @@ impl EndNews {
                 && has_origin_of_claim(cluster, term)
                 && cluster != self.ended.cluster
             {
-                self.ended = EndedCouncil { cluster, term }.inferred();
-                (self.until, self.is_only_heard) = (Instant::ZERO, true);
+                self.suspect(EndedCouncil { cluster, term }.inferred());
             }
             self.note_voter(council, now, from, told.cluster);
         }

@@ -153,7 +153,10 @@ impl<const N: usize> Node<N> {
         // snapshot, with an id that has already founded one.
         let needs_id = founder == NOBODY || council.record().cluster != 0 && !keeps_id;
         let id = needs_id.then(|| protocols.draw_id());
-        let id = id.map(|drawn| protocols.council.id_after_end(&ended, drawn));
+        // Another member may have told this node of the end.
+        let claimed = if founder == NOBODY { announcements.next_founder() } else { founder };
+        let id = id.map(|drawn| protocols.council.id_after_end(&ended, claimed, drawn));
+        protocols.council.note_forgotten(&ended, claimed);
         protocols.council.note_end(&clocks, &ended, id);
         if let Some(id) = id {
             protocols.swim.set_id(now, id);

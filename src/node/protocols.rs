@@ -4,7 +4,7 @@ use super::clock::Clock;
 use super::seed_wait::SeedWait;
 use crate::address::Address;
 use crate::config::{Config, ConfigError, node_id};
-use crate::council::{Constants, Council, Now, Relation, Rules, Settings, Term, Voter};
+use crate::council::{Constants, Council, NOBODY, Now, Relation, Rules, Settings, Term, Voter};
 use crate::member::{Member, Swim};
 use crate::time::{Duration, Instant};
 use crate::wire::Token;
@@ -162,8 +162,8 @@ impl<const N: usize> Protocols<N> {
             {
                 // The claim may still name the former council. The trace lets other nodes replace that claim.
                 let own = self.council.as_inferred_end();
-                id = self.council.id_after_end(&own, id);
-                self.council.note_forgotten(&own);
+                id = self.council.id_after_end(&own, NOBODY, id);
+                self.council.note_forgotten(&own, NOBODY);
             }
             self.council.replace_id(clocks, id);
             self.swim.set_id(clocks.mono, id);

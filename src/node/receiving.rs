@@ -122,7 +122,12 @@ impl<const N: usize> Node<N> {
         announcement: Announcement,
     ) {
         let Self { protocols, announcements, reports, .. } = self;
+        let before = protocols.council.as_inferred_end();
         announcements.handle_announcement(protocols, reports, now, from, announcement);
+        let council = &protocols.council;
+        if council.checks_end() && before.cluster != 0 && !council.has_claimant(before.cluster) {
+            self.end_news.suspect(before);
+        }
         // A founder does this in its tasks. With a claim, the store decides whether a remembered council is lost.
         let is_bystander = matches!(self.tasks.founders, founding::Founders::None)
             && protocols.council.record().cluster == 0;
@@ -140,9 +145,10 @@ impl<const N: usize> Node<N> {
         is_confirmed: bool,
     ) {
         let Self { protocols, announcements, .. } = self;
-        if announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed)
-            && self.needs_lease_as_sign(now)
-        {
+        let leads =
+            announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed);
+        // A leader that still needs the founding claim adds its announcement.
+        if leads && !is_confirmed && self.needs_lease_as_sign(now) {
             self.end_news.renew(now);
         }
         let next_token = self.protocols.swim.draw_token();
@@ -196,6 +202,9 @@ impl<const N: usize> Node<N> {
                 self.announcements.send_announcement_to(from);
             }
             _ => {}
+        }
+        if let (Ok(()), Body::PreVoted { granted: false, id }) = (handled, &message.body) {
+            self.announcements.note_refused_pre_vote(&self.protocols, from, *id);
         }
         if handled.is_ok() && self.protocols.council.is_other_voter_leaving() {
             self.tasks.schedule_soon(now);

@@ -50,12 +50,10 @@ impl<const N: usize> Node<N> {
         let clocks = self.protocols.clocks(now);
         let next = self.answers.poll_answer(&mut self.protocols.council, &clocks);
         let Some((to, token, answer)) = next else { return false };
-        let is_refusal = answer.outcome == Outcome::NotLeader;
-        let added = if is_refusal {
-            self.announcements.prepare_refusal(&self.protocols, now, to)
-        } else {
-            None
-        };
+        // With the answer "done", the announcement says that this leader has not read the founding claim yet.
+        let adds = answer.outcome == Outcome::NotLeader || self.end_check_since().is_some();
+        let added =
+            if adds { self.announcements.prepare_answer(&self.protocols, now, to) } else { None };
         self.protocols.swim.start_datagram(&to, out)
             && added.is_none_or(|it| leader::encode_beacon(it, &mut out.builder))
             && leader::encode_answer(token, &answer, &mut out.builder)

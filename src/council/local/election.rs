@@ -52,8 +52,6 @@ pub(crate) struct Election {
     /// When a voter last refused a pre-vote although this node had heard no leader for a whole lease. Such a voter
     /// seems to hear a leader that this node cannot hear. [`Instant::ZERO`] = never.
     refused_at: Instant,
-    /// That voter had a newer version than this node.
-    was_outdated: bool,
     rng: Rng,
 }
 
@@ -72,7 +70,6 @@ impl Election {
         is_transfer: false,
         earlier_leases: Promise::NONE,
         refused_at: Instant::ZERO,
-        was_outdated: false,
         rng: Rng::new(0),
     };
 
@@ -207,12 +204,8 @@ impl Election {
         self.earlier_leases = self.earlier_leases.min(longest);
     }
 
-    pub(crate) const fn note_refusal(&mut self, now: Instant, is_outdated: bool) {
-        (self.refused_at, self.was_outdated) = (now, is_outdated);
-    }
-
-    pub(crate) const fn was_outdated(&self) -> bool {
-        self.was_outdated
+    pub(crate) const fn note_refusal(&mut self, now: Instant) {
+        self.refused_at = now;
     }
 
     pub(crate) const fn refused_at(&self) -> Instant {

@@ -3,7 +3,7 @@
 
 use super::Announcements;
 use crate::address::Address;
-use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Rule};
+use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Rule, Version};
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, Token, leader};
@@ -126,9 +126,9 @@ impl Announcements {
             && (council.follows(Rule::RetractLeadership) || self.has_old_leader(protocols));
     }
 
-    /// This node is about to answer "not me". Returns the announcement that it adds as a confirmation, if it hears that
+    /// This node is about to answer a request. Returns the announcement that it adds as a confirmation, if it hears that
     /// leader itself. A node without a vote sends its announcement separately, because it may be news for the member.
-    pub(in crate::node) fn prepare_refusal<const N: usize>(
+    pub(in crate::node) fn prepare_answer<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,
@@ -180,6 +180,20 @@ impl Announcements {
             self.note_not_leading(now, from);
         }
         leads
+    }
+
+    /// Another voter has refused this node a pre-vote, and has this version. One of the first release confirms no
+    /// leader. So its refusal counts as a confirmation, unless a newer version explains it.
+    pub(in crate::node) fn note_refused_pre_vote<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        from: Address,
+        version: Version,
+    ) {
+        let council = &protocols.council;
+        if protocols.swim.runs_first_release(from) && version <= council.record().state.id {
+            self.confirmation.reset();
+        }
     }
 
     /// The announced leader has shown that it still leads.

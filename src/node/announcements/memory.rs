@@ -236,6 +236,11 @@ impl Announcements {
         self.is_end_claimed = false;
     }
 
+    /// The founder that the claim has last named; [`NOBODY`] if this node has not read it since the last end.
+    pub(in crate::node) const fn next_founder(&self) -> u64 {
+        self.next_founder
+    }
+
     /// The founding claim names this founder.
     pub(in crate::node) const fn note_next_founder(&mut self, founder: u64) {
         self.next_founder = founder;

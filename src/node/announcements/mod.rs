@@ -502,11 +502,7 @@ impl Announcements {
         if heard.is_some() || council.role() == Role::Leader {
             return heard;
         }
-        // A voter that hears no leader believes an announcement only if it has a greater term than the voter, or if
-        // other voters seem to hear a leader.
-        let believes =
-            self.relies_on_announcement(council, now) || council.is_cut_off_from_leader(now);
-        let leads = believes && !self.is_leadership_over;
+        let leads = self.relies_on_announcement(council, now) && !self.is_leadership_over;
         self.live_leader(protocols).filter(|_| leads).map(|leader| (leader, self.latest.id.term))
     }
 
@@ -521,11 +517,12 @@ impl Announcements {
         if has_expired { heard_leader(protocols, now) } else { self.known_leader(protocols, now) }
     }
 
-    /// Whether this node gets no heartbeats of the announced leader, so that it would not notice their end.
+    /// Whether this node goes by the announcement when it gets no heartbeats. A voter does so only if the announcement
+    /// has a greater term than its own, or if other voters seem to hear a leader.
     fn relies_on_announcement(&self, council: &Council, now: Instant) -> bool {
         !council.has_vote()
             || self.latest.id.term > council.record().term
-            || council.is_refused_as_outdated(now)
+            || council.is_cut_off_from_leader(now)
     }
 
     /// The announced leader, if it may be a live member. A leader that was announced at this node's own address was

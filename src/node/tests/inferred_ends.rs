@@ -561,6 +561,21 @@ fn node_tells_voters_of_an_unknown_council_when_it_has_read_its_own_claim() {
     }
 }
 
+/// The store is from a backup, and names the council of host 2, which has no leader.
+#[test]
+fn voter_without_a_leader_does_not_end_an_unknown_council() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.remove(1);
+    cluster.run(10_000);
+    let at = cluster.start(2, disks[0].as_ref());
+    cluster.hosts[at].node.set_checks_end(true);
+    for _ in 0..100 {
+        cluster.run(100);
+        cluster.hosts[at].node.handle_own_claim(cluster.now, disks[0].as_ref().unwrap().cluster);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
 /// The claim still names the council of host 7, which that host has left for one with greater tokens.
 #[test]
 fn founder_that_changes_over_leaves_a_trace() {
@@ -576,7 +591,13 @@ fn founder_that_changes_over_leaves_a_trace() {
     cluster.run(5_000);
     let council = cluster.hosts[at].node.council();
     assert_eq!(council.record().cluster, disks[0].as_ref().unwrap().cluster);
-    assert!(Trace::in_id(council.me().id, founder.unwrap().cluster).is_some());
+    let claimed = founder.unwrap().cluster;
+    assert!(Trace::in_id(council.me().id, claimed).is_some());
+    cluster.run_until("a vote", |it| it.hosts[at].node.council().has_vote());
+    let node = &mut cluster.hosts[at].node;
+    node.note_next_founder(cluster.now, claimed, false);
+    assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), NOBODY));
+    assert!(Trace::in_id(node.council().me().id, claimed).is_some());
 }
 
 #[test]

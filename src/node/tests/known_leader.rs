@@ -583,3 +583,31 @@ fn late_answers_confirm_a_leader_of_the_first_release() {
         assert_eq!(cluster.named_by(3), Some(address(1)));
     }
 }
+
+/// Host 3 refuses host 2 only because it cannot store a vote. Both reach the former leader only through the listener.
+#[test]
+fn voter_that_is_refused_by_one_without_a_disk_does_not_name_a_former_leader() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.hosts[2].write_time = Duration::from_secs(600);
+    cluster.hosts[2].node.protocols.council.store_again();
+    cluster.run(6_000);
+    cluster.walls = [[1, 2], [1, 3]].into();
+    cluster.run(25_000);
+    for _ in 0..100 {
+        cluster.run(100);
+        assert_eq!((cluster.leader(), cluster.named_by(1)), (None, None));
+    }
+}
+
+/// Hosts 1 and 3 run the first release, so only the refusals of host 3 show that host 1 leads.
+#[test]
+fn voter_without_heartbeats_names_the_leader_of_voters_of_the_first_release() {
+    let mut cluster =
+        Cluster { first_release: [1, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.walls.push([1, 2]);
+    cluster.run(5_000);
+    for _ in 0..400 {
+        cluster.run(100);
+        assert_eq!(cluster.named_by(1), Some(address(1)));
+    }
+}
