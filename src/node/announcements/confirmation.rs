@@ -126,7 +126,7 @@ impl Announcements {
             && (council.follows(Rule::RetractLeadership) || self.has_old_leader(protocols));
     }
 
-    /// This node is about to answer a request. Returns the announcement that it adds as a confirmation, if it hears that
+    /// This node is about to answer a request. Returns the announcement that it adds as a confirmation, if it hears the
     /// leader itself. A node without a vote sends its announcement separately, because it may be news for the member.
     pub(in crate::node) fn prepare_answer<const N: usize>(
         &mut self,
