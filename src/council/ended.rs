@@ -30,9 +30,12 @@ pub struct ToldEnd {
     /// For how many milliseconds clients may still rely on a leader of it; at most
     /// [`PROMISE_MS_MAX`](super::PROMISE_MS_MAX).
     pub leases_ms: u32,
-    /// How many milliseconds ago the reading of the claim began that has shown the end. 0 = no later claim can
-    /// undo the end. Otherwise the receiver stores it as an [inferred](EndedCouncil::is_inferred) one.
+    /// How many milliseconds ago the sender had its last sign of the end: a reading of the claim began, or the leader
+    /// of the next council had a lease.
     pub age_ms: u32,
+    /// No member will give its claim to that council; only an operator can undo the end. Without this, the receiver
+    /// stores the end as an [inferred](EndedCouncil::is_inferred) one.
+    pub is_final: bool,
 }
 
 impl EndedCouncil {

@@ -28,8 +28,10 @@ pub(super) struct EndNews {
     until: Instant,
     /// Until when this node is certain of that end, if it is inferred.
     certain_until: Instant,
-    /// When the reading of the claim began that has shown that end; zero if a later claim cannot undo the end.
-    read_at: Instant,
+    /// When the last sign of that end began: a reading of the claim, or a lease in the next council. Zero = unknown.
+    sign_at: Instant,
+    /// See [`ToldEnd::is_final`].
+    is_final: bool,
     /// The claim has named the end of another council. A member may still give that claim to the former one.
     is_of_other_council: bool,
     /// This node has only heard of that council, or has changed over from it. No claim has shown its end yet.
@@ -54,7 +56,8 @@ impl EndNews {
         ended: EndedCouncil::NONE,
         until: Instant::ZERO,
         certain_until: Instant::ZERO,
-        read_at: Instant::ZERO,
+        sign_at: Instant::ZERO,
+        is_final: true,
         is_of_other_council: false,
         is_only_heard: false,
         last_term: Term::ZERO,
@@ -120,8 +123,8 @@ impl EndNews {
     pub(super) fn confirm(&mut self, now: Instant, ended: EndedCouncil) {
         (self.ended, self.until, self.is_only_heard) = (ended, now + TELLING_TIME, false);
         self.certain_until = now + CERTAIN_TIME;
-        if self.is_final() {
-            self.read_at = now;
+        if self.sign_at == Instant::ZERO {
+            self.note_sign(now, false);
         }
     }
 
@@ -134,6 +137,7 @@ impl EndNews {
     pub(super) fn renew(&mut self, now: Instant) {
         let term = self.ended.term.max(self.last_term);
         self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
+        self.sign_at = now;
         self.note_certain();
         self.hears_until = Instant::ZERO;
         self.tell(self.heard);
@@ -141,7 +145,7 @@ impl EndNews {
 
     /// No node will give the claim to the ended council.
     pub(super) const fn note_certain(&mut self) {
-        (self.certain_until, self.read_at) = (self.until, Instant::ZERO);
+        (self.certain_until, self.is_final) = (self.until, true);
     }
 
     /// This `council` has ended if the claim names that of this node.
@@ -153,13 +157,13 @@ impl EndNews {
         self.is_only_heard
     }
 
-    pub(super) fn is_final(&self) -> bool {
-        self.read_at == Instant::ZERO
+    pub(super) const fn is_final(&self) -> bool {
+        self.is_final
     }
 
-    /// The next news rests on a reading of the claim that has begun at this instant.
-    pub(super) const fn note_reading(&mut self, at: Instant) {
-        self.read_at = at;
+    /// The next news rests on a sign that has begun at this instant.
+    pub(super) const fn note_sign(&mut self, at: Instant, is_final: bool) {
+        (self.sign_at, self.is_final) = (at, is_final);
     }
 
     /// The claim names the council that this node has forgotten.
@@ -227,9 +231,12 @@ impl EndNews {
         if cluster != self.ended.cluster || cluster == 0 {
             return;
         }
-        if now < self.until && self.is_certain(now) {
+        let tells = now < self.until && self.is_certain(now);
+        if tells {
             self.tell(voter);
-        } else {
+        }
+        // The voter ignores a sign from before a removal of the claim that it knows.
+        if !tells || self.may_be_undone() && now.since(self.sign_at) > CERTAIN_TIME {
             (self.heard, self.hears_until) = (voter, now + HEARING_TIME);
         }
     }
@@ -244,10 +251,9 @@ impl EndNews {
     /// Call this before [`encode_next`](Self::encode_next). An operator may have removed the claim while this node was
     /// paused, so the node then needs a new sign of the next council.
     pub(super) fn check_pause<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
-        let may_be_undone = self.ended.is_inferred() || self.is_of_other_council;
         // After a pause, the driver may pass the waiting datagrams before the timeout.
         if let Some(to) = self.to.last()
-            && may_be_undone
+            && self.may_be_undone()
             && (protocols.clock.awake_since + TELLING_TIME > self.until
                 || protocols.was_paused(now))
         {
@@ -255,6 +261,11 @@ impl EndNews {
             (self.until, self.certain_until) = (Instant::ZERO, Instant::ZERO);
             (self.heard, self.hears_until) = (*to, now + HEARING_TIME);
         }
+    }
+
+    /// Whether the ended council can have the claim again. It cannot if its last node has ended it.
+    const fn may_be_undone(&self) -> bool {
+        self.ended.is_inferred() || self.is_of_other_council
     }
 
     fn is_certain(&self, now: Instant) -> bool {
@@ -281,8 +292,8 @@ impl EndNews {
         let own = protocols.own_address();
         // With another cluster id, the news ends no council, but still tells of the leases.
         let cluster = self.ended.cluster ^ u64::from(!self.is_certain(now));
-        // With the age 0 and a last term, the news would say that the claim has named this very end.
-        let is_unnamed = self.is_of_other_council && self.is_final();
+        // Final news with a last term would say that the claim has named this very end.
+        let is_unnamed = self.is_of_other_council && self.is_final;
         let ended = EndedCouncil { cluster, ..self.ended };
         let told = pop_other(&mut self.to, own)
             .map(|to| (to, if is_unnamed { ended.inferred() } else { ended }));
@@ -291,10 +302,9 @@ impl EndNews {
         let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let has_age = (self.is_of_other_council || ended.is_inferred()) && !self.is_final();
-        let age = now.since(self.read_at).as_millis().clamp(1, u32::MAX.into());
-        let age_ms = if has_age { age as u32 } else { 0 };
-        let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms };
+        let is_final = self.is_final || !self.is_of_other_council && !ended.is_inferred();
+        let age_ms = now.since(self.sign_at).as_millis().min(u32::MAX.into()) as u32;
+        let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms, is_final };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }
 }

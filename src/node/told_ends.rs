@@ -21,19 +21,19 @@ impl<const N: usize> Node<N> {
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot
     /// read the claim ignore the news of an end if they know of a later claim.
     pub const fn note_claim_read_at(&mut self, at: Instant) {
-        self.end_news.note_reading(at);
+        self.end_news.note_sign(at, false);
     }
 
     /// Another member has read in the founding claim that a council has ended.
     pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
-        let ToldEnd { ended, leases_ms, age_ms } = told;
+        let ToldEnd { ended, leases_ms, age_ms, is_final } = told;
         let age = Duration::from_millis(age_ms.into());
         let read_at = now - age;
-        if self.may_have_ended_as(now, ended, age_ms == 0) && !self.may_have_missed_claim(now, age)
-        {
-            self.end_news.note_reading(if age_ms == 0 { Instant::ZERO } else { read_at });
-            // With an age, no last node has ended this council. So this node must not replace a claim that names it.
-            let is_as_told = ended.is_inferred() || age_ms == 0;
+        let is_recent = is_final || !self.may_have_missed_claim(now, age);
+        if is_recent && self.may_have_ended_as(now, ended, is_final) {
+            self.end_news.note_sign(read_at, is_final);
+            // Otherwise no last node has ended this council. So this node must not replace a claim that names it.
+            let is_as_told = ended.is_inferred() || is_final;
             let inferred = self.protocols.council.as_inferred_end_after(&ended);
             if self.protocols.council.doubt_end(
                 now,

@@ -98,7 +98,8 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             OwnedSection::Ended(ToldEnd {
                 ended: EndedCouncil { cluster: 7 << 32, term: term(7) },
                 leases_ms: 100,
-                age_ms: 0,
+                age_ms: 5,
+                is_final: true,
             }),
         ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
@@ -167,12 +168,13 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<u32>()).prop_map(
-            |(cluster, term, leases_ms, age_ms)| {
+        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<(u32, bool)>()).prop_map(
+            |(cluster, term, leases_ms, (age_ms, is_final))| {
                 OwnedSection::Ended(ToldEnd {
                     ended: EndedCouncil { cluster, term },
                     leases_ms,
                     age_ms,
+                    is_final,
                 })
             }
         ),

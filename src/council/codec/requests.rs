@@ -138,8 +138,9 @@ fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
     let leases_ms = r.varint();
     r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
-    let age_ms = r.varint();
-    ToldEnd { ended, leases_ms, age_ms }
+    let (age_ms, flags) = (r.varint(), r.byte());
+    r.check(flags <= 1);
+    ToldEnd { ended, leases_ms, age_ms, is_final: flags == 1 }
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -224,6 +225,7 @@ pub fn encode_ended(told: &ToldEnd, builder: &mut Builder<'_>) -> bool {
         put_term(b, told.ended.term);
         b.put_varint(told.leases_ms);
         b.put_varint(told.age_ms);
+        b.put(&[told.is_final.into()]);
         true
     })
 }

@@ -49,7 +49,7 @@ fn holder_of_the_claim_gives_up_a_council_whose_voters_have_forgotten_it() {
         }
         cluster.hosts[holder]
             .node
-            .handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1 });
+            .handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final: false });
         cluster.run(15_000);
         let node = &mut cluster.hosts[holder].node;
         assert_eq!(node.council().ended(), None, "one voter does not speak for the council");
@@ -230,7 +230,7 @@ fn member_that_cannot_read_the_claim_believes_an_inferred_end_if_it_knows_no_lea
         }
         let at = cluster.position(4);
         let node = &mut cluster.hosts[at].node;
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1 });
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final: false });
         assert_eq!(node.council().ended().is_none(), knows_leader);
     }
 }
@@ -337,13 +337,13 @@ fn node_takes_no_vote_in_a_forgotten_council_until_the_claim_names_that() {
 
 #[test]
 fn voter_beside_one_of_the_first_release_believes_only_a_final_end() {
-    for age_ms in [0, 1] {
+    for is_final in [true, false] {
         let mut cluster =
             Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
         let node = &mut cluster.hosts[2].node;
         let ended = node.council().as_inferred_end();
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms });
-        assert_eq!(node.council().ended().is_some(), age_ms == 0);
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final });
+        assert_eq!(node.council().ended().is_some(), is_final);
     }
 }
 
@@ -432,7 +432,7 @@ fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_sta
         cluster.run(20_000);
         let node = &mut cluster.hosts[0].node;
         let ended = node.council().as_inferred_end();
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms });
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms, is_final: false });
         assert_eq!(node.council().ended().is_none(), is_ignored);
     }
 }
@@ -538,6 +538,28 @@ fn former_voter_does_not_end_its_council_after_a_pause() {
     cluster.run(20_000);
     let leader = &cluster.hosts[cluster.leader().unwrap()].node;
     assert_eq!(leader.council().record().cluster, disks[0].as_ref().unwrap().cluster);
+}
+
+/// The next council is lost while host 1 is cut off. An operator removes the claim, and a lost voter makes it again.
+#[test]
+fn voters_that_cannot_read_the_claim_ignore_a_final_end_from_before_a_removal() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.run(5_000);
+    cluster.remove(0);
+    cluster.hosts[0].cut = true;
+    cluster.run(2_000);
+    cluster.start_lost_voters(&disks);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    let leader = cluster.leader().unwrap();
+    let node = &mut cluster.hosts[leader].node;
+    node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+    cluster.run(5_000);
+    cluster.hosts[0].cut = false;
+    cluster.hosts[0].node.join(cluster.now, address(2)).unwrap();
+    cluster.run(20_000);
+    let first = disks[0].as_ref().unwrap().cluster;
+    assert!(cluster.hosts[1..].iter().all(|it| it.node.council().record().cluster == first));
+    assert!(cluster.leader().is_some());
 }
 
 /// Host 7 has never belonged to the first council. Its own lease does not show that this council has ended.

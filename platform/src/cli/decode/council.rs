@@ -39,11 +39,12 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());
         }
-    } else if let Some(ToldEnd { ended, leases_ms, age_ms }) = section.ended() {
+    } else if let Some(ToldEnd { ended, leases_ms, age_ms, is_final }) = section.ended() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());
         output.number("leases_ms", leases_ms.into());
         output.number("age_ms", age_ms.into());
+        output.flag("final", is_final);
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

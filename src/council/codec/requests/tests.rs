@@ -82,9 +82,9 @@ fn all() -> Vec<Content> {
         })
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
-    all.extend(
-        [0, 22_000].map(|age_ms| Content::Ended(ToldEnd { ended, leases_ms: 1_500, age_ms })),
-    );
+    all.extend([(0, true), (22_000, false)].map(|(age_ms, is_final)| {
+        Content::Ended(ToldEnd { ended, leases_ms: 1_500, age_ms, is_final })
+    }));
     all
 }
 
