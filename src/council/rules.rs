@@ -113,6 +113,8 @@ pub enum Rule {
     CheckDisksBeforeTransfer,
     /// A leader whose disk has failed also checks that its successor reaches a quorum.
     CheckLinksBeforeTransfer,
+    /// A node without heartbeats stops naming a leader that nobody confirms.
+    ConfirmLeader,
 }
 
 impl From<Rule> for u32 {

@@ -512,8 +512,10 @@ impl Announcements {
         protocols: &Protocols<N>,
         now: Instant,
     ) -> Option<(Address, Term)> {
-        let has_expired =
-            self.confirmation.has_expired() && self.relies_on_announcement(&protocols.council, now);
+        let council = &protocols.council;
+        let has_expired = self.confirmation.has_expired()
+            && self.relies_on_announcement(council, now)
+            && council.follows(Rule::ConfirmLeader);
         if has_expired { heard_leader(protocols, now) } else { self.known_leader(protocols, now) }
     }
 

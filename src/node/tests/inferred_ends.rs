@@ -1,7 +1,7 @@
 //! The founding claim names another founder, so nodes infer that their council has ended. They may be wrong.
 
 use super::*;
-use crate::council::{EndedCouncil, NOBODY, ToldEnd, Trace};
+use crate::council::{EndedCouncil, NOBODY, ToldEnd};
 
 /// The node has the claim, and is cut off from the council that it has joined. Voters of the first release never read
 /// the claim, so they may have a leader.
@@ -181,38 +181,13 @@ fn rule_of_the_doubt_is_needed() {
 
 impl Cluster {
     /// This host reads the claim of another founder, and forgets its council. No other voter believes its news.
-    fn forget_alone(&mut self, at: usize) {
+    pub(super) fn forget_alone(&mut self, at: usize) {
         let node = &mut self.hosts[at].node;
         assert!(node.note_ended_council(self.now, node.council().as_inferred_end(), 7));
         node.withdraw_inferred_end([]);
         self.hosts[at].cut = true;
         self.run(100);
         self.hosts[at].cut = false;
-    }
-}
-
-/// Host 1 has forgotten the council. Host 3 is off, or has its vote. The decision is that of host 2.
-#[test]
-fn voter_forgets_a_council_that_lacks_a_majority_only_because_others_have_forgotten_it() {
-    for (has_forgotten, is_third_off, forgets) in
-        [(true, true, true), (true, false, false), (false, true, false)]
-    {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        cluster.hosts[2].cut = is_third_off;
-        cluster.walls = [[2, 3]].into();
-        if has_forgotten {
-            cluster.forget_alone(0);
-        } else {
-            cluster.remove(0);
-            cluster.start(1, None);
-        }
-        cluster.run(30_000);
-        assert_eq!(cluster.leader(), None);
-        let at = cluster.position(2);
-        let node = &mut cluster.hosts[at].node;
-        node.give_up_half_forgotten_council(cluster.now);
-        let is_seen = node.last_lease_of_forgotten_council().is_some();
-        assert_eq!(is_seen, forgets, "{has_forgotten} {is_third_off}");
     }
 }
 
@@ -242,25 +217,6 @@ fn voter_ignores_the_news_of_an_end_after_it_has_read_its_own_claim() {
     let (_, voters) = cluster.tell_of_an_inferred_end();
     cluster.run(20_000);
     assert_eq!(cluster.leader(), Some(voters[0]));
-}
-
-/// The reading of host 2 has taken so long that the leader has replaced that host meanwhile.
-#[test]
-fn replaced_voter_sees_that_the_present_voters_have_forgotten_the_council() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    cluster.start(4, None);
-    cluster.run(60_000);
-    cluster.hosts[1].cut = true;
-    cluster.run(24_000);
-    assert_eq!(cluster.voters(0), [1, 3, 4]);
-    cluster.hosts[1].cut = false;
-    let node = &mut cluster.hosts[1].node;
-    assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), 7));
-    assert_eq!(node.last_lease_of_forgotten_council(), None);
-    cluster.run(10_000);
-    assert_eq!(cluster.leader(), None);
-    let lease = cluster.hosts[1].node.last_lease_of_forgotten_council();
-    assert_eq!(lease, Some(Duration::from_secs(2)));
 }
 
 /// A member gives its unused claim to the council, before or after the reading of a follower begins.
@@ -385,44 +341,6 @@ fn node_tells_of_an_inferred_end_only_soon_after_it_has_read_the_claim() {
     }
 }
 
-/// The voters have forgotten the council because of an earlier claim, and cannot read the present one.
-#[test]
-fn other_nodes_give_up_a_council_only_if_most_voters_have_forgotten_it() {
-    for forgetting in [1, 2] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        let member = cluster.start(4, None);
-        cluster.run(10_000);
-        let council = cluster.hosts[0].node.council();
-        let founder = council.mark().written_into(council.record().cluster);
-        let ended = cluster.end_of_another_council();
-        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
-        for host in &mut cluster.hosts[..forgetting] {
-            assert!(host.node.note_ended_council(cluster.now, ended, NOBODY));
-        }
-        cluster.run(100);
-        (1..=forgetting as u8).for_each(|host| cluster.restart_host(host));
-        cluster.hosts.iter_mut().for_each(|host| host.cut = host.node.council().has_vote());
-        let (member, new) = (cluster.position(member as u8 + 1), cluster.start(5, None));
-        cluster.hosts[new].node.join(cluster.now, address(1)).unwrap();
-        cluster.hosts[member].node.join(cluster.now, address(1)).unwrap();
-        cluster.run(30_000);
-        for at in [member, new, cluster.position(1)] {
-            let node = &mut cluster.hosts[at].node;
-            if !node.knows_council() {
-                node.give_up_forgotten_council(cluster.now, founder ^ 1 << 41);
-                assert_eq!(
-                    node.last_lease_of_forgotten_council(),
-                    None,
-                    "the claim is another one"
-                );
-            }
-            node.give_up_forgotten_council(cluster.now, founder);
-            let lease = (forgetting == 2).then_some(Duration::from_secs(2));
-            assert_eq!(node.last_lease_of_forgotten_council(), lease, "{forgetting} {at}");
-        }
-    }
-}
-
 /// A member may have given the claim to the council while these voters were off.
 #[test]
 fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_start() {
@@ -439,23 +357,9 @@ fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_sta
 
 impl Cluster {
     /// The end of another council, as a claim without a founder names it.
-    fn end_of_another_council(&self) -> EndedCouncil {
+    pub(super) fn end_of_another_council(&self) -> EndedCouncil {
         let own = self.hosts[0].node.council().as_ended();
         EndedCouncil { cluster: own.cluster ^ 1 << 40, ..own }
-    }
-}
-
-#[test]
-fn told_voters_keep_their_traces_when_they_read_the_claim_themselves() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let (id, ended) = (cluster.cluster_id(), cluster.end_of_another_council());
-    for at in 0..3 {
-        assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, NOBODY));
-        cluster.run(5_000);
-    }
-    for host in &mut cluster.hosts {
-        host.node.give_up_forgotten_council(cluster.now, id);
-        assert!(host.node.last_lease_of_forgotten_council().is_some());
     }
 }
 
@@ -472,199 +376,4 @@ fn voters_check_the_news_of_an_end_that_the_claim_has_not_named() {
     }
     cluster.run(5_000);
     assert_eq!(cluster.leader(), Some(0));
-}
-
-impl Cluster {
-    /// The three voters are lost, and host 7 founds the next council. Host 1 returns, reads the claim with a mark, and
-    /// joins host 7. Also returns the disks of hosts 2 and 3, which cannot read the claim.
-    fn with_a_former_voter() -> (Self, [Option<Record>; 2]) {
-        let mut cluster = Self { now: IN_2027, ..Self::new() }.found_with_the_claim(1_000);
-        let ended = cluster.end_of_another_council();
-        let (disks, mut reader) = ([1, 1].map(|at| cluster.remove(at).disk), cluster.remove(0));
-        cluster.run(10_000);
-        cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
-        cluster.start(7, None);
-        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
-        let founder = cluster.hosts[0].node.council().me().id;
-        reader.node.note_claim_read_at(cluster.now);
-        assert!(reader.node.note_ended_council(cluster.now, ended, founder));
-        reader.node.join(cluster.now, address(7)).unwrap();
-        cluster.hosts.push(reader);
-        (cluster, disks)
-    }
-
-    fn start_lost_voters(&mut self, disks: &[Option<Record>; 2]) {
-        for (host, disk) in [2, 3].into_iter().zip(disks) {
-            self.start(host, disk.as_ref());
-        }
-    }
-}
-
-/// Host 1 does not read the claim again. `Cluster::leader` panics if two nodes lead.
-#[test]
-fn former_voter_tells_lost_voters_that_return_later() {
-    for (away_ms, restarts) in [(5_000, false), (100_000, false), (100_000, true)] {
-        let (mut cluster, disks) = Cluster::with_a_former_voter();
-        cluster.run(away_ms);
-        if restarts {
-            cluster.restart_host(1);
-            cluster.run(5_000);
-        }
-        cluster.start_lost_voters(&disks);
-        for _ in 0..200 {
-            cluster.run(100);
-            assert_eq!(cluster.leader(), Some(0), "{away_ms} ms");
-        }
-        let id = cluster.hosts[0].node.council().record().cluster;
-        assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == id));
-    }
-}
-
-/// The next council is lost meanwhile. So an operator may have removed its claim, and the first one may have it again.
-#[test]
-fn former_voter_does_not_end_its_council_after_a_pause() {
-    let (mut cluster, disks) = Cluster::with_a_former_voter();
-    cluster.run(5_000);
-    cluster.remove(0);
-    let mut paused = cluster.remove(0);
-    cluster.run(10_000);
-    cluster.start_lost_voters(&disks);
-    cluster.run_until("a leader", |it| it.leader().is_some());
-    let leader = &cluster.hosts[cluster.leader().unwrap()];
-    let (from, told) = (leader.address, leader.node.announcement().clone());
-    let node = &mut paused.node;
-    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
-    cluster.hosts.push(paused);
-    cluster.run(20_000);
-    let leader = &cluster.hosts[cluster.leader().unwrap()].node;
-    assert_eq!(leader.council().record().cluster, disks[0].as_ref().unwrap().cluster);
-}
-
-/// The next council is lost while host 1 is cut off. An operator removes the claim, and a lost voter makes it again.
-#[test]
-fn voters_that_cannot_read_the_claim_ignore_a_final_end_from_before_a_removal() {
-    let (mut cluster, disks) = Cluster::with_a_former_voter();
-    cluster.run(5_000);
-    cluster.remove(0);
-    cluster.hosts[0].cut = true;
-    cluster.run(2_000);
-    cluster.start_lost_voters(&disks);
-    cluster.run_until("a leader", |it| it.leader().is_some());
-    let leader = cluster.leader().unwrap();
-    let node = &mut cluster.hosts[leader].node;
-    node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
-    cluster.run(5_000);
-    cluster.hosts[0].cut = false;
-    cluster.hosts[0].node.join(cluster.now, address(2)).unwrap();
-    cluster.run(20_000);
-    let first = disks[0].as_ref().unwrap().cluster;
-    assert!(cluster.hosts[1..].iter().all(|it| it.node.council().record().cluster == first));
-    assert!(cluster.leader().is_some());
-}
-
-/// Host 7 has never belonged to the first council. Its own lease does not show that this council has ended.
-#[test]
-fn node_tells_voters_of_an_unknown_council_when_it_has_read_its_own_claim() {
-    for reads in [false, true] {
-        let (mut cluster, disks) = Cluster::with_a_former_voter();
-        cluster.remove(1);
-        cluster.run(10_000);
-        cluster.hosts[0].node.set_checks_end(true);
-        cluster.start_lost_voters(&disks);
-        for _ in 0..100 {
-            cluster.run(100);
-            let node = &mut cluster.hosts[0].node;
-            if reads && node.hears_former_council(cluster.now) {
-                node.handle_own_claim(cluster.now, node.council().me().id);
-            }
-        }
-        let first = disks[0].as_ref().unwrap().cluster;
-        assert_eq!(cluster.hosts[1].node.council().record().cluster != first, reads);
-    }
-}
-
-/// The store is from a backup, and names the council of host 2, which has no leader.
-#[test]
-fn voter_without_a_leader_does_not_end_an_unknown_council() {
-    let (mut cluster, disks) = Cluster::with_a_former_voter();
-    cluster.remove(1);
-    cluster.run(10_000);
-    let at = cluster.start(2, disks[0].as_ref());
-    cluster.hosts[at].node.set_checks_end(true);
-    for _ in 0..100 {
-        cluster.run(100);
-        cluster.hosts[at].node.handle_own_claim(cluster.now, disks[0].as_ref().unwrap().cluster);
-        assert_eq!(cluster.leader(), Some(0));
-    }
-}
-
-/// The claim still names the council of host 7, which that host has left for one with greater tokens.
-#[test]
-fn founder_that_changes_over_leaves_a_trace() {
-    let (mut cluster, disks) = Cluster::with_a_former_voter();
-    cluster.remove(1);
-    cluster.run(5_000);
-    let founder = cluster.remove(0).disk;
-    cluster.run(10_000);
-    cluster.start_lost_voters(&disks);
-    cluster.run(20_000);
-    let at = cluster.start(7, founder.as_ref());
-    cluster.hosts[at].node.set_checks_end(true);
-    cluster.run(5_000);
-    let council = cluster.hosts[at].node.council();
-    assert_eq!(council.record().cluster, disks[0].as_ref().unwrap().cluster);
-    let claimed = founder.unwrap().cluster;
-    assert!(Trace::in_id(council.me().id, claimed).is_some());
-    cluster.run_until("a vote", |it| it.hosts[at].node.council().has_vote());
-    let node = &mut cluster.hosts[at].node;
-    node.note_next_founder(cluster.now, claimed, false);
-    assert!(node.note_ended_council(cluster.now, node.council().as_inferred_end(), NOBODY));
-    assert!(Trace::in_id(node.council().me().id, claimed).is_some());
-}
-
-#[test]
-fn trace_survives_further_ends() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let first = cluster.hosts[0].node.council().record().cluster;
-    let mut ended = cluster.end_of_another_council();
-    for _ in 0..4 {
-        let node = &mut cluster.hosts[0].node;
-        assert!(node.note_ended_council(cluster.now, ended, NOBODY));
-        assert!(Trace::in_id(node.council().me().id, first).is_some());
-        ended = EndedCouncil { cluster: ended.cluster ^ 5 << 32, term: ended.term.next() };
-        cluster.restart_host(1);
-        cluster.hosts.rotate_right(1);
-    }
-}
-
-/// Host 3 is gone, and the leader replaces it by host 4. Host 2 forgets the council during that change.
-#[test]
-fn voter_forgets_a_council_that_another_one_has_forgotten_during_a_change() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    assert_eq!(cluster.leader(), Some(0));
-    cluster.remove(2);
-    cluster.hosts[1].write_time = Duration::from_millis(500);
-    cluster.start(4, None);
-    let is_joint =
-        |it: &Cluster| it.hosts[1].node.council().record().state.configuration.is_joint();
-    cluster.run_until("the change", is_joint);
-    cluster.forget_alone(1);
-    cluster.run(30_000);
-    assert_eq!(cluster.leader(), None);
-    let node = &mut cluster.hosts[0].node;
-    node.give_up_half_forgotten_council(cluster.now);
-    assert!(node.last_lease_of_forgotten_council().is_some());
-}
-
-/// The terms of this council are above the end in the claim, so only the trace shows that the news is old.
-#[test]
-fn former_voter_believes_no_old_announcement_of_its_council() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let mut ended = cluster.end_of_another_council();
-    ended.term = cluster.hosts[0].node.first_term();
-    let node = &mut cluster.hosts[0].node;
-    let announcement = node.announcement().clone();
-    assert!(node.note_ended_council(cluster.now, ended, NOBODY));
-    node.handle_announcement(cluster.now, address(2), announcement);
-    assert!(!node.knows_council());
 }

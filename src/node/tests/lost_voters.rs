@@ -1,0 +1,178 @@
+//! The voters of an ended council return, and cannot read the founding claim. Members of the next council tell them.
+
+use super::*;
+
+impl Cluster {
+    /// The three voters are lost, and host 7 founds the next council. Host 1 returns, reads the claim with a mark, and
+    /// joins host 7. Also returns the disks of hosts 2 and 3, which cannot read the claim.
+    pub(super) fn with_a_former_voter() -> (Self, [Option<Record>; 2]) {
+        let mut cluster = Self { now: IN_2027, ..Self::new() }.found_with_the_claim(1_000);
+        let ended = cluster.end_of_another_council();
+        let (disks, mut reader) = ([1, 1].map(|at| cluster.remove(at).disk), cluster.remove(0));
+        cluster.run(10_000);
+        cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
+        cluster.start(7, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        let founder = cluster.hosts[0].node.council().me().id;
+        reader.node.note_claim_read_at(cluster.now);
+        assert!(reader.node.note_ended_council(cluster.now, ended, founder));
+        reader.node.join(cluster.now, address(7)).unwrap();
+        cluster.hosts.push(reader);
+        (cluster, disks)
+    }
+
+    pub(super) fn start_lost_voters(&mut self, disks: &[Option<Record>; 2]) {
+        for (host, disk) in [2, 3].into_iter().zip(disks) {
+            self.start(host, disk.as_ref());
+        }
+    }
+}
+
+/// Host 1 does not read the claim again. `Cluster::leader` panics if two nodes lead.
+#[test]
+fn former_voter_tells_lost_voters_that_return_later() {
+    for (away_ms, restarts) in [(5_000, false), (100_000, false), (100_000, true)] {
+        let (mut cluster, disks) = Cluster::with_a_former_voter();
+        cluster.run(away_ms);
+        if restarts {
+            cluster.restart_host(1);
+            cluster.run(5_000);
+        }
+        cluster.start_lost_voters(&disks);
+        for _ in 0..200 {
+            cluster.run(100);
+            assert_eq!(cluster.leader(), Some(0), "{away_ms} ms");
+        }
+        let id = cluster.hosts[0].node.council().record().cluster;
+        assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == id));
+    }
+}
+
+/// The next council is lost meanwhile. So an operator may have removed its claim, and the first one may have it again.
+#[test]
+fn former_voter_does_not_end_its_council_after_a_pause() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.run(5_000);
+    cluster.remove(0);
+    let mut paused = cluster.remove(0);
+    cluster.run(10_000);
+    cluster.start_lost_voters(&disks);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    let leader = &cluster.hosts[cluster.leader().unwrap()];
+    let (from, told) = (leader.address, leader.node.announcement().clone());
+    let node = &mut paused.node;
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
+    cluster.hosts.push(paused);
+    cluster.run(20_000);
+    let leader = &cluster.hosts[cluster.leader().unwrap()].node;
+    assert_eq!(leader.council().record().cluster, disks[0].as_ref().unwrap().cluster);
+}
+
+/// The next council is lost while host 1 is cut off. An operator removes the claim, and a lost voter makes it again.
+#[test]
+fn voters_that_cannot_read_the_claim_ignore_a_final_end_from_before_a_removal() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.run(5_000);
+    cluster.remove(0);
+    cluster.hosts[0].cut = true;
+    cluster.run(2_000);
+    cluster.start_lost_voters(&disks);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    let leader = cluster.leader().unwrap();
+    let node = &mut cluster.hosts[leader].node;
+    node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+    cluster.run(5_000);
+    cluster.hosts[0].cut = false;
+    cluster.hosts[0].node.join(cluster.now, address(2)).unwrap();
+    cluster.run(20_000);
+    let first = disks[0].as_ref().unwrap().cluster;
+    assert!(cluster.hosts[1..].iter().all(|it| it.node.council().record().cluster == first));
+    assert!(cluster.leader().is_some());
+}
+
+/// Host 7 has never belonged to the first council. Its own lease does not show that this council has ended.
+#[test]
+fn node_tells_voters_of_an_unknown_council_when_it_has_read_its_own_claim() {
+    for reads in [false, true] {
+        let (mut cluster, disks) = Cluster::with_a_former_voter();
+        cluster.remove(1);
+        cluster.run(10_000);
+        cluster.hosts[0].node.set_checks_end(true);
+        cluster.start_lost_voters(&disks);
+        for _ in 0..100 {
+            cluster.run(100);
+            let node = &mut cluster.hosts[0].node;
+            if reads && node.hears_former_council(cluster.now) {
+                node.handle_own_claim(cluster.now, node.council().me().id);
+            }
+        }
+        let first = disks[0].as_ref().unwrap().cluster;
+        assert_eq!(cluster.hosts[1].node.council().record().cluster != first, reads);
+    }
+}
+
+/// The store is from a backup, and names the council of host 2, which has no leader.
+#[test]
+fn voter_without_a_leader_does_not_end_an_unknown_council() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.remove(1);
+    cluster.run(10_000);
+    let at = cluster.start(2, disks[0].as_ref());
+    cluster.hosts[at].node.set_checks_end(true);
+    for _ in 0..100 {
+        cluster.run(100);
+        cluster.hosts[at].node.handle_own_claim(cluster.now, disks[0].as_ref().unwrap().cluster);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// Host 7 restarts while the store fails. So it leads without the claim, which may name the first council again.
+#[test]
+fn lease_of_a_leader_that_still_needs_the_claim_ends_no_council() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.run(100_000);
+    cluster.restart_host(7);
+    let leader = cluster.position(7);
+    cluster.hosts[leader].node.set_checks_end(true);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(leader));
+    let voter = cluster.start(2, disks[0].as_ref());
+    let remembers = |it: &Cluster| {
+        it.hosts[voter].node.council().record().cluster == disks[0].as_ref().unwrap().cluster
+    };
+    cluster.run(20_000);
+    assert!(remembers(&cluster));
+    cluster.hosts[leader].node.pass_end_check(cluster.now);
+    cluster.run(20_000);
+    assert!(!remembers(&cluster));
+}
+
+/// The first council has no cluster id from a claim, as after an upgrade. Host 4 has no vote, and joins the next
+/// council before it reads the claim.
+#[test]
+fn member_tells_the_voters_of_the_council_that_it_has_changed_over_from() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.start(4, None);
+    cluster.run(10_000);
+    let mut disks = [1, 2, 3].map(|at| cluster.hosts[at].disk.clone());
+    disks.iter_mut().flatten().for_each(|it| it.cluster &= !crate::council::OF_CLAIMANT);
+    cluster.hosts.clear();
+    cluster.run(10_000);
+    cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
+    cluster.start(7, None);
+    cluster.hosts[0].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.start(4, disks[2].as_ref());
+    let node = &mut cluster.hosts[1].node;
+    node.set_checks_end(true);
+    node.join(cluster.now, address(7)).unwrap();
+    cluster.run(20_000);
+    let next = cluster.hosts[0].node.council().record().cluster;
+    let voter = cluster.start(2, disks[0].as_ref());
+    cluster.hosts[voter].node.join(cluster.now, address(4)).unwrap();
+    cluster.run_until("the voter", |it| it.hosts[1].node.hears_former_council(it.now));
+    let node = &mut cluster.hosts[1].node;
+    node.pass_end_check(cluster.now);
+    node.handle_own_claim(cluster.now, next);
+    cluster.run(5_000);
+    assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == next));
+}
