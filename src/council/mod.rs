@@ -188,6 +188,8 @@ pub struct Council {
     failed_learners: FailedLearners,
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
+    /// The last round trip that this leader has measured to the farthest learner.
+    learner_round_trip: Duration,
     peers: Peers,
     replies: Replies,
     participation: Participation,
@@ -225,6 +227,7 @@ impl Council {
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
         expects_slow_learners_until: Instant::ZERO,
+        learner_round_trip: Duration::ZERO,
         peers: Peers::NONE,
         replies: Replies::NONE,
         participation: Participation::FULL,

@@ -20,14 +20,11 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 /// a learner has lately been slow.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
-/// Otherwise that successor has this long: for a write of 10 s, and a round trip.
-const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(11);
+/// Otherwise that successor has this long, and its round trip: for a write of 10 s, and some delay.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(10_800);
 
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
-
-/// So is a learner whose answers take this long.
-const LONG_ROUND_TRIP: Duration = Duration::from_millis(500);
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
 /// another election before the present one has ended.
@@ -94,7 +91,7 @@ impl Council {
         } else if now.mono < self.expects_slow_learners_until {
             LEARNER_TIMEOUT_AT_STOP
         } else {
-            SUCCESSOR_TIMEOUT
+            LEARNER_TIMEOUT_AT_STOP.min(SUCCESSOR_TIMEOUT + self.learner_round_trip)
         }
     }
 
@@ -240,12 +237,12 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
-        let is_far = |it: &Voter| self.round_trip(it.id).is_some_and(|it| it >= LONG_ROUND_TRIP);
-        if self.awaits_learners()
-            && (now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING
-                || self.learners().any(is_far))
-        {
-            self.expects_slow_learners_until = now.mono + LONGEST_WRITE;
+        if self.awaits_learners() {
+            if now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING {
+                self.expects_slow_learners_until = now.mono + LONGEST_WRITE;
+            }
+            let longest = self.learners().filter_map(|it| self.round_trip(it.id)).max();
+            self.learner_round_trip = longest.unwrap_or(self.learner_round_trip);
         }
         if self.is_change_urgent() || self.is_learning_urgent(now) {
             // A node that leaves or stops gives up after a while, however long the lease is.

@@ -204,7 +204,7 @@ impl<const N: usize> Node<N> {
             _ => {}
         }
         if let (Ok(()), Body::PreVoted { granted: false, id }) = (handled, &message.body) {
-            self.announcements.note_refused_pre_vote(&self.protocols, from, *id);
+            self.announcements.note_refused_pre_vote(&self.protocols, now, from, *id);
         }
         if handled.is_ok() && self.protocols.council.is_other_voter_leaving() {
             self.tasks.schedule_soon(now);

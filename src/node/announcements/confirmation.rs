@@ -24,6 +24,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(900);
 /// A node stops naming the leader after this many questions without a confirmation.
 const ATTEMPTS: u8 = 10;
 
+/// After a member has said that it knows no leader, refused pre-votes confirm none for this long.
+const DISTRUST_TIME: Duration = Duration::from_secs(30);
+
 #[derive(Debug)]
 pub(super) struct Confirmation {
     token: Token,
@@ -35,6 +38,8 @@ pub(super) struct Confirmation {
     next_voter: u8,
     /// The leader has answered "not me", or a member has said that its leadership is over.
     is_denied: bool,
+    /// Until when a refused pre-vote is no confirmation.
+    distrusts_until: Instant,
 }
 
 impl Confirmation {
@@ -45,6 +50,7 @@ impl Confirmation {
         unanswered: 0,
         next_voter: 0,
         is_denied: false,
+        distrusts_until: Instant::ZERO,
     };
 
     pub(super) const fn has_expired(&self) -> bool {
@@ -55,6 +61,11 @@ impl Confirmation {
         self.is_denied = true;
     }
 
+    /// A member knows no leader in the announced term.
+    pub(super) fn note_leaderless_member(&mut self, now: Instant) {
+        self.distrusts_until = now + DISTRUST_TIME;
+    }
+
     /// The leader has shown that it leads, or another one was announced.
     pub(super) const fn reset(&mut self) {
         (self.unanswered, self.next_voter, self.is_denied) = (0, 0, false);
@@ -63,6 +74,7 @@ impl Confirmation {
     /// Another member has announced a new leader. If the last one was in doubt, this node asks the new one, too.
     pub(super) fn start_again(&mut self) {
         (self.unanswered, self.next_voter) = (self.unanswered.min(1), 0);
+        self.distrusts_until = Instant::ZERO;
     }
 }
 
@@ -183,15 +195,19 @@ impl Announcements {
     }
 
     /// Another voter has refused this node a pre-vote, and has this version. One of the first release confirms no
-    /// leader. So its refusal counts as a confirmation, unless a newer version explains it.
+    /// leader. So its refusal counts as a confirmation, unless a newer version explains it. But it may also refuse
+    /// because it lacks its clock, so the word of a member that knows no leader counts more.
     pub(in crate::node) fn note_refused_pre_vote<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
+        now: Instant,
         from: Address,
         version: Version,
     ) {
-        let council = &protocols.council;
-        if protocols.swim.runs_first_release(from) && version <= council.record().state.id {
+        if protocols.swim.runs_first_release(from)
+            && version <= protocols.council.record().state.id
+            && now >= self.confirmation.distrusts_until
+        {
             self.confirmation.reset();
         }
     }

@@ -160,3 +160,21 @@ fn voter_without_heartbeats_names_the_leader_of_voters_of_the_first_release() {
         assert_eq!(cluster.named_by(1), Some(address(1)));
     }
 }
+
+/// Host 3 runs the first release, and refuses host 2 only because it lacks its clock. Only the listener reaches all.
+#[test]
+fn word_of_a_member_counts_more_than_the_refusals_of_a_voter_of_the_first_release() {
+    for first_release in [&[3][..], &[1, 3]] {
+        let mut cluster = Cluster { first_release: first_release.into(), ..Cluster::new() }
+            .found_with_the_claim(1_000);
+        cluster.add_listener();
+        cluster.need_clocks.push(3);
+        cluster.walls = [[1, 2], [1, 3]].into();
+        cluster.restart_host(3);
+        cluster.run(35_000);
+        for _ in 0..1_200 {
+            cluster.run(100);
+            assert_eq!((cluster.leader(), cluster.named_by(1)), (None, None), "{first_release:?}");
+        }
+    }
+}
