@@ -1,6 +1,6 @@
 //! Another node may tell a voter of an [inferred](EndedCouncil::is_inferred) end of its council. That node has read the
-//! founding claim, but the claim may have changed since. So the voter *doubts* the end until it has read the claim
-//! itself. The section "Ending" of `docs/council.md` has the rules.
+//! founding claim, but the claim may have changed since. So the voter *doubts* the end until it or another member has
+//! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
 use super::{Council, EndedCouncil, Rule};
@@ -11,77 +11,144 @@ use crate::time::{Duration, Instant};
 /// claim.
 pub(crate) const TELLING_TIME: Duration = Duration::from_secs(60);
 
+/// A voter that cannot read the claim doubts an end for this long, and as long again after each answer of a member
+/// that is reading it.
+const ANSWER_TIME: Duration = Duration::from_millis(1_500);
+
+/// A node asks the members of its council whether the founding claim names that council, or one of them answers.
+/// `docs/wire.md` has the bytes (1.9) and the rules (2.16).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ClaimCheck {
+    /// The cluster id of that council.
+    pub cluster: u64,
+    /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
+    /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none.
+    pub age_ms: u32,
+    /// The sender answers, and can read the claim.
+    pub is_answer: bool,
+}
+
+/// An end of this node's council that another node has told of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Rumour {
+    pub(crate) ended: EndedCouncil,
+    /// When the sender had its last sign of the end.
+    pub(crate) sign_at: Instant,
+    /// See [`ToldEnd::is_final`](super::ToldEnd::is_final).
+    pub(crate) is_final: bool,
+}
+
+impl Rumour {
+    const NONE: Self = Self { ended: EndedCouncil::NONE, sign_at: Instant::ZERO, is_final: false };
+
+    /// Whether the last node of the council has ended it, as the claim has shown.
+    pub(crate) const fn is_named(&self) -> bool {
+        self.is_final && !self.ended.is_inferred()
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Doubt {
-    /// [`EndedCouncil::NONE`] = this node has no doubt.
-    ended: EndedCouncil,
-    /// With a doubt: when the node believes the end without the claim. Otherwise: until when it ignores such news.
+    /// [`Rumour::NONE`] = this node has no doubt.
+    rumour: Rumour,
+    opened_at: Instant,
+    /// When the node believes the end without the claim.
     until: Instant,
+    /// The claim has named this council at this instant or later, as far as this node knows; zero = never.
+    confirmed_at: Instant,
     /// How many voters this node has told of the end.
     told: u8,
 }
 
 impl Doubt {
-    pub(super) const NONE: Self = Self { ended: EndedCouncil::NONE, until: Instant::ZERO, told: 0 };
+    pub(super) const NONE: Self = Self {
+        rumour: Rumour::NONE,
+        opened_at: Instant::ZERO,
+        until: Instant::ZERO,
+        confirmed_at: Instant::ZERO,
+        told: 0,
+    };
 
     pub(super) const fn is_open(&self) -> bool {
-        self.ended.cluster != 0
+        self.rumour.ended.cluster != 0
     }
 }
 
 impl Council {
-    /// Another node says that this council has `ended`. Its reading of the claim began at `read_at`. Returns
-    /// `false` if this node has to believe that at once.
-    pub(crate) fn doubt_end(
-        &mut self,
-        now: Instant,
-        ended: EndedCouncil,
-        read_at: Instant,
-    ) -> bool {
-        if !ended.is_inferred() || !self.follows(Rule::DoubtEnd) {
+    /// Another node says that this council has ended. Returns `false` if this node has to believe that at once.
+    pub(crate) fn doubt_end(&mut self, now: Instant, rumour: Rumour) -> bool {
+        if rumour.is_named() || !self.follows(Rule::DoubtEnd) {
             return false;
         }
-        if !self.participation.checks_end {
-            // This node cannot read the claim, but a member may have told it of a later one.
-            return read_at + TELLING_TIME < self.doubt.until;
+        let (reads, confirmed_at) = (self.participation.checks_end, self.doubt.confirmed_at);
+        // The sender goes on telling, and this node must not stop leading again and again.
+        let has_just_read = reads
+            && confirmed_at != Instant::ZERO
+            && now < confirmed_at + TELLING_TIME
+            && self.end_check_since().is_none();
+        if self.doubt.is_open() || rumour.sign_at < confirmed_at || has_just_read {
+            return true;
         }
-        let is_dismissed = now < self.doubt.until && self.end_check_since().is_none();
-        if !self.doubt.is_open() && !is_dismissed {
-            self.doubt = Doubt { ended, until: now + CLAIM_TIME, told: 0 };
+        if reads {
             self.inquiry.ask_anew_for_claim(now);
+        } else if !self.has_vote() || !self.follows(Rule::AskForClaim) {
+            return false;
         }
+        let until = now + if reads { CLAIM_TIME } else { ANSWER_TIME };
+        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, told: 0 };
         true
     }
 
-    /// When this node believes the end that it doubts, unless it has read the claim by then.
+    /// When this node believes the end that it doubts, unless the claim has named its council by then.
     pub(crate) fn doubts_until(&self) -> Option<Instant> {
         self.doubt.is_open().then_some(self.doubt.until)
     }
 
-    /// Ends the doubt, and returns the end that this node believes now.
-    pub(crate) fn take_doubted_end(&mut self) -> Option<EndedCouncil> {
-        self.doubt.is_open().then(|| core::mem::replace(&mut self.doubt, Doubt::NONE).ended)
+    /// If this node needs another member to read the claim: a reading counts if it begins after this instant.
+    pub(crate) fn needs_reader_since(&self, now: Instant) -> Option<Instant> {
+        let lacks_claim = !self.participation.checks_end || self.inquiry.is_claim_late(now);
+        (self.doubt.is_open() && lacks_claim).then_some(self.doubt.rumour.sign_at)
     }
 
-    /// The claim names this council. Another node may go on telling of an end, which this node then ignores.
-    pub(crate) fn dismiss_doubted_end(&mut self, now: Instant) {
-        self.doubt = Doubt { until: now + TELLING_TIME, ..Doubt::NONE };
+    /// Ends the doubt, and returns what this node believes now.
+    pub(crate) fn take_doubted_end(&mut self) -> Option<Rumour> {
+        self.doubt.is_open().then(|| core::mem::replace(&mut self.doubt.rumour, Rumour::NONE))
+    }
+
+    /// The claim has named this council at this instant or later. So news of an end with an earlier sign is outdated.
+    pub(crate) fn note_confirmed_claim(&mut self, at: Instant) {
+        self.doubt.confirmed_at = self.doubt.confirmed_at.max(at);
+        if self.doubt.rumour.sign_at < at {
+            self.doubt.rumour = Rumour::NONE;
+        }
     }
 
     /// A member has written the claim of this council after a removal. Another node may still tell of an end that it
     /// has inferred from the claim before.
     pub(super) fn expect_outdated_end(&mut self, now: Instant) {
         if !self.doubt.is_open() {
-            self.doubt.until = now + TELLING_TIME;
+            self.doubt.confirmed_at = now;
         }
     }
 
+    /// Another member is reading the claim for this node.
+    pub(crate) fn wait_for_reader(&mut self, now: Instant) {
+        let until = self.doubt.until.max(now + ANSWER_TIME);
+        self.doubt.until = until.min(self.doubt.opened_at + CLAIM_TIME);
+    }
+
+    /// No answer has reached this node during its pause, so its doubt begins anew.
+    pub(super) fn doubt_anew(&mut self, now: Instant) {
+        self.doubt.opened_at = now;
+        self.wait_for_reader(now);
+    }
+
     /// The next voter that this node tells of the end that it doubts. The leader may be out of the other node's reach.
-    pub(crate) fn poll_doubted_end(&mut self) -> Option<(Address, EndedCouncil)> {
+    pub(crate) fn poll_doubted_end(&mut self) -> Option<(Address, Rumour)> {
         let me = self.settings.me.id;
         let mut others = self.record.state.configuration.voters().filter(|it| it.id != me);
         let to = others.nth(self.doubt.told.into()).filter(|_| self.doubt.is_open())?.address;
         self.doubt.told += 1;
-        Some((to, self.doubt.ended))
+        Some((to, self.doubt.rumour))
     }
 }

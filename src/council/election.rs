@@ -129,6 +129,7 @@ impl Council {
     /// This node was paused until `now`. If it was storing a vote, the pause does not count as a slow write.
     pub(crate) fn note_pause(&mut self, now: Instant) {
         self.election.own_vote.note_pause(now);
+        self.doubt_anew(now);
     }
 
     /// Whether this node refuses a pre-vote because its disk is slow. A node that has had its vote has to wait until

@@ -163,8 +163,9 @@ impl Council {
             .filter(|_| self.forgotten().is_some_and(|it| it.cluster == cluster))
     }
 
-    /// The last council that this node has forgotten, as an [inferred](EndedCouncil::is_inferred) end. One in which the
-    /// node has had a vote counts before later ones. Store it with each record, and pass it to
+    /// The last council that this node has forgotten, as an [inferred](EndedCouncil::is_inferred) end. If the node has
+    /// only changed over from it, the number of the term is 1 instead of 0. A council in which the node has had a vote
+    /// counts before later ones. Store it with each record, and pass it to
     /// [`Node::restore_forgotten_council`](crate::Node::restore_forgotten_council) after a restart.
     #[must_use]
     pub fn forgotten(&self) -> Option<EndedCouncil> {
@@ -176,6 +177,14 @@ impl Council {
         let keeps_trace = self.own_trace(self.participation.forgotten.cluster).is_some();
         if self.record.cluster != 0 && (self.leaves_trace(ended, founder) || !keeps_trace) {
             self.participation.forgotten = self.as_inferred_end_after(ended);
+        }
+    }
+
+    /// This node has changed over from a council, whose end no claim has shown.
+    pub(crate) fn note_left(&mut self, left: &EndedCouncil) {
+        if self.own_trace(self.participation.forgotten.cluster).is_none() {
+            self.participation.forgotten =
+                EndedCouncil { term: left.inferred().term.next(), ..*left };
         }
     }
 

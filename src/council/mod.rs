@@ -69,7 +69,8 @@ pub use announcement::Announcement;
 pub(crate) use answers::{Answers, DISK_CHECK_TIME, SentRequest, Work};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
-pub(crate) use doubt::TELLING_TIME;
+pub use doubt::ClaimCheck;
+pub(crate) use doubt::{Rumour, TELLING_TIME};
 pub use ended::{EndedCouncil, ToldEnd};
 pub(crate) use ended::{
     OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant,

@@ -115,6 +115,8 @@ pub enum Rule {
     CheckLinksBeforeTransfer,
     /// A node without heartbeats stops naming a leader that nobody confirms.
     ConfirmLeader,
+    /// A voter that cannot read the claim asks the other members before it believes an inferred end.
+    AskForClaim,
 }
 
 impl From<Rule> for u32 {

@@ -197,9 +197,12 @@ impl<const N: usize> Node<N> {
         self.note_mark(founder);
         // The claim may be outdated, and the other council a later one. Then this one hardly has a leader that has read
         // the claim before.
-        let is_settled = || self.may_have_leader(now) && self.end_check_since().is_none();
+        let is_settled = || {
+            self.announcements.has_fresh_leader(&self.protocols, now)
+                && self.end_check_since().is_none()
+        };
         if self.hears_former_council(now) && (!self.end_news.is_only_heard() || is_settled()) {
-            self.end_news.renew(now);
+            self.end_news.renew(&self.protocols, now, self.claim_checks.read_at(now));
         }
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
@@ -229,6 +232,12 @@ impl<const N: usize> Node<N> {
         self.hears_former_council(now)
             && self.end_check_since().is_none()
             && !self.end_news.is_only_heard()
+    }
+
+    /// If this node has got no such sign in time: since when it has heard that voter. Another member may be able to read
+    /// the claim.
+    pub(super) fn needs_sign_since(&self, now: Instant) -> Option<Instant> {
+        self.end_news.lacks_sign_since(now).filter(|_| self.hears_former_council(now))
     }
 
     /// Whether this node belongs to the next council, and has just heard a voter of the ended one. That voter may be

@@ -5,10 +5,12 @@
 use heapless::{Vec, VecView};
 
 use super::Announcement;
+use super::claim_checks::age_ms;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{
-    Council, EndedCouncil, PROMISE_MS_MAX, Record, TELLING_TIME, Term, ToldEnd, has_origin_of_claim,
+    Council, EndedCouncil, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, Term, ToldEnd,
+    has_origin_of_claim,
 };
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
@@ -21,6 +23,9 @@ const CERTAIN_TIME: Duration = Duration::from_secs(6);
 /// After it has heard a voter of the ended council, a node tries for this long to find out whether its own one lives.
 const HEARING_TIME: Duration = Duration::from_secs(15);
 
+/// After this part of that time, it asks the other members to read the claim.
+const PROMPT_SIGN: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(super) struct EndNews {
     /// The former cluster id of this node, and the term that the claim has.
@@ -30,8 +35,8 @@ pub(super) struct EndNews {
     certain_until: Instant,
     /// When the last sign of that end began: a reading of the claim, or a lease in the next council. Zero = unknown.
     sign_at: Instant,
-    /// See [`ToldEnd::is_final`].
-    is_final: bool,
+    /// The end is not [final](ToldEnd::is_final).
+    is_tentative: bool,
     /// The claim has named the end of another council. A member may still give that claim to the former one.
     is_of_other_council: bool,
     /// This node has only heard of that council, or has changed over from it. No claim has shown its end yet.
@@ -47,6 +52,8 @@ pub(super) struct EndNews {
     heard: Address,
     /// Until when this node needs a sign that its own council lives, so that it can tell that voter.
     hears_until: Instant,
+    /// Since when it has needed that sign.
+    hears_since: Instant,
     /// The nodes that still have to be told.
     to: Vec<Address, COUNCIL_PEERS>,
 }
@@ -57,7 +64,7 @@ impl EndNews {
         until: Instant::ZERO,
         certain_until: Instant::ZERO,
         sign_at: Instant::ZERO,
-        is_final: true,
+        is_tentative: false,
         is_of_other_council: false,
         is_only_heard: false,
         last_term: Term::ZERO,
@@ -65,6 +72,7 @@ impl EndNews {
         leases_until: Instant::ZERO,
         heard: Address::NONE,
         hears_until: Instant::ZERO,
+        hears_since: Instant::ZERO,
         to: Vec::new(),
     };
 
@@ -133,11 +141,25 @@ impl EndNews {
         now < self.hears_until && own != 0 && !self.ended.is_founded_by(own)
     }
 
-    /// The next council lives, so the former one is still gone.
-    pub(super) fn renew(&mut self, now: Instant) {
+    /// Since when this node has waited in vain for a sign, if another member's reading of the claim would be one.
+    pub(super) fn lacks_sign_since(&self, now: Instant) -> Option<Instant> {
+        Some(self.hears_since).filter(|it| !self.is_only_heard && now.since(*it) >= PROMPT_SIGN)
+    }
+
+    /// The next council has lived at `sign_at`, so the former one is still gone. But an operator may have removed the
+    /// claim during a pause of this node.
+    pub(super) fn renew<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        sign_at: Instant,
+    ) {
+        if sign_at < protocols.clock.awake_since || protocols.was_paused(now) {
+            return;
+        }
         let term = self.ended.term.max(self.last_term);
         self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
-        self.sign_at = now;
+        self.sign_at = sign_at;
         self.note_certain();
         self.hears_until = Instant::ZERO;
         self.tell(self.heard);
@@ -145,7 +167,7 @@ impl EndNews {
 
     /// No node will give the claim to the ended council.
     pub(super) const fn note_certain(&mut self) {
-        (self.certain_until, self.is_final) = (self.until, true);
+        (self.certain_until, self.is_tentative) = (self.until, false);
     }
 
     /// This `council` has ended if the claim names that of this node.
@@ -158,12 +180,12 @@ impl EndNews {
     }
 
     pub(super) const fn is_final(&self) -> bool {
-        self.is_final
+        !self.is_tentative
     }
 
     /// The next news rests on a sign that has begun at this instant.
     pub(super) const fn note_sign(&mut self, at: Instant, is_final: bool) {
-        (self.sign_at, self.is_final) = (at, is_final);
+        (self.sign_at, self.is_tentative) = (at, !is_final);
     }
 
     /// The claim names the council that this node has forgotten.
@@ -226,7 +248,8 @@ impl EndNews {
             && (cluster != self.ended.cluster || self.is_only_heard)
             && ![0, cluster].contains(&council.record().cluster)
         {
-            (self.ended, self.until, self.is_only_heard) = (forgotten, Instant::ZERO, false);
+            self.suspect(forgotten.inferred());
+            self.is_only_heard = !forgotten.is_inferred();
         }
         if cluster != self.ended.cluster || cluster == 0 {
             return;
@@ -237,8 +260,16 @@ impl EndNews {
         }
         // The voter ignores a sign from before a removal of the claim that it knows.
         if !tells || self.may_be_undone() && now.since(self.sign_at) > CERTAIN_TIME {
-            (self.heard, self.hears_until) = (voter, now + HEARING_TIME);
+            self.need_sign(now, voter);
         }
+    }
+
+    /// This node tells the `voter` as soon as it has a new sign.
+    fn need_sign(&mut self, now: Instant, voter: Address) {
+        if now >= self.hears_until {
+            self.hears_since = now;
+        }
+        (self.heard, self.hears_until) = (voter, now + HEARING_TIME);
     }
 
     /// Notes a new member, which may be about to found the next council.
@@ -252,14 +283,14 @@ impl EndNews {
     /// paused, so the node then needs a new sign of the next council.
     pub(super) fn check_pause<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
         // After a pause, the driver may pass the waiting datagrams before the timeout.
-        if let Some(to) = self.to.last()
+        if let Some(&to) = self.to.last()
             && self.may_be_undone()
             && (protocols.clock.awake_since + TELLING_TIME > self.until
                 || protocols.was_paused(now))
         {
             self.ended = self.ended.inferred();
             (self.until, self.certain_until) = (Instant::ZERO, Instant::ZERO);
-            (self.heard, self.hears_until) = (*to, now + HEARING_TIME);
+            self.need_sign(now, to);
         }
     }
 
@@ -293,17 +324,20 @@ impl EndNews {
         // With another cluster id, the news ends no council, but still tells of the leases.
         let cluster = self.ended.cluster ^ u64::from(!self.is_certain(now));
         // Final news with a last term would say that the claim has named this very end.
-        let is_unnamed = self.is_of_other_council && self.is_final;
+        let is_unnamed = self.is_of_other_council && self.is_final();
         let ended = EndedCouncil { cluster, ..self.ended };
         let told = pop_other(&mut self.to, own)
             .map(|to| (to, if is_unnamed { ended.inferred() } else { ended }));
         let last = EndedCouncil { term: self.last_term, ..self.ended };
         let told = told.or_else(|| Some((pop_other(&mut self.behind, own)?, last)));
-        let Some((to, ended)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
+        let told = told.map(|(to, ended)| {
+            let is_final = self.is_final() || !self.is_of_other_council && !ended.is_inferred();
+            (to, Rumour { ended, sign_at: self.sign_at, is_final })
+        });
+        let Some((to, rumour)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let is_final = self.is_final || !self.is_of_other_council && !ended.is_inferred();
-        let age_ms = now.since(self.sign_at).as_millis().min(u32::MAX.into()) as u32;
+        let (Rumour { ended, is_final, .. }, age_ms) = (rumour, age_ms(now, rumour.sign_at));
         let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms, is_final };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }

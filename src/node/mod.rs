@@ -27,6 +27,7 @@
 
 mod announcements;
 mod claim;
+mod claim_checks;
 mod clock;
 mod condition;
 mod council;
@@ -75,6 +76,7 @@ use crate::reject::Reject;
 use crate::time::{Duration, Instant, TimeWindow};
 pub use crate::wire::Transmit;
 use announcements::Announcements;
+use claim_checks::ClaimChecks;
 use clock::Reading;
 #[allow(deprecated, reason = "these are the names of the last release")]
 pub use deprecated::{Beacon, Seen, ask};
@@ -118,6 +120,7 @@ pub struct Node<const N: usize> {
     announcements: Announcements,
     inquiry_rounds: InquiryRounds,
     end_news: EndNews,
+    claim_checks: ClaimChecks,
     removal_news: RemovalNews,
     link_check: LinkCheck,
     requests: Requests,
@@ -148,6 +151,7 @@ impl<const N: usize> Node<N> {
         announcements: Announcements::NONE,
         inquiry_rounds: InquiryRounds::NONE,
         end_news: EndNews::NONE,
+        claim_checks: ClaimChecks::NONE,
         removal_news: RemovalNews::NONE,
         link_check: LinkCheck::NONE,
         requests: Requests::NONE,
@@ -188,6 +192,7 @@ impl<const N: usize> Node<N> {
         self.inquiry_rounds = InquiryRounds::NONE;
         self.removal_news = RemovalNews::NONE;
         self.end_news = EndNews::after_start(&self.protocols.council);
+        self.claim_checks = ClaimChecks::NONE;
         self.first_term = self.protocols.council.record().state.id.term;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
@@ -303,7 +308,8 @@ impl<const N: usize> Node<N> {
         let parts = self.tasks.poll_timeout().min(self.requests.poll_timeout());
         let parts = parts.min(self.announcements.poll_timeout()).min(self.lease_check_at);
         let parts = parts.min(self.inquiry_rounds.poll_timeout(&self.protocols));
-        let parts = parts.min(self.removal_news.poll_timeout());
+        let parts =
+            parts.min(self.removal_news.poll_timeout()).min(self.claim_checks.poll_timeout());
         let parts = parts.min(self.protocols.council.doubts_until().unwrap_or(Instant::FAR_FUTURE));
         Some(membership.min(council).min(parts))
     }

@@ -98,6 +98,9 @@ impl<const N: usize> Node<N> {
                 section.inquiry().is_some_and(|told| self.handle_inquiry(now, from, &told))
             }
             kind::ENDED => section.ended().map(|told| self.handle_ended(now, told)).is_some(),
+            kind::CLAIM_CHECK => {
+                section.claim_check().map(|it| self.handle_claim_check(now, from, it)).is_some()
+            }
             _ => self.handle_message(now, from, section),
         }
     }
@@ -124,8 +127,9 @@ impl<const N: usize> Node<N> {
         let Self { protocols, announcements, reports, .. } = self;
         let before = protocols.council.as_inferred_end();
         announcements.handle_announcement(protocols, reports, now, from, announcement);
-        let council = &protocols.council;
+        let council = &mut protocols.council;
         if council.checks_end() && before.cluster != 0 && !council.has_claimant(before.cluster) {
+            council.note_left(&before);
             self.end_news.suspect(before);
         }
         // A founder does this in its tasks. With a claim, the store decides whether a remembered council is lost.
@@ -149,7 +153,7 @@ impl<const N: usize> Node<N> {
             announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed);
         // A leader that still needs the founding claim adds its announcement.
         if leads && !is_confirmed && self.needs_lease_as_sign(now) {
-            self.end_news.renew(now);
+            self.end_news.renew(&self.protocols, now, self.announcements.asked_at());
         }
         let next_token = self.protocols.swim.draw_token();
         if self.requests.handle_answer(now, from, token, answer, next_token) && !is_confirmed {

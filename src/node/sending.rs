@@ -16,8 +16,9 @@ impl<const N: usize> Node<N> {
         self.end_news.check_pause(&self.protocols, now);
         let needs_sign = self.needs_lease_as_sign(now);
         if needs_sign && self.protocols.council.claim(&self.protocols.clocks(now)).is_ok() {
-            self.end_news.renew(now);
+            self.end_news.renew(&self.protocols, now, now);
         }
+        let since = self.needs_sign_since(now);
         let Self { protocols, announcements, requests, .. } = self;
         requests.encode_next(protocols, announcements, now, out)
             // The requests that have just run may have caused a message.
@@ -25,7 +26,8 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_question(&mut self.protocols, now, needs_sign, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
-            || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
+            || self.claim_checks.encode_next(&mut self.protocols, now, since, out)
+|| self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)
     }

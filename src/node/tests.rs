@@ -16,6 +16,7 @@ use crate::wire::{self, Token, kind};
 
 mod address_families;
 mod broken_links;
+mod claim_checks;
 mod claim_marks;
 mod confirmations;
 mod distant_voters;
@@ -57,6 +58,9 @@ mod unrelated_councils;
 mod wrong_windows;
 
 const START: Instant = Instant::from_micros(1_000_000_000);
+
+/// After this time, voters believe an inferred end if no member can read the founding claim.
+const DOUBT_MS: u64 = 1_600;
 
 /// A start with a real date, because founders and restarted voters take their terms from the clock.
 const IN_2027: Instant = Instant::from_micros(1_800_000_000_000_000);

@@ -4,7 +4,7 @@
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{EndedCouncil, NOBODY, Record, ToldEnd, Version};
+use crate::council::{EndedCouncil, NOBODY, Record, Rumour, ToldEnd, Version};
 use crate::time::{Duration, Instant};
 
 /// A reading of the claim is late if it began at least this long ago.
@@ -15,38 +15,32 @@ impl<const N: usize> Node<N> {
     /// Another node may have inferred its end from an earlier claim. If this node [needs the
     /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
     pub fn dismiss_told_end(&mut self, now: Instant) {
-        self.protocols.council.dismiss_doubted_end(now);
+        let council = &mut self.protocols.council;
+        council.take_doubted_end();
+        council.note_confirmed_claim(self.claim_checks.read_at(now));
+        self.claim_checks.note_confirmed(now, council.record().cluster);
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot
     /// read the claim ignore the news of an end if they know of a later claim.
     pub const fn note_claim_read_at(&mut self, at: Instant) {
         self.end_news.note_sign(at, false);
+        self.claim_checks.note_reading(at);
     }
 
     /// Another member has read in the founding claim that a council has ended.
     pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
         let ToldEnd { ended, leases_ms, age_ms, is_final } = told;
         let age = Duration::from_millis(age_ms.into());
-        let read_at = now - age;
+        let sign_at = now - age;
         let is_recent = is_final || !self.may_have_missed_claim(now, age);
         if is_recent && self.may_have_ended_as(now, ended, is_final) {
-            self.end_news.note_sign(read_at, is_final);
-            // Otherwise no last node has ended this council. So this node must not replace a claim that names it.
-            let is_as_told = ended.is_inferred() || is_final;
-            let inferred = self.protocols.council.as_inferred_end_after(&ended);
-            if self.protocols.council.doubt_end(
-                now,
-                if is_as_told { ended } else { inferred },
-                read_at,
-            ) {
+            self.end_news.note_sign(sign_at, is_final);
+            let rumour = Rumour { ended, sign_at, is_final };
+            if self.protocols.council.doubt_end(now, rumour) {
                 self.follow_council(now);
-            } else if is_as_told {
-                self.believe_end(now, ended);
             } else {
-                self.learn_of_end(now, inferred, NOBODY);
-                self.announcements.note_claimed_end(&inferred);
-                self.protocols.council.rise_above_end(&self.protocols.clocks(now), &ended);
+                self.believe_end(now, rumour);
             }
         } else if self.protocols.council.record().cluster != ended.cluster {
             // The members of that council join this one, so its fencing tokens have to be greater.
@@ -88,22 +82,26 @@ impl<const N: usize> Node<N> {
         cluster == ended.cluster && term.generation() <= ended.term.generation() && !may_live_on()
     }
 
-    fn believe_end(&mut self, now: Instant, ended: EndedCouncil) {
+    fn believe_end(&mut self, now: Instant, rumour: Rumour) {
+        let (council, told) = (&self.protocols.council, rumour.ended);
+        // If no last node has ended this council, this node must not replace a claim that names it.
+        let is_as_told = told.is_inferred() || rumour.is_named();
+        let ended = if is_as_told { told } else { council.as_inferred_end_after(&told) };
         // Nothing else would bring a member without a vote back if the news is outdated.
-        let is_final = self.protocols.council.has_vote() || !ended.is_inferred();
+        let is_claimed = council.has_vote() || !told.is_inferred();
         self.learn_of_end(now, ended, NOBODY);
-        if is_final {
+        if is_claimed {
             self.announcements.note_claimed_end(&ended);
         }
+        self.protocols.council.rise_above_end(&self.protocols.clocks(now), &told);
     }
 
-    /// The claim has not shown that the news of an end is outdated, or the driver has not read it in time.
+    /// The claim has not shown that the news of an end is outdated, or no node has read it in time.
     pub(super) fn believe_doubted_end(&mut self, now: Instant) {
-        let ended = self.protocols.council.take_doubted_end();
-        if let Some(ended) =
-            ended.filter(|it| self.may_have_ended_as(now, *it, self.end_news.is_final()))
+        if let Some(rumour) = self.protocols.council.take_doubted_end()
+            && self.may_have_ended_as(now, rumour.ended.inferred(), self.end_news.is_final())
         {
-            self.believe_end(now, ended);
+            self.believe_end(now, rumour);
         }
     }
 

@@ -52,6 +52,8 @@ pub const CHANGE_FROM: u8 = 41;
 pub const INQUIRY: u8 = 42;
 /// Council: the founding claim says that the council of the receiver has ended.
 pub const ENDED: u8 = 43;
+/// A node asks whether the founding claim names its council, or a member answers.
+pub const CLAIM_CHECK: u8 = 44;
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -80,7 +82,7 @@ pub const MESSAGE_ACK: u8 = 59;
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=ENDED;
+pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=CLAIM_CHECK;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

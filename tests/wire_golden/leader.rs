@@ -2,7 +2,9 @@
 //! and random ones.
 
 use midge::Address;
-use midge::council::{Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, ToldEnd};
+use midge::council::{
+    ClaimCheck, Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, ToldEnd,
+};
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
 use midge::node::requests::{Answered, LeaderRequest, Outcome};
@@ -102,6 +104,10 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 is_final: true,
             }),
         ),
+        (
+            "claim_check",
+            OwnedSection::ClaimCheck(ClaimCheck { cluster: 7 << 32, age_ms: 5, is_answer: true }),
+        ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -168,6 +174,9 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
+        (1..=u64::MAX, any::<u32>(), any::<bool>()).prop_map(|(cluster, age_ms, is_answer)| {
+            OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, is_answer })
+        }),
         (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<(u32, bool)>()).prop_map(
             |(cluster, term, leases_ms, (age_ms, is_final))| {
                 OwnedSection::Ended(ToldEnd {

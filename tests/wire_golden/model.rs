@@ -70,6 +70,7 @@ pub(crate) enum OwnedSection {
     ChangeFrom(Constants),
     Inquiry(council::Inquiry),
     Ended(council::ToldEnd),
+    ClaimCheck(council::ClaimCheck),
     Unknown(u8, Vec<u8>),
 }
 
@@ -103,6 +104,7 @@ impl OwnedSection {
             Self::ChangeFrom(_) => kind::CHANGE_FROM,
             Self::Inquiry(_) => kind::INQUIRY,
             Self::Ended(..) => kind::ENDED,
+            Self::ClaimCheck(..) => kind::CLAIM_CHECK,
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -142,8 +144,9 @@ impl OwnedSection {
         let from = section.change_from().map(Self::ChangeFrom);
         let inquiry = section.inquiry().map(Self::Inquiry);
         let ended = section.ended().map(Self::Ended);
+        let check = section.claim_check().map(Self::ClaimCheck);
         let mut results =
-            [message, beacon, ask, answer, from, inquiry, ended].into_iter().flatten();
+            [message, beacon, ask, answer, from, inquiry, ended, check].into_iter().flatten();
         let decoded = results.next();
         assert_eq!(results.next(), None, "two decoders accept one section");
         decoded
@@ -187,6 +190,7 @@ impl OwnedSection {
             Self::ChangeFrom(from) => leader::encode_change_from(from, builder),
             Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
             Self::Ended(told) => leader::encode_ended(told, builder),
+            Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }

@@ -467,6 +467,7 @@ impl<'m> Children<'m> {
                             } else if voting.claim.is_outstanding()
                                 || voting.claim.may_delay_founder(node)
                                 || node.hears_former_council(now)
+                                || node.is_asked_for_claim(now)
                             {
                                 UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {

@@ -11,7 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 762 | 16 | the cluster id and the term of the last council that the node has forgotten; zeroes if there is none |
+//! | 762 | 16 | the cluster id and the term of the last council that the node has forgotten or left; zeroes if there is none |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
 //! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
 //! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |

@@ -5,8 +5,8 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, Constants, EndedCouncil, Inquiry, LeaderRequest, NOBODY, Outcome,
-    PROMISE_MS_MAX, Term, ToldEnd,
+    Announcement, Answered, ClaimCheck, Constants, EndedCouncil, Inquiry, LeaderRequest, NOBODY,
+    Outcome, PROMISE_MS_MAX, Term, ToldEnd,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -66,6 +66,12 @@ impl PartSection<'_> {
     pub fn ended(&self) -> Option<ToldEnd> {
         self.read_as(kind::ENDED, read_ended)
     }
+
+    /// A question about the founding claim, or an answer; `None` if the section has neither.
+    #[must_use]
+    pub fn claim_check(&self) -> Option<ClaimCheck> {
+        self.read_as(kind::CLAIM_CHECK, read_claim_check)
+    }
 }
 
 /// Reads a section to check whether it is valid. If not, [`Reader::failure`] then says why.
@@ -76,6 +82,7 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::ANSWER => drop((r.token(), read_answer(r))),
         kind::INQUIRY => drop(read_inquiry(r)),
         kind::ENDED => drop(read_ended(r)),
+        kind::CLAIM_CHECK => drop(read_claim_check(r)),
         _ => drop(read_constants(r)),
     }
 }
@@ -138,9 +145,20 @@ fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
     let leases_ms = r.varint();
     r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
-    let (age_ms, flags) = (r.varint(), r.byte());
-    r.check(flags <= 1);
-    ToldEnd { ended, leases_ms, age_ms, is_final: flags == 1 }
+    ToldEnd { ended, leases_ms, age_ms: r.varint(), is_final: read_flag(r) }
+}
+
+fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
+    let cluster = r.u64();
+    r.check(cluster != 0);
+    ClaimCheck { cluster, age_ms: r.varint(), is_answer: read_flag(r) }
+}
+
+/// Reads a byte that is 0 or 1.
+fn read_flag(r: &mut Reader<'_>) -> bool {
+    let byte = r.byte();
+    r.check(byte <= 1);
+    byte == 1
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -226,6 +244,16 @@ pub fn encode_ended(told: &ToldEnd, builder: &mut Builder<'_>) -> bool {
         b.put_varint(told.leases_ms);
         b.put_varint(told.age_ms);
         b.put(&[told.is_final.into()]);
+        true
+    })
+}
+
+/// Appends a question about the founding claim or an answer, or returns `false` if there is no room.
+pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::CLAIM_CHECK, |b| {
+        put_ids(b, [check.cluster]);
+        b.put_varint(check.age_ms);
+        b.put(&[check.is_answer.into()]);
         true
     })
 }

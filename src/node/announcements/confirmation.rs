@@ -157,6 +157,28 @@ impl Announcements {
         None
     }
 
+    /// When this node has sent its last question.
+    pub(in crate::node) const fn asked_at(&self) -> Instant {
+        self.confirmation.asked_at
+    }
+
+    /// Whether this node knows a leader, and has had a sign of it since its start or last pause.
+    pub(in crate::node) fn has_fresh_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> bool {
+        let Confirmation { asked_at, unanswered, is_denied, .. } = self.confirmation;
+        let confirmed_at = if unanswered == 0 && !is_denied { asked_at } else { Instant::ZERO };
+        // Datagrams from before a pause arrive right after it.
+        let awake_since = protocols.clock.awake_since;
+        let is_awake = now.since(awake_since) >= protocols.council.record().state.constants.lease();
+        let is_fresh = confirmed_at.max(self.term_known_at) >= awake_since;
+        is_awake
+            && (super::heard_leader(protocols, now).is_some()
+                || is_fresh && self.named_leader(protocols, now).is_some())
+    }
+
     /// Whether an announcement that has come with an answer confirms the leader that this node knows.
     pub(in crate::node) fn is_confirmed_by(&self, added: &Announcement) -> bool {
         (added.cluster, added.id.term) == (self.latest.cluster, self.latest.id.term)

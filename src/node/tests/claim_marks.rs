@@ -41,7 +41,7 @@ fn outside_an_inquiry_only_a_leader_that_has_missed_the_recovery_gives_way() {
             node.handle_own_claim(cluster.now, mark(node, 0, 0));
         }
         node.handle_own_claim(cluster.now, mark(node, 1, recovery));
-        cluster.run(1_000);
+        cluster.run(DOUBT_MS);
         assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() != ends));
     }
 }

@@ -114,7 +114,7 @@ fn claim_that_names_a_later_council_ends_one_that_has_a_leader() {
     (0..2).for_each(|_| cluster.cut_leader_for(4_000));
     assert!(cluster.hosts[0].node.council().record().state.id.term > ended.term);
     assert!(cluster.hosts[0].node.note_ended_council(cluster.now, ended, founder));
-    cluster.run(100);
+    cluster.run(DOUBT_MS);
     assert!(cluster.hosts.iter().all(|host| !host.node.council().has_council()));
 }
 
@@ -211,7 +211,7 @@ fn claim_of_another_founder_ends_a_council_if_it_has_changed() {
         assert!(!follower.handle_claimed_founder(now, FOUNDER, has_changed));
         assert!(follower.council().has_council());
         assert!(!cluster.hosts[leader].node.handle_claimed_founder(now, FOUNDER, has_changed));
-        cluster.run(100);
+        cluster.run(DOUBT_MS);
         for host in &cluster.hosts {
             let is_inferred = host.node.council().ended().map(|ended| ended.is_inferred());
             assert_eq!(is_inferred, has_changed.then_some(true));

@@ -247,7 +247,7 @@ fn end_of_an_earlier_council_beside_a_founder_is_no_certain_end_of_this_one() {
         let reader = &mut cluster.hosts[0].node;
         assert!(reader.note_ended_council(cluster.now, other, 9));
         assert!(!reader.note_ended_council(cluster.now, other, 9));
-        cluster.run(1_000);
+        cluster.run(DOUBT_MS);
         let ends =
             [0, 1, 2].map(|at| cluster.hosts[at].node.council().ended().unwrap().is_inferred());
         assert_eq!(
@@ -299,7 +299,8 @@ fn voter_beside_one_of_the_first_release_believes_only_a_final_end() {
         let node = &mut cluster.hosts[2].node;
         let ended = node.council().as_inferred_end();
         node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final });
-        assert_eq!(node.council().ended().is_some(), is_final);
+        cluster.run(DOUBT_MS);
+        assert_eq!(cluster.hosts[2].node.council().ended().is_some(), is_final);
     }
 }
 
@@ -351,7 +352,8 @@ fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_sta
         let node = &mut cluster.hosts[0].node;
         let ended = node.council().as_inferred_end();
         node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms, is_final: false });
-        assert_eq!(node.council().ended().is_none(), is_ignored);
+        cluster.run(DOUBT_MS);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_none(), is_ignored);
     }
 }
 

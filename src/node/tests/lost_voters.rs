@@ -151,28 +151,81 @@ fn lease_of_a_leader_that_still_needs_the_claim_ends_no_council() {
 /// council before it reads the claim.
 #[test]
 fn member_tells_the_voters_of_the_council_that_it_has_changed_over_from() {
+    for restarts in [false, true] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.run(10_000);
+        let mut disks = [1, 2, 3].map(|at| cluster.hosts[at].disk.clone());
+        disks.iter_mut().flatten().for_each(|it| it.cluster &= !crate::council::OF_CLAIMANT);
+        cluster.hosts.clear();
+        cluster.run(10_000);
+        cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
+        cluster.start(7, None);
+        cluster.hosts[0].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.start(4, disks[2].as_ref());
+        let node = &mut cluster.hosts[1].node;
+        node.set_checks_end(true);
+        node.join(cluster.now, address(7)).unwrap();
+        cluster.run(20_000);
+        if restarts {
+            cluster.restart_host(4);
+            cluster.hosts[1].node.set_checks_end(true);
+            cluster.hosts[1].node.join(cluster.now, address(7)).unwrap();
+            cluster.run(5_000);
+        }
+        let next = cluster.hosts[0].node.council().record().cluster;
+        let voter = cluster.start(2, disks[0].as_ref());
+        cluster.hosts[voter].node.join(cluster.now, address(4)).unwrap();
+        cluster.run_until("the voter", |it| it.hosts[1].node.hears_former_council(it.now));
+        let node = &mut cluster.hosts[1].node;
+        node.pass_end_check(cluster.now);
+        node.handle_own_claim(cluster.now, next);
+        cluster.run(5_000);
+        assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == next));
+    }
+}
+
+/// Host 1 is paused while its driver reads the claim. Meanwhile its council is lost, and the first one leads again.
+#[test]
+fn reading_from_before_a_pause_ends_no_council() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.run(100_000);
+    let (mut paused, began_at) = (cluster.remove(1), cluster.now);
+    cluster.remove(0);
+    cluster.start_lost_voters(&disks);
+    cluster.run(20_000);
+    let leader = cluster.leader().unwrap();
+    let (from, told) = (cluster.hosts[leader].address, cluster.hosts[leader].node.announcement());
+    let node = &mut paused.node;
+    node.handle_timeout(cluster.now);
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, told);
+    node.note_claim_read_at(began_at);
+    node.handle_own_claim(cluster.now, node.council().record().cluster);
+    cluster.hosts.push(paused);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(leader));
+}
+
+/// Host 4 is paused while its council ends. Then the store gets that claim from a backup.
+#[test]
+fn member_that_was_paused_ends_no_unknown_council_before_its_leader_answers() {
     let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
     cluster.start(4, None);
     cluster.run(10_000);
-    let mut disks = [1, 2, 3].map(|at| cluster.hosts[at].disk.clone());
-    disks.iter_mut().flatten().for_each(|it| it.cluster &= !crate::council::OF_CLAIMANT);
+    let mut paused = cluster.remove(3);
     cluster.hosts.clear();
-    cluster.run(10_000);
     cluster.id = Some(crate::node_id(0x4321_5678_9abc_def0, false));
     cluster.start(7, None);
     cluster.hosts[0].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
-    cluster.start(4, disks[2].as_ref());
-    let node = &mut cluster.hosts[1].node;
+    cluster.run(20_000);
+    let (node, told) = (&mut paused.node, cluster.hosts[0].node.announcement());
     node.set_checks_end(true);
     node.join(cluster.now, address(7)).unwrap();
+    node.handle_timeout(cluster.now);
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, address(7), told);
+    node.note_claim_read_at(cluster.now);
+    node.handle_own_claim(cluster.now, node.council().record().cluster);
+    cluster.hosts.push(paused);
     cluster.run(20_000);
-    let next = cluster.hosts[0].node.council().record().cluster;
-    let voter = cluster.start(2, disks[0].as_ref());
-    cluster.hosts[voter].node.join(cluster.now, address(4)).unwrap();
-    cluster.run_until("the voter", |it| it.hosts[1].node.hears_former_council(it.now));
-    let node = &mut cluster.hosts[1].node;
-    node.pass_end_check(cluster.now);
-    node.handle_own_claim(cluster.now, next);
-    cluster.run(5_000);
-    assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == next));
+    assert_eq!(cluster.leader(), Some(0));
 }

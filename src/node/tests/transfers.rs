@@ -500,25 +500,31 @@ fn only_voter_passes_its_vote_to_a_member_whose_writes_take_over_10_s() {
 /// A cloud may stop the machine 30 s after the signal. Each of the first two successors stores one record only.
 #[test]
 fn only_voter_soon_gives_up_a_successor_whose_disk_stalls_during_the_change() {
-    let mut cluster = Cluster::founded(3);
-    cluster.change_constants(Constants { voters: 1, ..Constants::DEFAULT });
-    cluster.run(30_000);
-    let voter = cluster.leader().unwrap();
-    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(100));
-    cluster.distant = [(voter as u8 + 1, Duration::from_millis(20))].into();
-    cluster.hosts[voter].node.stop(cluster.now);
-    let mut stalled = List::new();
-    for _ in 0..2_900 {
-        cluster.run(10);
-        let configuration = &cluster.hosts[voter].node.council().record().state.configuration;
-        let successor = configuration.new_set().first().map(|it| it.address.octets()[15]);
-        if let Some(host) = successor.filter(|it| stalled.len() < 2 && !stalled.contains(it)) {
-            stalled.push(host);
-            let at = cluster.position(host);
-            cluster.hosts[at].write_time = Duration::from_secs(600);
+    for first_delay_ms in [20, 260] {
+        let mut cluster = Cluster::founded(3);
+        cluster.change_constants(Constants { voters: 1, ..Constants::DEFAULT });
+        cluster.run(30_000);
+        let voter = cluster.leader().unwrap();
+        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(100));
+        cluster.hosts[voter].node.stop(cluster.now);
+        let mut stalled = List::new();
+        for step in 0..2_900 {
+            let delay_ms = if step < 200 { first_delay_ms } else { 20 };
+            cluster.distant = [(voter as u8 + 1, Duration::from_millis(delay_ms))].into();
+            cluster.run(10);
+            let configuration = &cluster.hosts[voter].node.council().record().state.configuration;
+            let successor = configuration.new_set().first().map(|it| it.address.octets()[15]);
+            if let Some(host) = successor.filter(|it| stalled.len() < 2 && !stalled.contains(it)) {
+                stalled.push(host);
+                let at = cluster.position(host);
+                cluster.hosts[at].write_time = Duration::from_secs(600);
+            }
         }
+        assert!(
+            stalled.len() == 2 && cluster.leader().is_some_and(|it| it != voter),
+            "{stalled:?}"
+        );
     }
-    assert!(stalled.len() == 2 && cluster.leader().is_some_and(|it| it != voter), "{stalled:?}");
 }
 
 /// A cloud may stop the machine 30 s after the signal.

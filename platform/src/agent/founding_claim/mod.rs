@@ -92,6 +92,8 @@ struct Doubts {
     /// A member belongs to another council. After a forced recovery, voters may have missed that their council has
     /// ended.
     hears_other: bool,
+    /// A member that cannot read the claim waits for this node.
+    is_asked: bool,
 }
 
 impl FoundingClaim {
@@ -116,7 +118,7 @@ impl FoundingClaim {
             is_unconfirmed: false,
             has_ended: false,
             has_council: false,
-            doubts: Doubts { lacks_leader: false, hears_other: false },
+            doubts: Doubts { lacks_leader: false, hears_other: false, is_asked: false },
         }
     }
 
@@ -389,10 +391,12 @@ impl FoundingClaim {
         let doubts = Doubts {
             lacks_leader: self.lacks_leader(now, node),
             hears_other: node.other_council().is_some() || node.hears_former_council(now),
+            is_asked: node.is_asked_for_claim(now),
         };
         let before = core::mem::replace(&mut self.doubts, doubts);
         doubts.lacks_leader && !before.lacks_leader
             || doubts.hears_other && !before.hears_other
+            || doubts.is_asked && !before.is_asked
             || is_awaited && !was_awaited
             || self.is_unread && !was_unread
             || is_unconfirmed && !was_unconfirmed

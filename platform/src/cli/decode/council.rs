@@ -45,6 +45,10 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("leases_ms", leases_ms.into());
         output.number("age_ms", age_ms.into());
         output.flag("final", is_final);
+    } else if let Some(check) = section.claim_check() {
+        output.hex("cluster", check.cluster, 16);
+        output.number("age_ms", check.age_ms.into());
+        output.flag("answer", check.is_answer);
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

@@ -1,0 +1,92 @@
+//! Nodes that cannot read the founding claim ask the members that can.
+
+use super::*;
+use crate::council::ToldEnd;
+
+impl Cluster {
+    /// Runs until the host at this position is asked for the claim. Its reading takes `read_ms`, and names its council.
+    fn read_own_claim_when_asked(&mut self, at: usize, read_ms: u64) {
+        self.run_until("a question", |it| it.hosts[at].node.is_asked_for_claim(it.now));
+        let began_at = self.now;
+        self.run(read_ms);
+        let node = &mut self.hosts[at].node;
+        node.note_claim_read_at(began_at);
+        node.dismiss_told_end(self.now);
+    }
+
+    /// Three voters, and this many more members, of which only the last one can read the claim. A node of another
+    /// council has just told a follower of an end. Returns the position of the reader.
+    fn doubting_beside_a_reader(members: u8) -> (Self, usize) {
+        let mut cluster = Self::founded_with_the_claim(1_000);
+        let reader = (4..4 + members).map(|host| cluster.start(host, None)).last().unwrap();
+        cluster.run(10_000);
+        cluster.hosts[reader].node.set_checks_end(true);
+        let node = &mut cluster.hosts[1].node;
+        let ended = node.council().as_inferred_end();
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: true });
+        (cluster, reader)
+    }
+}
+
+#[test]
+fn voters_keep_their_council_if_a_member_finds_it_in_the_claim() {
+    for (members, read_ms) in [(1, 10), (1, 8_000), (10, 8_000)] {
+        let (mut cluster, reader) = Cluster::doubting_beside_a_reader(members);
+        let id = cluster.cluster_id();
+        cluster.read_own_claim_when_asked(reader, read_ms);
+        assert_eq!(cluster.leader(), None, "the council may have ended");
+        cluster.run(15_000);
+        assert_eq!(cluster.leader(), Some(0));
+        assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == id));
+    }
+}
+
+#[test]
+fn rule_of_the_question_is_needed() {
+    assert_needed(Rule::AskForClaim, voters_keep_their_council_if_a_member_finds_it_in_the_claim);
+}
+
+#[test]
+fn voters_believe_the_end_if_the_member_has_only_an_earlier_reading() {
+    let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
+    let node = &mut cluster.hosts[reader].node;
+    node.note_claim_read_at(cluster.now - Duration::from_secs(1));
+    node.dismiss_told_end(cluster.now);
+    for _ in 0..110 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+    }
+    assert!(cluster.hosts[..3].iter().all(|it| it.node.council().ended().is_some()));
+}
+
+/// The store fails only for host 7, which leads without the claim. Host 1 cannot read it, and host 6 can.
+#[test]
+fn former_voter_tells_a_lost_one_when_another_member_has_read_the_claim() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.id = None;
+    cluster.start(6, None);
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.hosts[2].node.join(cluster.now, address(7)).unwrap();
+    cluster.run(100_000);
+    cluster.restart_host(7);
+    let [leader, reader] = [7, 6].map(|host| cluster.position(host));
+    cluster.hosts[leader].node.set_checks_end(true);
+    cluster.run(20_000);
+    cluster.hosts[reader].node.set_checks_end(true);
+    let voter = cluster.start(2, disks[0].as_ref());
+    cluster.read_own_claim_when_asked(reader, 100);
+    cluster.run(5_000);
+    let first = disks[0].as_ref().unwrap().cluster;
+    assert_ne!(cluster.hosts[voter].node.council().record().cluster, first);
+}
+
+#[test]
+fn voters_that_were_paused_in_their_doubt_ask_again() {
+    let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
+    cluster.run(100);
+    cluster.now += Duration::from_secs(12);
+    cluster.read_own_claim_when_asked(reader, 100);
+    cluster.run(20_000);
+    assert!(cluster.leader().is_some());
+}
