@@ -15,6 +15,9 @@ pub(crate) const TELLING_TIME: Duration = Duration::from_secs(60);
 /// that is reading it.
 const ANSWER_TIME: Duration = Duration::from_millis(1_500);
 
+/// With this value of [`Doubt::told`], a node tells no voter.
+const TOLD_ALL: u8 = u8::MAX;
+
 /// A node asks the members of its council whether the founding claim names that council, or one of them answers.
 /// `docs/wire.md` has the bytes (1.9) and the rules (2.16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -141,6 +144,24 @@ impl Council {
     pub(super) fn doubt_anew(&mut self, now: Instant) {
         self.doubt.opened_at = now;
         self.wait_for_reader(now);
+    }
+
+    /// This voter has restarted during a doubt. It needs time to find the other members.
+    pub(super) fn resume_doubt(&mut self, now: Instant) {
+        let rumour = Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true };
+        // The other voters have had the news, and its age is unknown.
+        self.doubt =
+            Doubt { rumour, opened_at: now, until: now + CLAIM_TIME, told: TOLD_ALL, ..self.doubt };
+        if self.participation.checks_end {
+            self.inquiry.ask_anew_for_claim(now);
+        }
+    }
+
+    /// A heartbeat has come. Its sender may have missed the news, so this node tells the voters again.
+    pub(crate) const fn repeat_doubted_end(&mut self) {
+        if self.doubt.told != TOLD_ALL {
+            self.doubt.told = 0;
+        }
     }
 
     /// The next voter that this node tells of the end that it doubts. The leader may be out of the other node's reach.

@@ -7,8 +7,8 @@
 
 use super::relation::{is_recovered, origin};
 use super::{
-    ClaimMark, Council, NOBODY, Now, Record, Relation, Release, RemainingPromise, Role, Term,
-    Trace, relation,
+    ClaimMark, Council, Exit, FormerCouncil, NOBODY, Now, Record, Relation, Release,
+    RemainingPromise, Role, Term, Trace, relation,
 };
 
 /// A council that has ended. Another one may be founded in its place.
@@ -139,59 +139,40 @@ impl Council {
             let trace = Trace::of(self.settings.me.id, &state.configuration, &state.constants);
             return trace.written_into(drawn, *cluster);
         }
-        let former = self.participation.forgotten.cluster;
+        let former = self.traced_council().cluster;
         self.own_trace(former).map_or(drawn, |it| it.written_into(drawn, former))
     }
 
     /// Whether this node leaves a trace of its council when it learns of this end.
     fn leaves_trace(&self, ended: &EndedCouncil, founder: u64) -> bool {
-        let Record { cluster, state, .. } = self.record.get();
-        let may_keep_claim = ended.is_inferred() || !ended.is_founded_by(*cluster);
         // Other nodes need the trace of the council that the claim names.
-        let former = self.participation.forgotten;
+        let former = self.traced_council();
         let has_needed_trace =
             former.is_founded_by(founder) && self.own_trace(former.cluster).is_some();
-        may_keep_claim
+        self.may_keep_claim(ended)
             && !has_needed_trace
             && self.has_vote()
-            && Trace::is_left_by(self.settings.me.id, &state.configuration)
+            && Trace::is_left_by(self.settings.me.id, &self.record.state.configuration)
     }
 
     /// The trace of the council `cluster` in the id of this node. A random id may look like one.
     pub(crate) fn own_trace(&self, cluster: u64) -> Option<Trace> {
         Trace::in_id(self.settings.me.id, cluster)
-            .filter(|_| self.forgotten().is_some_and(|it| it.cluster == cluster))
-    }
-
-    /// The last council that this node has forgotten, as an [inferred](EndedCouncil::is_inferred) end. If the node has
-    /// only changed over from it, the number of the term is 1 instead of 0. A council in which the node has had a vote
-    /// counts before later ones. Store it with each record, and pass it to
-    /// [`Node::restore_forgotten_council`](crate::Node::restore_forgotten_council) after a restart.
-    #[must_use]
-    pub fn forgotten(&self) -> Option<EndedCouncil> {
-        Some(self.participation.forgotten).filter(|it| it.cluster != 0)
+            .filter(|_| cluster != 0 && self.traced_council().cluster == cluster)
     }
 
     /// This node is about to forget its council because of this end.
     pub(crate) fn note_forgotten(&mut self, ended: &EndedCouncil, founder: u64) {
-        let keeps_trace = self.own_trace(self.participation.forgotten.cluster).is_some();
-        if self.record.cluster != 0 && (self.leaves_trace(ended, founder) || !keeps_trace) {
-            self.participation.forgotten = self.as_inferred_end_after(ended);
+        if self.record.cluster != 0 {
+            let exit = if self.may_keep_claim(ended) { Exit::Inferred } else { Exit::Named };
+            let council = FormerCouncil { ended: self.as_inferred_end_after(ended), exit };
+            self.note_former(council, self.leaves_trace(ended, founder));
         }
     }
 
-    /// This node has changed over from a council, whose end no claim has shown.
-    pub(crate) fn note_left(&mut self, left: &EndedCouncil) {
-        if self.own_trace(self.participation.forgotten.cluster).is_none() {
-            self.participation.forgotten =
-                EndedCouncil { term: left.inferred().term.next(), ..*left };
-        }
-    }
-
-    pub(crate) const fn restore_forgotten(&mut self, council: EndedCouncil) {
-        if self.participation.forgotten.cluster == 0 {
-            self.participation.forgotten = council;
-        }
+    /// Whether a claim may still name the council of this node after this end.
+    fn may_keep_claim(&self, ended: &EndedCouncil) -> bool {
+        ended.is_inferred() || !ended.is_founded_by(self.record.cluster)
     }
 
     /// The council of this node, if its founder held the founding claim, but was not this `founder`. Then somebody has

@@ -189,6 +189,11 @@ impl Council {
         self.end_check_since().is_some() && now < self.inquiry.claim_deadline()
     }
 
+    /// Whether the driver should have read the founding claim by now. Its program may fail on this machine only.
+    pub(crate) fn is_claim_late(&self, now: Instant) -> bool {
+        self.inquiry.is_claim_late(now)
+    }
+
     /// Since when this node takes part in an inquiry.
     pub(crate) fn inquires_since(&self) -> Option<Instant> {
         self.inquiry.joined_at()

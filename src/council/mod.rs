@@ -26,6 +26,7 @@
 pub mod codec;
 pub mod configuration;
 pub mod message;
+mod past;
 pub mod promise;
 pub mod replicated;
 pub mod term;
@@ -83,6 +84,7 @@ pub use local::PeerStatus;
 pub use mark::ClaimMark;
 pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};
+pub use past::{Exit, FORMER_COUNCILS, FormerCouncil, Past};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
 pub use record::Record;
 pub use relation::{LostCouncil, Relation, is_recovered, relation};
@@ -191,6 +193,8 @@ pub struct Council {
     expects_slow_learners_until: Instant,
     /// The last round trip that this leader has measured to the farthest learner.
     learner_round_trip: Duration,
+    /// See [`set_has_other_successor`](Self::set_has_other_successor).
+    has_other_successor: bool,
     peers: Peers,
     replies: Replies,
     participation: Participation,
@@ -229,6 +233,7 @@ impl Council {
         failed_learners: FailedLearners::NONE,
         expects_slow_learners_until: Instant::ZERO,
         learner_round_trip: Duration::ZERO,
+        has_other_successor: false,
         peers: Peers::NONE,
         replies: Replies::NONE,
         participation: Participation::FULL,

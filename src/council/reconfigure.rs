@@ -17,11 +17,13 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
 /// stay until the leader tries that learner again. The successor of an only voter has as long for the next step, if
-/// a learner has lately been slow.
+/// a learner has lately been slow, or no other member could take the vote.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
-/// Otherwise that successor has this long, and its round trip: for a write of 10 s, and some delay.
-const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(10_800);
+/// Otherwise that successor has this long for a write of 10 s, and its round trip, which counts as at least the next
+/// constant.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(10_500);
+const LEAST_ROUND_TRIP: Duration = Duration::from_millis(500);
 
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
@@ -88,10 +90,11 @@ impl Council {
             self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
         if !is_passed_on {
             Constants::SHORTEST_CHANGE_TIMEOUT
-        } else if now.mono < self.expects_slow_learners_until {
+        } else if now.mono < self.expects_slow_learners_until || !self.has_other_successor {
             LEARNER_TIMEOUT_AT_STOP
         } else {
-            LEARNER_TIMEOUT_AT_STOP.min(SUCCESSOR_TIMEOUT + self.learner_round_trip)
+            LEARNER_TIMEOUT_AT_STOP
+                .min(SUCCESSOR_TIMEOUT + self.learner_round_trip.max(LEAST_ROUND_TRIP))
         }
     }
 
@@ -207,6 +210,11 @@ impl Council {
         self.check_may_propose(now)?;
         self.propose(now, &|_| {});
         Ok(())
+    }
+
+    /// Sets whether more than one member could take the vote of this only voter.
+    pub(crate) const fn set_has_other_successor(&mut self, has_other: bool) {
+        self.has_other_successor = has_other;
     }
 
     /// Lets this leader choose failed learners again.

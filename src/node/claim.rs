@@ -3,7 +3,7 @@
 
 use super::Node;
 use crate::council::{
-    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Relation, Term, has_origin_of_claim,
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, has_origin_of_claim,
 };
 use crate::time::Instant;
 
@@ -58,10 +58,10 @@ impl<const N: usize> Node<N> {
         self.end_news.restore_predecessor(&self.protocols.council, ended);
     }
 
-    /// Call this after a restart, with the last council that this node has
-    /// [forgotten](crate::council::Council::forgotten). The node then tells voters of that council of its end.
-    pub const fn restore_forgotten_council(&mut self, council: EndedCouncil) {
-        self.protocols.council.restore_forgotten(council);
+    /// Call this after a restart, with the stored [past](crate::council::Council::past). The node then tells voters of
+    /// its former councils of their ends. Further calls before the next restart change nothing.
+    pub fn restore_past(&mut self, now: Instant, past: &Past) {
+        self.protocols.council.restore_past(now, past);
     }
 
     /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the
@@ -195,15 +195,7 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_mark(founder);
-        // The claim may be outdated, and the other council a later one. Then this one hardly has a leader that has read
-        // the claim before.
-        let is_settled = || {
-            self.announcements.has_fresh_leader(&self.protocols, now)
-                && self.end_check_since().is_none()
-        };
-        if self.hears_former_council(now) && (!self.end_news.is_only_heard() || is_settled()) {
-            self.end_news.renew(&self.protocols, now, self.claim_checks.read_at(now));
-        }
+        self.take_reading_as_sign(now, self.claim_checks.read_at(now));
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
             if council.note_removed_claim(now) || !council.may_clear_removal() {
@@ -223,6 +215,19 @@ impl<const N: usize> Node<N> {
                 let leader = announcements.known_leader(protocols, now).map(|(leader, _)| leader);
                 self.end_news.tell_of_gone(gone, leader);
             }
+        }
+    }
+
+    /// A reading that began at `read_at` has named the council of this node. So it may tell a voter of a former one.
+    pub(super) fn take_reading_as_sign(&mut self, now: Instant, read_at: Instant) {
+        // The claim may be outdated, and the other council a later one. Then this one hardly has a leader that has read
+        // the claim before.
+        let is_settled = || {
+            self.announcements.has_fresh_leader(&self.protocols, now)
+                && (self.end_check_since().is_none() || self.protocols.council.is_claim_late(now))
+        };
+        if self.hears_former_council(now) && (!self.end_news.is_only_heard() || is_settled()) {
+            self.end_news.renew(&self.protocols, now, read_at);
         }
     }
 

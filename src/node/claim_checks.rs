@@ -136,11 +136,12 @@ pub(super) fn age_ms(now: Instant, at: Instant) -> u32 {
 }
 
 impl<const N: usize> Node<N> {
-    /// Whether a member that cannot read the founding claim waits until this node has done so. The driver calls
-    /// [`dismiss_told_end`](Self::dismiss_told_end) if the claim names this council. That member waits for up to 10 s.
+    /// Whether a node waits until the driver has read the founding claim: this one, which doubts an end, or a member
+    /// that cannot read the claim. It waits for up to 10 s. The driver calls
+    /// [`dismiss_told_end`](Self::dismiss_told_end) if the claim names this council.
     #[must_use]
     pub fn is_asked_for_claim(&self, now: Instant) -> bool {
-        now < self.claim_checks.asked_until
+        now < self.claim_checks.asked_until || self.protocols.council.doubts_until().is_some()
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
@@ -155,7 +156,7 @@ impl<const N: usize> Node<N> {
                 council.note_confirmed_claim(at);
             }
             if self.needs_sign_since(now).is_some_and(|since| since <= at) {
-                self.end_news.renew(&self.protocols, now, at);
+                self.take_reading_as_sign(now, at);
             }
         } else if council.checks_end() {
             let checks = &mut self.claim_checks;

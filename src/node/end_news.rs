@@ -9,7 +9,7 @@ use super::claim_checks::age_ms;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{
-    Council, EndedCouncil, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, Term, ToldEnd,
+    Council, EndedCouncil, Exit, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, Term, ToldEnd,
     has_origin_of_claim,
 };
 use crate::limits::COUNCIL_PEERS;
@@ -141,9 +141,9 @@ impl EndNews {
         now < self.hears_until && own != 0 && !self.ended.is_founded_by(own)
     }
 
-    /// Since when this node has waited in vain for a sign, if another member's reading of the claim would be one.
+    /// Since when this node has waited in vain for a sign.
     pub(super) fn lacks_sign_since(&self, now: Instant) -> Option<Instant> {
-        Some(self.hears_since).filter(|it| !self.is_only_heard && now.since(*it) >= PROMPT_SIGN)
+        Some(self.hears_since).filter(|it| now.since(*it) >= PROMPT_SIGN)
     }
 
     /// The next council has lived at `sign_at`, so the former one is still gone. But an operator may have removed the
@@ -171,7 +171,7 @@ impl EndNews {
     }
 
     /// This `council` has ended if the claim names that of this node.
-    pub(super) const fn suspect(&mut self, council: EndedCouncil) {
+    const fn suspect(&mut self, council: EndedCouncil) {
         (self.ended, self.until, self.is_only_heard) = (council, Instant::ZERO, true);
     }
 
@@ -179,7 +179,7 @@ impl EndNews {
         self.is_only_heard
     }
 
-    pub(super) const fn is_final(&self) -> bool {
+    const fn is_final(&self) -> bool {
         !self.is_tentative
     }
 
@@ -243,13 +243,12 @@ impl EndNews {
         cluster: u64,
     ) {
         // This node may have restarted, or have learned of a later end.
-        if let Some(forgotten) = council.forgotten()
-            && forgotten.cluster == cluster
+        if let Some(former) = council.former_council(cluster)
             && (cluster != self.ended.cluster || self.is_only_heard)
             && ![0, cluster].contains(&council.record().cluster)
         {
-            self.suspect(forgotten.inferred());
-            self.is_only_heard = !forgotten.is_inferred();
+            self.suspect(former.ended);
+            self.is_only_heard = former.exit == Exit::ChangedOver;
         }
         if cluster != self.ended.cluster || cluster == 0 {
             return;

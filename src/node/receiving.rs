@@ -3,7 +3,9 @@
 use super::voter_watch::DISK_STALL;
 use super::{Node, founding};
 use crate::address::Address;
-use crate::council::{Announcement, Answered, Body, Inquiry, Refused, SentRequest};
+use crate::council::{
+    Announcement, Answered, Body, Exit, FormerCouncil, Inquiry, Refused, SentRequest,
+};
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
 use crate::reject::Reject;
@@ -90,7 +92,7 @@ impl<const N: usize> Node<N> {
                 // The announcement comes first, so this node has handled it already.
                 let mut added = received.sections.of_part(kind::BEACON..=kind::BEACON);
                 let added = added.next().and_then(|section| section.beacon());
-                let is_confirmed = added.is_some_and(|it| self.announcements.is_confirmed_by(&it));
+                let is_confirmed = added.is_some_and(|it| self.announcements.handle_added(&it));
                 self.handle_answer(now, (from, token), answer, is_confirmed);
                 true
             }
@@ -128,9 +130,11 @@ impl<const N: usize> Node<N> {
         let before = protocols.council.as_inferred_end();
         announcements.handle_announcement(protocols, reports, now, from, announcement);
         let council = &mut protocols.council;
-        if council.checks_end() && before.cluster != 0 && !council.has_claimant(before.cluster) {
-            council.note_left(&before);
-            self.end_news.suspect(before);
+        if before.cluster != 0
+            && !council.has_claimant(before.cluster)
+            && council.former_council(before.cluster).is_none()
+        {
+            council.note_former(FormerCouncil { ended: before, exit: Exit::ChangedOver }, false);
         }
         // A founder does this in its tasks. With a claim, the store decides whether a remembered council is lost.
         let is_bystander = matches!(self.tasks.founders, founding::Founders::None)
@@ -175,13 +179,14 @@ impl<const N: usize> Node<N> {
             // The process is about to exit, and waits for no successor any more. So it must not get a vote now.
             return true;
         }
-        if is_heartbeat
-            && council.checks_end()
+        let has_forgotten = council.checks_end()
             && council.ended().is_some()
+            && self.announcements.is_ended_by_claim(message.cluster, message.term);
+        if is_heartbeat
+            && (has_forgotten || council.doubts_until().is_some())
             && self.protocols.swim.runs_first_release(from)
-            && self.announcements.is_ended_by_claim(message.cluster, message.term)
         {
-            // A leader of the first release does not read the claim, and would give this node its vote back.
+            // A leader of the first release knows of no end. It would go on leading, or give this node its vote back.
             return true;
         }
         if is_heartbeat
@@ -195,6 +200,9 @@ impl<const N: usize> Node<N> {
         }
         self.protocols.council.set_disk_stalled(self.reports.unsaved_for(now) >= DISK_STALL);
         self.protocols.note_first_release_voters();
+        if is_heartbeat {
+            self.protocols.council.repeat_doubted_end();
+        }
         let handled = self.protocols.council.handle_message(&clocks, &message);
         match handled {
             Err(Refused::OtherFounders) => {
@@ -208,7 +216,7 @@ impl<const N: usize> Node<N> {
             _ => {}
         }
         if let (Ok(()), Body::PreVoted { granted: false, id }) = (handled, &message.body) {
-            self.announcements.note_refused_pre_vote(&self.protocols, now, from, *id);
+            self.announcements.note_refused_pre_vote(&self.protocols, from, *id);
         }
         if handled.is_ok() && self.protocols.council.is_other_voter_leaving() {
             self.tasks.schedule_soon(now);

@@ -27,7 +27,7 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.claim_checks.encode_next(&mut self.protocols, now, since, out)
-|| self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
+            || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)
     }
@@ -57,7 +57,7 @@ impl<const N: usize> Node<N> {
         let added =
             if adds { self.announcements.prepare_answer(&self.protocols, now, to) } else { None };
         self.protocols.swim.start_datagram(&to, out)
-            && added.is_none_or(|it| leader::encode_beacon(it, &mut out.builder))
+            && added.is_none_or(|it| leader::encode_beacon(&it, &mut out.builder))
             && leader::encode_answer(token, &answer, &mut out.builder)
     }
 }

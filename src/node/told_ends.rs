@@ -99,7 +99,7 @@ impl<const N: usize> Node<N> {
     /// The claim has not shown that the news of an end is outdated, or no node has read it in time.
     pub(super) fn believe_doubted_end(&mut self, now: Instant) {
         if let Some(rumour) = self.protocols.council.take_doubted_end()
-            && self.may_have_ended_as(now, rumour.ended.inferred(), self.end_news.is_final())
+            && self.may_have_ended_as(now, rumour.ended, rumour.is_final)
         {
             self.believe_end(now, rumour);
         }

@@ -11,7 +11,8 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 762 | 16 | the cluster id and the term of the last council that the node has forgotten or left; zeroes if there is none |
+//! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
+//! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
 //! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
 //! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |
@@ -22,13 +23,16 @@
 //! | 1,002 | 18 | the former address of the voter, encoded like the address at 16; zeroes if there is none |
 //! | 1,020 | 4 | CRC-32C of all bytes before |
 //!
-//! Numbers are little endian. The voter returns to its former address when the machine has that address again.
+//! Numbers are little endian. The voter returns to its former address when the machine has that address again. The
+//! term of a former council has the [`Exit`] as its number.
 
 use core::fmt;
 
 use heapless::Vec;
 use midge::Address;
-use midge::council::{EndedCouncil, Record, Term, Voter};
+use midge::council::{
+    EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, Past, Record, Term, Voter,
+};
 use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
 use midge::wire::crc_32c;
@@ -54,7 +58,8 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
-const FORGOTTEN_AT: usize = ONLY_GIVES_AT - 16;
+const DOUBT_AT: usize = PAST_AT - 1;
+const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
 const ONLY_GIVES_AT: usize = VOTERS_AT - 1;
 const VOTER_BYTES: usize = 8 + 18;
 const VOTERS_AT: usize = OFFER_AT - VOTERS * VOTER_BYTES;
@@ -141,7 +146,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..FORGOTTEN_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..DOUBT_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -204,8 +209,7 @@ pub(crate) struct ClaimNotes {
     pub(crate) first_term: Term,
     /// The last council that the node knows to have ended.
     pub(crate) predecessor: Option<EndedCouncil>,
-    /// See [`midge::council::Council::forgotten`].
-    pub(crate) forgotten: Option<EndedCouncil>,
+    pub(crate) past: Past,
     /// The node has ended its council, and no claim can name its present id.
     pub(crate) has_unused_id: bool,
     /// The founder in the first claim that the node has read for the council in the record; 0 = none.
@@ -219,7 +223,7 @@ impl ClaimNotes {
     pub(super) const NONE: Self = Self {
         first_term: Term::ZERO,
         predecessor: None,
-        forgotten: None,
+        past: Past::NONE,
         has_unused_id: false,
         first_founder: 0,
         offer: Offer::NONE,
@@ -229,12 +233,15 @@ impl ClaimNotes {
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
+        slot[DOUBT_AT] = self.past.doubts_end.into();
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
-        for (at, council) in [(PREDECESSOR_AT, self.predecessor), (FORGOTTEN_AT, self.forgotten)] {
-            put(at, council.map_or(0, |ended| ended.cluster));
-            put(at + 8, council.map_or(0, |ended| ended.term.token()));
+        put(PREDECESSOR_AT, self.predecessor.map_or(0, |ended| ended.cluster));
+        put(PREDECESSOR_AT + 8, self.predecessor.map_or(0, |ended| ended.term.token()));
+        for (index, FormerCouncil { ended, exit }) in self.past.councils.into_iter().enumerate() {
+            put(former_council_at(index), ended.cluster);
+            put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
@@ -250,7 +257,10 @@ impl ClaimNotes {
         Self {
             first_term: term(FIRST_TERM_AT),
             predecessor: council(PREDECESSOR_AT),
-            forgotten: council(FORGOTTEN_AT),
+            past: Past {
+                councils: core::array::from_fn(|index| decode_former_council(slot, index)),
+                doubts_end: slot[DOUBT_AT] == 1,
+            },
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),
             offer: Offer {
@@ -260,6 +270,19 @@ impl ClaimNotes {
             former_voters: StoredVoters::decode(&slot[VOTERS_AT..OFFER_AT]),
         }
     }
+}
+
+/// Where the entry of [`Past::councils`] with this index begins.
+const fn former_council_at(index: usize) -> usize {
+    PAST_AT + (FORMER_COUNCILS - 1 - index) * 16
+}
+
+fn decode_former_council(slot: &Slot, index: usize) -> FormerCouncil {
+    let (cluster, token) = slot[former_council_at(index)..][..16].split_at(8);
+    let exits = [Exit::ChangedOver, Exit::Named];
+    let exit = exits.into_iter().find(|it| *it as u8 == token[0]).unwrap_or(Exit::Inferred);
+    let term = Term::from_token(number(token) ^ exit as u64).unwrap_or(Term::ZERO);
+    FormerCouncil { ended: EndedCouncil { cluster: number(cluster), term }, exit }
 }
 
 /// Adds the sequence number, the former address of the voter, and the checksum.

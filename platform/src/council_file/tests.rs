@@ -1,6 +1,7 @@
 mod power;
 mod writes;
 
+use midge::council::{Exit, FormerCouncil, Past};
 use std::fs;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -172,7 +173,18 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
     let notes = ClaimNotes {
         first_term: largest().term,
         predecessor,
-        forgotten: Some(midge::council::EndedCouncil { cluster: u64::MAX - 2, term: term(9) }),
+        past: Past {
+            councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {
+                FormerCouncil {
+                    ended: midge::council::EndedCouncil {
+                        cluster: u64::MAX - exit as u64,
+                        term: term(9 << 40),
+                    },
+                    exit,
+                }
+            }),
+            doubts_end: true,
+        },
         has_unused_id: true,
         first_founder: u64::MAX,
         offer: Offer { id: u64::MAX - 1, only_gives: true },

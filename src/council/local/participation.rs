@@ -1,7 +1,7 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
-use crate::council::{ClaimMark, EndedCouncil};
+use crate::council::{ClaimMark, FORMER_COUNCILS, FormerCouncil, Past};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Participation {
@@ -31,8 +31,10 @@ pub(crate) struct Participation {
     pub(crate) unreplaced_mark: Option<ClaimMark>,
     /// The latest generation in the marks that the node has read.
     pub(crate) marked_generation: u16,
-    /// See `Council::forgotten`; [`EndedCouncil::NONE`] = there is none.
-    pub(crate) forgotten: EndedCouncil,
+    /// See [`Past::councils`].
+    pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
+    /// The driver has passed what it has stored of these.
+    pub(crate) has_past: bool,
 }
 
 impl Participation {
@@ -49,6 +51,7 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
-        forgotten: EndedCouncil::NONE,
+        former: Past::NONE.councils,
+        has_past: false,
     };
 }

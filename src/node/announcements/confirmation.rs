@@ -1,9 +1,10 @@
 //! A node that gets no heartbeats knows the leader only from an announcement, and may miss the next one. So it asks for
 //! a *confirmation* when it has a reason for doubt. It stops naming the leader if it gets none.
 
-use super::Announcements;
+use super::{Announcements, own_memory};
 use crate::address::Address;
 use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Rule, Version};
+use crate::member::Member;
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, Token, leader};
@@ -24,9 +25,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(900);
 /// A node stops naming the leader after this many questions without a confirmation.
 const ATTEMPTS: u8 = 10;
 
-/// After a member has said that it knows no leader, refused pre-votes confirm none for this long.
-const DISTRUST_TIME: Duration = Duration::from_secs(30);
-
 #[derive(Debug)]
 pub(super) struct Confirmation {
     token: Token,
@@ -34,12 +32,19 @@ pub(super) struct Confirmation {
     is_due: bool,
     /// How many questions this node has sent since the last confirmation, or the last answer of the leader.
     unanswered: u8,
-    /// The position of the voter that gets the next question. The leader has position 0.
+    /// The same since the last pre-vote that a voter of the first release has refused.
+    unrefused: u8,
+    /// The position of the voter that gets the next question. The leader has position 0, and a *witness* comes last: a
+    /// member without a vote, which may have asked the leader itself.
     next_voter: u8,
+    /// The slot in the member table where the search for the next witness begins.
+    next_witness: u16,
+    /// Until when this node is a witness: the leader has confirmed itself to it.
+    witnesses_until: Instant,
     /// The leader has answered "not me", or a member has said that its leadership is over.
     is_denied: bool,
-    /// Until when a refused pre-vote is no confirmation.
-    distrusts_until: Instant,
+    /// A member has answered that the leadership is over, so refused pre-votes show nothing.
+    is_refuted: bool,
 }
 
 impl Confirmation {
@@ -48,33 +53,51 @@ impl Confirmation {
         asked_at: Instant::ZERO,
         is_due: false,
         unanswered: 0,
+        unrefused: 0,
         next_voter: 0,
+        next_witness: 0,
+        witnesses_until: Instant::ZERO,
         is_denied: false,
-        distrusts_until: Instant::ZERO,
+        is_refuted: false,
     };
 
     pub(super) const fn has_expired(&self) -> bool {
-        self.unanswered > ATTEMPTS
+        self.unanswered > ATTEMPTS && (self.is_refuted || self.unrefused > ATTEMPTS)
     }
 
     pub(super) const fn note_denial(&mut self) {
         self.is_denied = true;
     }
 
-    /// A member knows no leader in the announced term.
-    pub(super) fn note_leaderless_member(&mut self, now: Instant) {
-        self.distrusts_until = now + DISTRUST_TIME;
-    }
-
     /// The leader has shown that it leads, or another one was announced.
     pub(super) const fn reset(&mut self) {
         (self.unanswered, self.next_voter, self.is_denied) = (0, 0, false);
+        (self.unrefused, self.is_refuted) = (0, false);
+    }
+
+    /// The next live member that is none of these `voters`, and does not run the first release.
+    fn poll_witness<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        voters: &[Address],
+    ) -> Option<Address> {
+        let swim = &protocols.swim;
+        let is_witness = |(_, it): &(usize, Member<'_>)| {
+            !it.own
+                && it.is_live()
+                && !voters.contains(&it.address)
+                && !swim.runs_first_release(it.address)
+        };
+        let next_from = |slot| swim.members(slot).find(is_witness);
+        let (slot, member) = next_from(self.next_witness.into()).or_else(|| next_from(0))?;
+        self.next_witness = slot as u16 + 1;
+        Some(member.address)
     }
 
     /// Another member has announced a new leader. If the last one was in doubt, this node asks the new one, too.
     pub(super) fn start_again(&mut self) {
         (self.unanswered, self.next_voter) = (self.unanswered.min(1), 0);
-        self.distrusts_until = Instant::ZERO;
+        (self.unrefused, self.is_refuted, self.witnesses_until) = (0, false, Instant::ZERO);
     }
 }
 
@@ -95,18 +118,22 @@ impl Announcements {
             return false;
         }
         let (confirmation, voters) = (&mut self.confirmation, &self.latest.addresses);
-        let at = usize::from(confirmation.next_voter) % voters.len().max(1);
+        // Voters of the first release confirm no leader.
+        let positions = voters.len() + usize::from(protocols.swim.has_first_release_member());
+        let at = usize::from(confirmation.next_voter) % positions.max(1);
         // The answer to an earlier question may still come.
         if confirmation.unanswered == 0 {
             confirmation.token = protocols.swim.draw_token();
         }
         confirmation.asked_at = now;
         confirmation.unanswered = confirmation.unanswered.saturating_add(1);
+        confirmation.unrefused = confirmation.unrefused.saturating_add(1);
         confirmation.next_voter = at as u8 + 1;
         let request = LeaderRequest::Confirm { for_ms: 0 };
-        voters.get(at).is_some_and(|to| {
-            *to != protocols.own_address()
-                && protocols.swim.start_datagram(to, out)
+        let to = voters.get(at).copied().or_else(|| confirmation.poll_witness(protocols, voters));
+        to.is_some_and(|to| {
+            to != protocols.own_address()
+                && protocols.swim.start_datagram(&to, out)
                 && leader::encode_ask(confirmation.token, &request, &mut out.builder)
         })
     }
@@ -138,18 +165,26 @@ impl Announcements {
             && (council.follows(Rule::RetractLeadership) || self.has_old_leader(protocols));
     }
 
-    /// This node is about to answer a request. Returns the announcement that it adds as a confirmation, if it hears the
-    /// leader itself. A node without a vote sends its announcement separately, because it may be news for the member.
+    /// This node is about to answer a request. Returns the announcement that it adds: as a confirmation if it hears the
+    /// leader or is a witness, and one without a leader if it knows that the leadership is over. Otherwise, a node
+    /// without a vote sends its announcement separately, because it may be news for the member.
     pub(in crate::node) fn prepare_answer<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,
         member: Address,
-    ) -> Option<&Announcement> {
-        let council = &protocols.council;
-        if super::heard_leader(protocols, now).is_some_and(|(_, term)| term == self.latest.id.term)
+    ) -> Option<Announcement> {
+        let Protocols { council, swim, .. } = protocols;
+        let heard = super::heard_leader(protocols, now);
+        let is_witness = now < self.confirmation.witnesses_until && self.knows_leader(council);
+        if is_witness || heard.is_some_and(|(_, term)| term == self.latest.id.term) {
+            return Some(self.latest.clone());
+        }
+        // Only a voter may rely on refused pre-votes instead.
+        let is_voter = self.latest.addresses.contains(&member) && !swim.runs_first_release(member);
+        if self.is_leadership_over && heard.is_none() && is_voter && swim.has_first_release_member()
         {
-            return Some(&self.latest);
+            return Some(own_memory(protocols)).filter(Announcement::is_some);
         }
         if !council.has_vote() && self.knows_leader(council) {
             self.send_announcement_to(member);
@@ -179,12 +214,15 @@ impl Announcements {
                 || is_fresh && self.named_leader(protocols, now).is_some())
     }
 
-    /// Whether an announcement that has come with an answer confirms the leader that this node knows.
-    pub(in crate::node) fn is_confirmed_by(&self, added: &Announcement) -> bool {
-        (added.cluster, added.id.term) == (self.latest.cluster, self.latest.id.term)
+    /// Handles the announcement that has come with an answer. Returns whether it confirms the leader that this node knows.
+    pub(in crate::node) fn handle_added(&mut self, added: &Announcement) -> bool {
+        let is_of_term =
+            (added.cluster, added.id.term) == (self.latest.cluster, self.latest.id.term);
+        self.confirmation.is_refuted |= is_of_term && added.leader().is_none();
+        is_of_term && added.leader().is_some()
     }
 
-    /// Handles an answer if it belongs to the last question. `is_confirmed` = [an announcement](Self::is_confirmed_by)
+    /// Handles an answer if it belongs to the last question. `is_confirmed` = [an announcement](Self::handle_added)
     /// has come with it. Returns whether the leader has answered with a valid lease.
     pub(in crate::node) fn handle_answer<const N: usize>(
         &mut self,
@@ -194,11 +232,11 @@ impl Announcements {
         answer: &Answered,
         is_confirmed: bool,
     ) -> bool {
-        if token != self.confirmation.token || !self.latest.addresses.contains(&from) {
+        let leads = answer.outcome == Outcome::Done;
+        if token != self.confirmation.token || leads && !self.latest.addresses.contains(&from) {
             return false;
         }
         let is_of_leader = self.latest.leader() == Some(from);
-        let leads = answer.outcome == Outcome::Done;
         if leads && !(is_of_leader && answer.term == self.latest.id.term) {
             // This node has missed the announcement of that term. It comes with the details.
             protocols.swim.request_details(from);
@@ -207,8 +245,13 @@ impl Announcements {
             // A voter may have missed the end of the leadership for the length of a lease.
             if is_of_leader {
                 self.note_leading();
+                // In a cluster with members of the first release, the next question is due by then.
+                let interval = INTERVAL.max(INTERVAL_PER_MEMBER.times(protocols.swim.live_count()));
+                self.confirmation.witnesses_until =
+                    self.confirmation.asked_at + interval + OVER_INTERVAL;
             }
         } else if is_of_leader {
+            self.confirmation.witnesses_until = Instant::ZERO;
             self.confirmation.reset();
             self.confirmation.note_denial();
             self.note_not_leading(now, from);
@@ -217,20 +260,17 @@ impl Announcements {
     }
 
     /// Another voter has refused this node a pre-vote, and has this version. One of the first release confirms no
-    /// leader. So its refusal counts as a confirmation, unless a newer version explains it. But it may also refuse
-    /// because it lacks its clock, so the word of a member that knows no leader counts more.
+    /// leader. So its refusal keeps the name from expiring, unless a newer version explains it. But it may also refuse
+    /// because it lacks its clock, so the answer of a member that knows of the end counts more.
     pub(in crate::node) fn note_refused_pre_vote<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
-        now: Instant,
         from: Address,
         version: Version,
     ) {
-        if protocols.swim.runs_first_release(from)
-            && version <= protocols.council.record().state.id
-            && now >= self.confirmation.distrusts_until
+        if protocols.swim.runs_first_release(from) && version <= protocols.council.record().state.id
         {
-            self.confirmation.reset();
+            self.confirmation.unrefused = 0;
         }
     }
 

@@ -11,7 +11,6 @@ use crate::council::{
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
-use crate::wire::{Outgoing, leader};
 
 /// Voters have the longest promise plus this time to elect a leader. Until then, no node that has heard of their
 /// council founds another one.
@@ -353,23 +352,6 @@ impl Announcements {
         } else if announcement.id.seq > 0 && announcement.id.term > latest.id.term {
             // Only a later leader can have made this version.
             self.is_leadership_over = true;
-        } else if member == Some(from) && latest.id.term <= announcement.id.term {
-            self.confirmation.note_leaderless_member(now);
-        }
-    }
-
-    /// Adds an announcement which says that the leadership in `latest` is over: that of the leader. A leader of the
-    /// first release makes none, so this node then adds its own.
-    pub(super) fn add_end_of_leadership<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        out: &mut Outgoing<'_>,
-    ) {
-        let own = own_memory(protocols);
-        let is_of_leader = self.latest.leader().is_some_and(|it| self.memory.is_of(it));
-        let told = if is_of_leader { &self.memory.announcement } else { &own };
-        if told.cluster == self.latest.cluster && (is_of_leader || self.has_old_leader(protocols)) {
-            leader::encode_beacon(told, &mut out.builder);
         }
     }
 

@@ -457,14 +457,7 @@ impl Announcements {
         let is_introduction = out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE);
         // A challenge or a refusal must not be longer than the datagram that it answers.
         let is_limited = out.builder.has(kind::CHALLENGE) || out.builder.has(kind::REFUSED);
-        if is_limited {
-            return;
-        }
-        if !(is_new || is_reminder || is_introduction) {
-            // A voter that does not reach the former leader may hear of the end from no other node.
-            if is_to_voter && !protocols.swim.runs_first_release(out.to) {
-                self.add_end_of_leadership(protocols, out);
-            }
+        if !(is_new || is_reminder || is_introduction) || is_limited {
             return;
         }
         // If a former leader sent `latest`, receivers would believe that it still leads.

@@ -90,3 +90,32 @@ fn voters_that_were_paused_in_their_doubt_ask_again() {
     cluster.run(20_000);
     assert!(cluster.leader().is_some());
 }
+
+/// The store does not answer. The teller has founded the next council, out of reach.
+#[test]
+fn voters_that_restart_in_their_doubt_do_not_lead_again() {
+    let (mut cluster, _) = Cluster::doubting_beside_a_reader(1);
+    cluster.run(1_000);
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    for _ in 0..200 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+    }
+}
+
+/// Host 1 runs the first release and leads. Host 3 has read the end of another council in the claim.
+#[test]
+fn doubt_does_not_prolong_the_lease_of_a_leader_of_the_first_release() {
+    let mut cluster =
+        Cluster { first_release: [1].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let ended = cluster.remove(2).node.council().as_ended();
+    let told = ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: false };
+    cluster.walls = [[1, 2]].into();
+    cluster.hosts[1].node.handle_ended(cluster.now, told);
+    cluster.run(1);
+    cluster.walls.clear();
+    cluster.run(1_000);
+    assert_eq!(cluster.leader(), None);
+    cluster.run(DOUBT_MS);
+    assert!(cluster.hosts[1].node.council().ended().is_some());
+}

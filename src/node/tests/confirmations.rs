@@ -178,3 +178,38 @@ fn word_of_a_member_counts_more_than_the_refusals_of_a_voter_of_the_first_releas
         }
     }
 }
+
+/// The listener announces no leader right after its restart.
+#[test]
+fn restart_of_a_member_does_not_refute_the_refusals_of_a_voter_of_the_first_release() {
+    let mut cluster =
+        Cluster { first_release: [1, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.add_listener();
+    cluster.walls = [[1, 2], [1, 4]].into();
+    cluster.run(5_000);
+    for step in 0..600 {
+        if step % 200 == 0 {
+            cluster.restart_host(4);
+        }
+        cluster.run(100);
+        assert_eq!(cluster.named_by(1), Some(address(1)), "step {step}");
+    }
+}
+
+/// The listener reaches no voter. Host 6 runs the first release, and keeps all members alive.
+#[test]
+fn member_confirms_a_leader_only_while_that_answers_it() {
+    let mut cluster =
+        Cluster { first_release: [1, 6].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    (4..=6).for_each(|host| _ = cluster.add_listener_at(host));
+    cluster.run(10_000);
+    cluster.walls = [[1, 4], [2, 4], [3, 4]].into();
+    for _ in 0..600 {
+        cluster.run(100);
+        assert_eq!(cluster.named_by(3), Some(address(1)));
+    }
+    cluster.walls.extend([[1, 5], [2, 5], [3, 5]]);
+    cluster.run(40_000);
+    assert_eq!([3, 4].map(|at| cluster.named_by(at)), [None; 2]);
+    assert!(cluster.hosts[3].node.may_have_leader(cluster.now));
+}

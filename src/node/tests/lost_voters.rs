@@ -1,6 +1,7 @@
 //! The voters of an ended council return, and cannot read the founding claim. Members of the next council tell them.
 
 use super::*;
+use crate::council::{EndedCouncil, Exit, FormerCouncil};
 
 impl Cluster {
     /// The three voters are lost, and host 7 founds the next council. Host 1 returns, reads the claim with a mark, and
@@ -183,6 +184,21 @@ fn member_tells_the_voters_of_the_council_that_it_has_changed_over_from() {
         cluster.run(5_000);
         assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == next));
     }
+}
+
+/// A fleet may scale to zero each night.
+#[test]
+fn councils_that_have_ended_in_order_displace_no_lost_one() {
+    let (mut cluster, disks) = Cluster::with_a_former_voter();
+    let council = &mut cluster.hosts[1].node.protocols.council;
+    let exits =
+        [Exit::ChangedOver, Exit::Named, Exit::Inferred].into_iter().chain([Exit::Named; 5]);
+    for (exit, cluster) in exits.zip(1..) {
+        let ended = EndedCouncil { cluster, term: Term::ZERO };
+        council.note_former(FormerCouncil { ended, exit }, false);
+    }
+    let first = disks[0].as_ref().unwrap().cluster;
+    assert_eq!(council.past().councils.map(|it| it.ended.cluster), [first, 8, 3, 1]);
 }
 
 /// Host 1 is paused while its driver reads the claim. Meanwhile its council is lost, and the first one leads again.

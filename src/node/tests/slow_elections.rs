@@ -26,9 +26,7 @@ impl Cluster {
         let at = self.start(host, old.disk.as_ref());
         self.hosts[at].write_time = old.write_time;
         self.hosts[at].node.restore_first_term(old.node.first_term());
-        if let Some(council) = old.node.council().forgotten() {
-            self.hosts[at].node.restore_forgotten_council(council);
-        }
+        self.hosts[at].node.restore_past(self.now, &old.node.council().past());
     }
 
     /// Runs until a host leads, which has to happen within `limit_ms`. `drive` gets the time so far, every 50 ms.

@@ -530,7 +530,7 @@ fn only_voter_soon_gives_up_a_successor_whose_disk_stalls_during_the_change() {
 /// A cloud may stop the machine 30 s after the signal.
 #[test]
 fn only_voter_waits_for_a_successor_whose_disk_slows_down_after_the_first_write() {
-    for delay_ms in [0, 600] {
+    for (delay_ms, cut_ms) in [(0, 0), (600, 0), (0, 1_500)] {
         let mut cluster = Cluster::founded(1);
         cluster.distant = [(2, Duration::from_millis(delay_ms))].into();
         cluster.run(20_000);
@@ -539,7 +539,11 @@ fn only_voter_waits_for_a_successor_whose_disk_slows_down_after_the_first_write(
         cluster.run_until("the first write", |it| it.hosts[1].node.council().has_council());
         cluster.run(100);
         cluster.hosts[1].write_time = Duration::from_millis(10_100);
-        cluster.run(27_000);
-        assert_eq!(cluster.voters(1), [2], "{delay_ms} ms");
+        cluster.run(10_000);
+        cluster.walls = [[1, 2]].into();
+        cluster.run(cut_ms);
+        cluster.walls.clear();
+        cluster.run(17_000 - cut_ms);
+        assert_eq!(cluster.voters(1), [2], "{delay_ms} ms, {cut_ms} ms");
     }
 }

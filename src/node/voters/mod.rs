@@ -100,6 +100,15 @@ pub(super) fn update_voters<const N: usize>(
         is_stopping: swim.condition(voter.address).is_stopping(),
         lacks_locks: swim.lacks_locks(voter.address),
     });
+    if council.is_only_voter() && *shutdown != Shutdown::None {
+        let is_successor = |(_, it): &(usize, Member<'_>)| {
+            !it.own
+                && it.is_live()
+                && !must_not_vote(it)
+                && !swim.condition(it.address).is_stopping()
+        };
+        council.set_has_other_successor(swim.members(0).filter(is_successor).nth(1).is_some());
+    }
     watch.observe(council, &clocks, &|voter| swim.condition(voter.address));
     council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {

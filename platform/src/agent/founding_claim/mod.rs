@@ -16,6 +16,9 @@ use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
+/// A voter doubts an end for at most this long. Other members may go on asking for the claim, but can wait.
+const DOUBT_TIME: Duration = Duration::from_secs(10);
+
 /// The shortest [`patience`] of a node.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -79,9 +82,13 @@ pub(super) struct FoundingClaim {
     is_unconfirmed: bool,
     /// This node has ended its council, and offers its new id for no claim.
     pub(super) has_ended: bool,
-    /// The node had a version of a council when [`advance`](Self::advance) last ran.
+    /// The node had a council when [`advance`](Self::advance) last ran.
     has_council: bool,
     doubts: Doubts,
+    /// When a node last began to wait for a reading: see [`Node::is_asked_for_claim`].
+    asked_at: Instant,
+    /// That node may be about to forget the council.
+    is_doubted: bool,
 }
 
 /// Why the council of this node may have ended. Then the node reads the claim.
@@ -92,7 +99,7 @@ struct Doubts {
     /// A member belongs to another council. After a forced recovery, voters may have missed that their council has
     /// ended.
     hears_other: bool,
-    /// A member that cannot read the claim waits for this node.
+    /// See [`Node::is_asked_for_claim`].
     is_asked: bool,
 }
 
@@ -119,6 +126,8 @@ impl FoundingClaim {
             has_ended: false,
             has_council: false,
             doubts: Doubts { lacks_leader: false, hears_other: false, is_asked: false },
+            asked_at: Instant::ZERO,
+            is_doubted: false,
         }
     }
 
@@ -126,6 +135,7 @@ impl FoundingClaim {
     /// starts no program that could delay `--bootstrap-cmd`.
     pub(super) const fn is_urgent(&self) -> bool {
         self.is_awaited
+            || self.is_doubted
             || self.is_giving
             || self.leaves_as_founder && self.has_begun
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
@@ -363,7 +373,8 @@ impl FoundingClaim {
     /// Logs that the node has forgotten a council that another node has ended. It may have read that in the claim, or
     /// have heard it from a member.
     fn log_end<const N: usize>(&mut self, node: &Node<N>) {
-        let had_council = core::mem::replace(&mut self.has_council, node.council().has_council());
+        let had_council =
+            core::mem::replace(&mut self.has_council, node.council().claimant().is_some());
         if had_council && node.council().ended().is_some() && self.step == Step::None {
             let note = "the founding claim says that the cluster of this node has ended or was replaced, so the node forgets it";
             say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
@@ -394,6 +405,10 @@ impl FoundingClaim {
             is_asked: node.is_asked_for_claim(now),
         };
         let before = core::mem::replace(&mut self.doubts, doubts);
+        if doubts.is_asked && !before.is_asked {
+            self.asked_at = now;
+        }
+        self.is_doubted = doubts.is_asked && now.since(self.asked_at) < DOUBT_TIME;
         doubts.lacks_leader && !before.lacks_leader
             || doubts.hears_other && !before.hears_other
             || doubts.is_asked && !before.is_asked

@@ -254,9 +254,7 @@ impl Voting {
         if let Some(ended) = file.notes().predecessor {
             node.restore_predecessor(ended);
         }
-        if let Some(council) = file.notes().forgotten {
-            node.restore_forgotten_council(council);
-        }
+        node.restore_past(now, &file.notes().past);
 
         self.has_seen_commit |= has_commit_in_term(node.council());
         if self.has_seen_commit {
@@ -274,7 +272,7 @@ impl Voting {
             let notes = ClaimNotes {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
-                forgotten: node.council().forgotten(),
+                past: node.council().past(),
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
                 offer: self.claim.known.offer_to_store(now, node),

@@ -1,0 +1,95 @@
+//! What a node remembers of its former councils. Their voters may have been lost, and may return. The section "Ending"
+//! of `docs/council.md` has the rules.
+
+use super::{Council, EndedCouncil};
+use crate::time::Instant;
+
+/// How many former councils a node remembers.
+pub const FORMER_COUNCILS: usize = 4;
+
+/// Why a node no longer belongs to a council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Exit {
+    /// It has [inferred](EndedCouncil::is_inferred) the end of that council.
+    Inferred = 0,
+    /// It has changed over to another council. No claim has shown an end.
+    ChangedOver = 1,
+    /// The last node of that council has ended it, so it has left no voters behind.
+    Named = 2,
+}
+
+/// A council to which a node has belonged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct FormerCouncil {
+    /// That council, as an [inferred](EndedCouncil::is_inferred) end.
+    pub ended: EndedCouncil,
+    /// Why the node has left it.
+    pub exit: Exit,
+}
+
+impl FormerCouncil {
+    /// An unused entry of [`Past::councils`]. Its cluster id is 0.
+    pub const NONE: Self = Self { ended: EndedCouncil::NONE, exit: Exit::Inferred };
+}
+
+/// What a node needs after a restart to deal with ended councils. Store it whenever it changes, and pass it to
+/// [`Node::restore_past`](crate::Node::restore_past).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Past {
+    /// The former councils, the latest one first. But one whose trace is in the node's id stays the first.
+    pub councils: [FormerCouncil; FORMER_COUNCILS],
+    /// Another node has told this voter of the end of its present council, and nothing has refuted that yet.
+    pub doubts_end: bool,
+}
+
+impl Past {
+    /// The past of a new node.
+    pub const NONE: Self =
+        Self { councils: [FormerCouncil::NONE; FORMER_COUNCILS], doubts_end: false };
+}
+
+impl Council {
+    /// See [`Past`].
+    #[must_use]
+    pub const fn past(&self) -> Past {
+        Past { councils: self.participation.former, doubts_end: self.doubt.is_open() }
+    }
+
+    /// Only the first call after a start has an effect.
+    pub(crate) fn restore_past(&mut self, now: Instant, past: &Past) {
+        if core::mem::replace(&mut self.participation.has_past, true) {
+            return;
+        }
+        if self.participation.former[0] == FormerCouncil::NONE {
+            self.participation.former = past.councils;
+        }
+        if past.doubts_end && self.has_vote() {
+            self.resume_doubt(now);
+        }
+    }
+
+    /// The council whose trace may be in the id of this node; [`EndedCouncil::NONE`] if there is none.
+    pub(super) const fn traced_council(&self) -> EndedCouncil {
+        self.participation.former[0].ended
+    }
+
+    /// The former council with this cluster id.
+    pub(crate) fn former_council(&self, cluster: u64) -> Option<FormerCouncil> {
+        self.participation.former.into_iter().find(|it| it.ended.cluster == cluster && cluster != 0)
+    }
+
+    /// This node leaves a council. `is_traced` = its next id has the trace of that council.
+    pub(crate) fn note_former(&mut self, council: FormerCouncil, is_traced: bool) {
+        let traced = self.traced_council().cluster;
+        let is_same = |it: &FormerCouncil| it.ended.cluster == council.ended.cluster;
+        let stays_first =
+            !is_traced && traced != council.ended.cluster && self.own_trace(traced).is_some();
+        let others = &mut self.participation.former[usize::from(stays_first)..];
+        // A fleet may scale to zero each night. Those councils must not displace a lost one.
+        let is_spare = |it: &FormerCouncil| it.ended.cluster == 0 || it.exit == Exit::Named;
+        let free = others.iter().position(is_same).or_else(|| others.iter().position(is_spare));
+        let free = free.unwrap_or(others.len() - 1);
+        others.copy_within(..free, 1);
+        others[0] = council;
+    }
+}
