@@ -2,14 +2,15 @@
 //! unable to read the claim. It also tells new members for how long clients may still rely on a leader there, and the
 //! next leader how great the fencing tokens were. Section 2.16 of `docs/wire.md` has the rules.
 
-use heapless::{Vec, VecView};
+use heapless::Vec;
 
 use super::Announcement;
 use super::claim_checks::age_ms;
+use super::last_term::LastTerm;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{
-    Council, EndedCouncil, Exit, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, Term, ToldEnd,
+    Council, EndedCouncil, Exit, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, ToldEnd,
     has_origin_of_claim,
 };
 use crate::limits::COUNCIL_PEERS;
@@ -41,11 +42,7 @@ pub(super) struct EndNews {
     is_of_other_council: bool,
     /// This node has only heard of that council, or has changed over from it. No claim has shown its end yet.
     is_only_heard: bool,
-    /// The last term that this node has had in that council. Lost voters may have raised it above the one in the claim.
-    last_term: Term,
-    /// The nodes that have to be told of `last_term`: the leader of another council, and the member that has announced
-    /// it. This node may not reach the leader.
-    behind: Vec<Address, 2>,
+    last_term: LastTerm,
     /// Until when clients may rely on a leader of an ended council, which need not be that of this node.
     leases_until: Instant,
     /// The last voter of that council that this node has heard too late to tell it.
@@ -67,8 +64,7 @@ impl EndNews {
         is_tentative: false,
         is_of_other_council: false,
         is_only_heard: false,
-        last_term: Term::ZERO,
-        behind: Vec::new(),
+        last_term: LastTerm::NONE,
         leases_until: Instant::ZERO,
         heard: Address::NONE,
         hears_until: Instant::ZERO,
@@ -78,9 +74,12 @@ impl EndNews {
 
     /// A node may restart before it meets the next council, and still has to tell the leader there of its last term.
     pub(super) fn after_start(council: &Council) -> Self {
-        let last_term = council.record().term;
-        let ended = council.ended().filter(|ended| last_term > ended.term);
-        ended.map_or(Self::NONE, |ended| Self { ended, last_term, ..Self::NONE })
+        let (mut news, term) = (Self::NONE, council.record().term);
+        if let Some(ended) = council.ended().filter(|ended| term > ended.term) {
+            news.ended = ended;
+            news.last_term.set(EndedCouncil { term, ..ended }, None);
+        }
+        news
     }
 
     /// The same for a node that has stored the next council before its restart. Its term may also be that of the leader
@@ -90,7 +89,7 @@ impl EndNews {
         if self.ended.cluster == 0 && ![0, ended.cluster].contains(&cluster) {
             self.ended = ended;
             if !council.has_council() {
-                self.last_term = term.previous();
+                self.last_term.set(EndedCouncil { term: term.previous(), ..ended }, None);
             }
         }
     }
@@ -98,9 +97,8 @@ impl EndNews {
     /// Another node has told this one of the last term of an `ended` council. This node passes each greater term on to
     /// its `leader` once.
     pub(super) fn pass_on(&mut self, ended: EndedCouncil, leader: Address) {
-        if ended.term > self.last_term {
-            self.last_term = ended.term;
-            self.behind = Vec::from_array([leader]);
+        if ended.term > self.last_term.get().term {
+            self.last_term.set(ended, Some(leader));
             if self.ended.cluster == 0 {
                 self.ended = ended;
             }
@@ -109,8 +107,8 @@ impl EndNews {
 
     /// This node has learned of a council that is `gone`. It tells each leader whose term is not above that one.
     pub(super) fn tell_of_gone(&mut self, gone: EndedCouncil, leader: Option<Address>) {
-        (self.ended, self.last_term) = (gone, gone.term.max(self.last_term));
-        self.behind = leader.into_iter().collect();
+        let term = gone.term.max(self.last_term.get().term);
+        self.last_term.set(EndedCouncil { term, ..gone }, leader);
     }
 
     /// This node forgets its `own` council, and tells these nodes at once. `claimed` is the end in the claim.
@@ -123,7 +121,7 @@ impl EndNews {
     ) {
         self.confirm(now, EndedCouncil { term: claimed.term, ..own });
         self.is_of_other_council = !claimed.is_founded_by(own.cluster);
-        self.last_term = own.term;
+        self.last_term.set(own, None);
         nodes.for_each(|node| self.tell(node));
     }
 
@@ -157,7 +155,7 @@ impl EndNews {
         if sign_at < protocols.clock.awake_since || protocols.was_paused(now) {
             return;
         }
-        let term = self.ended.term.max(self.last_term);
+        let term = self.ended.term.max(self.last_term.get().term);
         self.confirm(now, EndedCouncil { term, ..self.ended }.inferred());
         self.sign_at = sign_at;
         self.note_certain();
@@ -225,13 +223,7 @@ impl EndNews {
         if told.leader().is_some() && told.cluster != self.ended.cluster {
             self.note_certain();
         }
-        let is_behind = told.cluster != self.ended.cluster && told.id.term <= self.last_term;
-        if let Some(leader) = told.leader().filter(|_| is_behind && self.ended.cluster != 0) {
-            self.behind = Vec::from_array([leader, from]);
-            if from == leader {
-                self.behind.pop();
-            }
-        }
+        self.last_term.note_announcement(from, told);
     }
 
     /// Notes that a node has spoken for the council with this cluster id.
@@ -325,10 +317,11 @@ impl EndNews {
         // Final news with a last term would say that the claim has named this very end.
         let is_unnamed = self.is_of_other_council && self.is_final();
         let ended = EndedCouncil { cluster, ..self.ended };
-        let told = pop_other(&mut self.to, own)
+        let told = first_other(own, || self.to.pop())
             .map(|to| (to, if is_unnamed { ended.inferred() } else { ended }));
-        let last = EndedCouncil { term: self.last_term, ..self.ended };
-        let told = told.or_else(|| Some((pop_other(&mut self.behind, own)?, last)));
+        let last = self.last_term.get();
+        let told =
+            told.or_else(|| Some((first_other(own, || self.last_term.poll_receiver())?, last)));
         let told = told.map(|(to, ended)| {
             let is_final = self.is_final() || !self.is_of_other_council && !ended.is_inferred();
             (to, Rumour { ended, sign_at: self.sign_at, is_final })
@@ -343,6 +336,6 @@ impl EndNews {
 }
 
 /// Takes the next address that is not this node's `own`.
-fn pop_other(addresses: &mut VecView<Address>, own: Address) -> Option<Address> {
-    core::iter::from_fn(|| addresses.pop()).find(|address| *address != own)
+fn first_other(own: Address, next: impl FnMut() -> Option<Address>) -> Option<Address> {
+    core::iter::from_fn(next).find(|address| *address != own)
 }

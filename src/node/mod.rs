@@ -40,6 +40,7 @@ mod id_conflicts;
 mod inquiry;
 mod keys;
 mod last_resort;
+mod last_term;
 mod leadership;
 mod link_check;
 mod locks;

@@ -48,6 +48,8 @@ impl<const N: usize> Node<N> {
             self.protocols.council.start_election_above(&clocks, last);
             if let Some((leader, term)) = self.announcements.known_leader(&self.protocols, now)
                 && term <= ended.term
+                // The leader of that very council would take the last term for an end that the claim names.
+                && self.announcement().cluster != ended.cluster
             {
                 self.end_news.pass_on(ended, leader);
             }

@@ -1,7 +1,7 @@
 //! The voters of an ended council return, and cannot read the founding claim. Members of the next council tell them.
 
 use super::*;
-use crate::council::{EndedCouncil, Exit, FormerCouncil};
+use crate::council::{EndedCouncil, Exit, FormerCouncil, ToldEnd};
 
 impl Cluster {
     /// The three voters are lost, and host 7 founds the next council. Host 1 returns, reads the claim with a mark, and
@@ -244,4 +244,23 @@ fn member_that_was_paused_ends_no_unknown_council_before_its_leader_answers() {
     cluster.hosts.push(paused);
     cluster.run(20_000);
     assert_eq!(cluster.leader(), Some(0));
+}
+
+/// Host 4 has forgotten the council for a wrong reason, and has joined it again. Then it learns of another one's tokens.
+#[test]
+fn news_of_greater_tokens_does_not_end_the_council_of_its_receiver() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let (id, member) = (cluster.cluster_id(), cluster.start(4, None));
+    cluster.run(10_000);
+    let node = &mut cluster.hosts[member].node;
+    let own = node.council().as_inferred_end();
+    node.end_news.confirm(cluster.now, own);
+    node.end_news.stop_telling();
+    let other = cluster.end_of_another_council();
+    let ended = EndedCouncil { term: other.term.next().next(), ..other };
+    let told = ToldEnd { ended, leases_ms: 0, age_ms: 0, is_final: true };
+    cluster.hosts[member].node.handle_ended(cluster.now, told);
+    cluster.run(10_000);
+    let record = cluster.hosts[cluster.leader().unwrap()].node.council().record();
+    assert!(record.cluster == id && record.term > ended.term);
 }
