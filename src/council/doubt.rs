@@ -15,9 +15,6 @@ pub(crate) const TELLING_TIME: Duration = Duration::from_secs(60);
 /// that is reading it.
 const ANSWER_TIME: Duration = Duration::from_millis(1_500);
 
-/// With this value of [`Doubt::told`], a node tells no voter.
-const TOLD_ALL: u8 = u8::MAX;
-
 /// A node asks the members of its council whether the founding claim names that council, or one of them answers.
 /// `docs/wire.md` has the bytes (1.9) and the rules (2.16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -55,7 +52,7 @@ pub(super) struct Doubt {
     /// [`Rumour::NONE`] = this node has no doubt.
     rumour: Rumour,
     opened_at: Instant,
-    /// When the node believes the end without the claim.
+    /// When the node believes the end without the claim; [`Instant::FAR_FUTURE`] = it has restarted since the news.
     until: Instant,
     /// The claim has named this council at this instant or later, as far as this node knows; zero = never.
     confirmed_at: Instant,
@@ -75,6 +72,11 @@ impl Doubt {
     pub(super) const fn is_open(&self) -> bool {
         self.rumour.ended.cluster != 0
     }
+
+    /// Whether the doubt is open, and the news has come since the last restart.
+    fn has_news(&self) -> bool {
+        self.is_open() && self.until != Instant::FAR_FUTURE
+    }
 }
 
 impl Council {
@@ -89,7 +91,7 @@ impl Council {
             && confirmed_at != Instant::ZERO
             && now < confirmed_at + TELLING_TIME
             && self.end_check_since().is_none();
-        if self.doubt.is_open() || rumour.sign_at < confirmed_at || has_just_read {
+        if self.doubt.has_news() || rumour.sign_at < confirmed_at || has_just_read {
             return true;
         }
         if reads {
@@ -136,8 +138,8 @@ impl Council {
 
     /// Another member is reading the claim for this node.
     pub(crate) fn wait_for_reader(&mut self, now: Instant) {
-        let until = self.doubt.until.max(now + ANSWER_TIME);
-        self.doubt.until = until.min(self.doubt.opened_at + CLAIM_TIME);
+        let until = (now + ANSWER_TIME).min(self.doubt.opened_at + CLAIM_TIME);
+        self.doubt.until = self.doubt.until.max(until);
     }
 
     /// No answer has reached this node during its pause, so its doubt begins anew.
@@ -146,12 +148,11 @@ impl Council {
         self.wait_for_reader(now);
     }
 
-    /// This voter has restarted during a doubt. It needs time to find the other members.
+    /// This voter has restarted during a doubt. After a power cut, the store or the members that read it may be late.
+    /// So the doubt lasts until one of them answers, or the news comes again.
     pub(super) fn resume_doubt(&mut self, now: Instant) {
-        let rumour = Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true };
-        // The other voters have had the news, and its age is unknown.
-        self.doubt =
-            Doubt { rumour, opened_at: now, until: now + CLAIM_TIME, told: TOLD_ALL, ..self.doubt };
+        self.doubt.rumour = Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true };
+        self.doubt.until = Instant::FAR_FUTURE;
         if self.participation.checks_end {
             self.inquiry.ask_anew_for_claim(now);
         }
@@ -159,16 +160,14 @@ impl Council {
 
     /// A heartbeat has come. Its sender may have missed the news, so this node tells the voters again.
     pub(crate) const fn repeat_doubted_end(&mut self) {
-        if self.doubt.told != TOLD_ALL {
-            self.doubt.told = 0;
-        }
+        self.doubt.told = 0;
     }
 
     /// The next voter that this node tells of the end that it doubts. The leader may be out of the other node's reach.
     pub(crate) fn poll_doubted_end(&mut self) -> Option<(Address, Rumour)> {
         let me = self.settings.me.id;
         let mut others = self.record.state.configuration.voters().filter(|it| it.id != me);
-        let to = others.nth(self.doubt.told.into()).filter(|_| self.doubt.is_open())?.address;
+        let to = others.nth(self.doubt.told.into()).filter(|_| self.doubt.has_news())?.address;
         self.doubt.told += 1;
         Some((to, self.doubt.rumour))
     }

@@ -164,7 +164,8 @@ impl Council {
     /// This node is about to forget its council because of this end.
     pub(crate) fn note_forgotten(&mut self, ended: &EndedCouncil, founder: u64) {
         if self.record.cluster != 0 {
-            let exit = if self.may_keep_claim(ended) { Exit::Inferred } else { Exit::Named };
+            let may_have_voters = self.may_keep_claim(ended) || is_recovered(self.record.cluster);
+            let exit = if may_have_voters { Exit::Inferred } else { Exit::Named };
             let council = FormerCouncil { ended: self.as_inferred_end_after(ended), exit };
             self.note_former(council, self.leaves_trace(ended, founder));
         }

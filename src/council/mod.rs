@@ -191,8 +191,8 @@ pub struct Council {
     failed_learners: FailedLearners,
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
-    /// The last round trip that this leader has measured to the farthest learner.
-    learner_round_trip: Duration,
+    /// When this leader last proposed a joint configuration.
+    joint_since: Instant,
     /// See [`set_has_other_successor`](Self::set_has_other_successor).
     has_other_successor: bool,
     peers: Peers,
@@ -232,7 +232,7 @@ impl Council {
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
         expects_slow_learners_until: Instant::ZERO,
-        learner_round_trip: Duration::ZERO,
+        joint_since: Instant::ZERO,
         has_other_successor: false,
         peers: Peers::NONE,
         replies: Replies::NONE,

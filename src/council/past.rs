@@ -1,7 +1,7 @@
 //! What a node remembers of its former councils. Their voters may have been lost, and may return. The section "Ending"
 //! of `docs/council.md` has the rules.
 
-use super::{Council, EndedCouncil};
+use super::{Council, EndedCouncil, has_origin_of_claim};
 use crate::time::Instant;
 
 /// How many former councils a node remembers.
@@ -10,7 +10,7 @@ pub const FORMER_COUNCILS: usize = 4;
 /// Why a node no longer belongs to a council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Exit {
-    /// It has [inferred](EndedCouncil::is_inferred) the end of that council.
+    /// It has [inferred](EndedCouncil::is_inferred) the end of that council, or the council was a recovered one.
     Inferred = 0,
     /// It has changed over to another council. No claim has shown an end.
     ChangedOver = 1,
@@ -73,6 +73,11 @@ impl Council {
         self.participation.former[0].ended
     }
 
+    /// Whether a former council has the origin of this cluster id.
+    pub(crate) fn has_former_origin(&self, cluster: u64) -> bool {
+        self.participation.former.iter().any(|it| it.ended.is_founded_by(cluster))
+    }
+
     /// The former council with this cluster id.
     pub(crate) fn former_council(&self, cluster: u64) -> Option<FormerCouncil> {
         self.participation.former.into_iter().find(|it| it.ended.cluster == cluster && cluster != 0)
@@ -88,7 +93,9 @@ impl Council {
         // A fleet may scale to zero each night. Those councils must not displace a lost one.
         let is_spare = |it: &FormerCouncil| it.ended.cluster == 0 || it.exit == Exit::Named;
         let free = others.iter().position(is_same).or_else(|| others.iter().position(is_spare));
-        let free = free.unwrap_or(others.len() - 1);
+        // Each member that reads the claim can tell the voters of such a council.
+        let is_obvious = |it: &FormerCouncil| has_origin_of_claim(it.ended.cluster, it.ended.term);
+        let free = free.or_else(|| others.iter().rposition(is_obvious)).unwrap_or(others.len() - 1);
         others.copy_within(..free, 1);
         others[0] = council;
     }

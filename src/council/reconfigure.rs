@@ -16,14 +16,11 @@ const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
-/// stay until the leader tries that learner again. The successor of an only voter has as long for the next step, if
-/// a learner has lately been slow, or no other member could take the vote.
+/// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
-/// Otherwise that successor has this long for a write of 10 s, and its round trip, which counts as at least the next
-/// constant.
-const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(10_500);
-const LEAST_ROUND_TRIP: Duration = Duration::from_millis(500);
+/// The leader tries another successor sooner if the disk of this one has stalled for this long, which is more than 10 s.
+const SUCCESSOR_STALL: Duration = Duration::from_millis(10_300);
 
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
@@ -88,14 +85,27 @@ impl Council {
     fn least_joint_time(&self, now: &Now) -> Duration {
         let is_passed_on =
             self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
+        let may_be_faster =
+            self.has_other_successor && now.mono >= self.expects_slow_learners_until;
         if !is_passed_on {
             Constants::SHORTEST_CHANGE_TIMEOUT
-        } else if now.mono < self.expects_slow_learners_until || !self.has_other_successor {
-            LEARNER_TIMEOUT_AT_STOP
+        } else if may_be_faster && self.has_stalled_successor() {
+            Duration::ZERO
         } else {
             LEARNER_TIMEOUT_AT_STOP
-                .min(SUCCESSOR_TIMEOUT + self.learner_round_trip.max(LEAST_ROUND_TRIP))
         }
+    }
+
+    /// Whether a new voter has answered a late heartbeat, and still lacks the joint configuration. Silence would show
+    /// nothing, because the network may be slow or broken for a moment.
+    fn has_stalled_successor(&self) -> bool {
+        let is_stalled = |voter: &Voter| {
+            let peer = self.peers.get(voter.id);
+            let sent_at = peer.and_then(|it| self.leadership.lease.sent_at(it.number));
+            !self.has_newest(voter.id)
+                && sent_at.is_some_and(|at| at >= self.joint_since + SUCCESSOR_STALL)
+        };
+        self.record.state.configuration.new_set().iter().any(is_stalled)
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -245,12 +255,8 @@ impl Council {
 
     /// Takes the next step of a change of voters, or gives it up.
     pub(super) fn advance_change(&mut self, now: &Now) {
-        if self.awaits_learners() {
-            if now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING {
-                self.expects_slow_learners_until = now.mono + LONGEST_WRITE;
-            }
-            let longest = self.learners().filter_map(|it| self.round_trip(it.id)).max();
-            self.learner_round_trip = longest.unwrap_or(self.learner_round_trip);
+        if self.awaits_learners() && now.mono.since(self.change.chosen_at()) >= SLOW_LEARNING {
+            self.expects_slow_learners_until = now.mono + LONGEST_WRITE;
         }
         if self.is_change_urgent() || self.is_learning_urgent(now) {
             // A node that leaves or stops gives up after a while, however long the lease is.
@@ -501,6 +507,7 @@ impl Council {
 
     /// Rule 7, step 2.
     fn propose_joint_configuration(&mut self, now: &Now) {
+        self.joint_since = now.mono;
         let target = self.change.target().clone();
         let version = self.next_version();
         let until =

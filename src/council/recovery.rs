@@ -92,6 +92,7 @@ impl Council {
         });
         self.founds_alone = false;
         self.recovers_from = Some(last.term);
+        self.take_doubted_end();
         self.participation.is_replaced = false;
         self.participation.has_new_recovery = true;
         self.election.set_earliest(Instant::ZERO);

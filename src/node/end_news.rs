@@ -208,22 +208,33 @@ impl EndNews {
         told: &Announcement,
     ) {
         if told.addresses.contains(&from) {
-            // There is one claim at a time. So if it names the council of this node, the other one has ended.
-            let (cluster, term) = (told.cluster, told.id.term);
-            if council.checks_end()
-                && council.claimant().is_some()
-                && !council.has_claimant(cluster)
-                && has_origin_of_claim(cluster, term)
-                && cluster != self.ended.cluster
-            {
-                self.suspect(EndedCouncil { cluster, term }.inferred());
-            }
+            self.suspect_announced(
+                council,
+                EndedCouncil { cluster: told.cluster, term: told.id.term },
+            );
             self.note_voter(council, now, from, told.cluster);
         }
         if told.leader().is_some() && told.cluster != self.ended.cluster {
             self.note_certain();
         }
         self.last_term.note_announcement(from, told);
+    }
+
+    /// There is one claim at a time. So if it names the council of this node, the `heard` one has ended, provided that
+    /// it has used the claim. Its cluster id may show that, or this node may have known another generation of it.
+    fn suspect_announced(&mut self, council: &Council, heard: EndedCouncil) {
+        let EndedCouncil { cluster, term } = heard;
+        let includes = |ended: EndedCouncil| {
+            ended.cluster == cluster && term.generation() <= ended.term.generation()
+        };
+        let is_forgotten = council.former_council(cluster).is_some_and(|it| includes(it.ended));
+        let may_have_had_claim = council.has_former_origin(cluster)
+            || self.ended.is_founded_by(cluster)
+            || council.checks_end() && has_origin_of_claim(cluster, term);
+        let is_other = council.claimant().is_some() && !council.has_claimant(cluster);
+        if is_other && may_have_had_claim && !is_forgotten && !includes(self.ended) {
+            self.suspect(heard.inferred());
+        }
     }
 
     /// Notes that a node has spoken for the council with this cluster id.
@@ -236,7 +247,7 @@ impl EndNews {
     ) {
         // This node may have restarted, or have learned of a later end.
         if let Some(former) = council.former_council(cluster)
-            && (cluster != self.ended.cluster || self.is_only_heard)
+            && cluster != self.ended.cluster
             && ![0, cluster].contains(&council.record().cluster)
         {
             self.suspect(former.ended);

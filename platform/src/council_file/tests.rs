@@ -390,3 +390,15 @@ fn refusal_names_a_remedy() {
     }
     assert_eq!(Trouble::Failed(Errno::ENOSPC).to_string(), "No space left on device");
 }
+
+/// A doubt begins and ends without a change of the record.
+#[test]
+fn change_of_the_past_gets_a_write_of_its_own() {
+    let mut file = CouncilFile::new(OWNER);
+    for doubts_end in [true, false] {
+        file.has_changed = false;
+        let past = Past { doubts_end, ..Past::NONE };
+        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
+        assert!(file.has_changed);
+    }
+}

@@ -25,6 +25,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(900);
 /// A node stops naming the leader after this many questions without a confirmation.
 const ATTEMPTS: u8 = 10;
 
+/// A voter asks at most this many witnesses at once. The other members are many, so each of them asks fewer.
+const WITNESSES_OF_VOTER: u8 = 64;
+const WITNESSES: u8 = 4;
+
 #[derive(Debug)]
 pub(super) struct Confirmation {
     token: Token,
@@ -34,11 +38,13 @@ pub(super) struct Confirmation {
     unanswered: u8,
     /// The same since the last pre-vote that a voter of the first release has refused.
     unrefused: u8,
-    /// The position of the voter that gets the next question. The leader has position 0, and a *witness* comes last: a
-    /// member without a vote, which may have asked the leader itself.
+    /// The position of the voter that gets the next question. The leader has position 0, and the *witnesses* come last:
+    /// members without a vote, which may have asked the leader itself.
     next_voter: u8,
     /// The slot in the member table where the search for the next witness begins.
     next_witness: u16,
+    /// How many more witnesses get the present question.
+    witnesses_left: u8,
     /// Until when this node is a witness: the leader has confirmed itself to it.
     witnesses_until: Instant,
     /// The leader has answered "not me", or a member has said that its leadership is over.
@@ -56,6 +62,7 @@ impl Confirmation {
         unrefused: 0,
         next_voter: 0,
         next_witness: 0,
+        witnesses_left: 0,
         witnesses_until: Instant::ZERO,
         is_denied: false,
         is_refuted: false,
@@ -75,7 +82,8 @@ impl Confirmation {
         (self.unrefused, self.is_refuted) = (0, false);
     }
 
-    /// The next live member that is none of these `voters`, and does not run the first release.
+    /// The next live member that is none of these `voters`, and does not run the first release. Returns `None`
+    /// when enough of them have the present question, or at the end of the member table.
     fn poll_witness<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
@@ -88,10 +96,14 @@ impl Confirmation {
                 && !voters.contains(&it.address)
                 && !swim.runs_first_release(it.address)
         };
-        let next_from = |slot| swim.members(slot).find(is_witness);
-        let (slot, member) = next_from(self.next_witness.into()).or_else(|| next_from(0))?;
-        self.next_witness = slot as u16 + 1;
-        Some(member.address)
+        self.witnesses_left = self.witnesses_left.checked_sub(1)?;
+        let mut witnesses = swim.members(self.next_witness.into()).filter(is_witness);
+        let next = witnesses.next();
+        self.next_witness = witnesses.next().map_or(0, |(slot, _)| slot as u16);
+        if self.next_witness == 0 {
+            self.witnesses_left = 0;
+        }
+        next.map(|(_, member)| member.address)
     }
 
     /// Another member has announced a new leader. If the last one was in doubt, this node asks the new one, too.
@@ -111,11 +123,30 @@ impl Announcements {
         is_needed: bool,
         out: &mut Outgoing<'_>,
     ) -> bool {
+        let voter = self.poll_voter(protocols, now, is_needed);
+        let Self { confirmation, latest, .. } = self;
+        let request = LeaderRequest::Confirm { for_ms: 0 };
+        voter.or_else(|| confirmation.poll_witness(protocols, &latest.addresses)).is_some_and(
+            |to| {
+                to != protocols.own_address()
+                    && protocols.swim.start_datagram(&to, out)
+                    && leader::encode_ask(confirmation.token, &request, &mut out.builder)
+            },
+        )
+    }
+
+    /// Begins the next question if it is due. Returns the voter that gets it; `None` if the witnesses do.
+    fn poll_voter<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        is_needed: bool,
+    ) -> Option<Address> {
         let is_due = (core::mem::take(&mut self.confirmation.is_due) || is_needed)
             && now >= self.confirmation.asked_at + RETRY_INTERVAL
             && self.live_leader(protocols).is_some();
         if !is_due {
-            return false;
+            return None;
         }
         let (confirmation, voters) = (&mut self.confirmation, &self.latest.addresses);
         // Voters of the first release confirm no leader.
@@ -129,13 +160,11 @@ impl Announcements {
         confirmation.unanswered = confirmation.unanswered.saturating_add(1);
         confirmation.unrefused = confirmation.unrefused.saturating_add(1);
         confirmation.next_voter = at as u8 + 1;
-        let request = LeaderRequest::Confirm { for_ms: 0 };
-        let to = voters.get(at).copied().or_else(|| confirmation.poll_witness(protocols, voters));
-        to.is_some_and(|to| {
-            to != protocols.own_address()
-                && protocols.swim.start_datagram(&to, out)
-                && leader::encode_ask(confirmation.token, &request, &mut out.builder)
-        })
+        if at == voters.len() {
+            confirmation.witnesses_left =
+                if protocols.council.has_vote() { WITNESSES_OF_VOTER } else { WITNESSES };
+        }
+        voters.get(at).copied()
     }
 
     /// Checks whether this node has a reason to ask.
@@ -184,7 +213,12 @@ impl Announcements {
         let is_voter = self.latest.addresses.contains(&member) && !swim.runs_first_release(member);
         if self.is_leadership_over && heard.is_none() && is_voter && swim.has_first_release_member()
         {
-            return Some(own_memory(protocols)).filter(Announcement::is_some);
+            let mut own = own_memory(protocols);
+            if !self.latest.addresses.contains(&protocols.own_address()) {
+                // The record of a member without a vote may have an earlier term.
+                own.id = Version { term: self.latest.id.term, seq: 0 };
+            }
+            return Some(own).filter(|it| it.cluster == self.latest.cluster);
         }
         if !council.has_vote() && self.knows_leader(council) {
             self.send_announcement_to(member);

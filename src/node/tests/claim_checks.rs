@@ -91,16 +91,18 @@ fn voters_that_were_paused_in_their_doubt_ask_again() {
     assert!(cluster.leader().is_some());
 }
 
-/// The store does not answer. The teller has founded the next council, out of reach.
+/// The teller is out of reach, and may have founded the next council. The store answers only after 30 s.
 #[test]
-fn voters_that_restart_in_their_doubt_do_not_lead_again() {
+fn voters_that_restart_in_their_doubt_wait_for_a_reading() {
     let (mut cluster, _) = Cluster::doubting_beside_a_reader(1);
     cluster.run(1_000);
     (1..=3).for_each(|host| cluster.restart_host(host));
-    for _ in 0..200 {
+    for _ in 0..300 {
         cluster.run(100);
         assert_eq!(cluster.leader(), None);
     }
+    cluster.read_own_claim_when_asked(cluster.position(4), 10);
+    cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
 /// Host 1 runs the first release and leads. Host 3 has read the end of another council in the claim.

@@ -161,15 +161,23 @@ fn voter_without_heartbeats_names_the_leader_of_voters_of_the_first_release() {
     }
 }
 
-/// Host 3 runs the first release, and refuses host 2 only because it lacks its clock. Only the listener reaches all.
+/// Host 3 runs the first release, and refuses host 2 only because it lacks its clock. Only host 12 reaches all. Its
+/// record has the term of an earlier leader.
 #[test]
 fn word_of_a_member_counts_more_than_the_refusals_of_a_voter_of_the_first_release() {
     for first_release in [&[3][..], &[1, 3]] {
         let mut cluster = Cluster { first_release: first_release.into(), ..Cluster::new() }
             .found_with_the_claim(1_000);
-        cluster.add_listener();
+        (4..=12).for_each(|host| _ = cluster.add_listener_at(host));
+        cluster.run(10_000);
+        for successor in [1, 0] {
+            let to = cluster.hosts[successor].node.council().me().id;
+            let _ = cluster.ask(1 - successor, LeaderRequest::Transfer { to });
+            cluster.run_until("the transfer", |it| it.leader() == Some(successor));
+        }
+        cluster.run(5_000);
         cluster.need_clocks.push(3);
-        cluster.walls = [[1, 2], [1, 3]].into();
+        cluster.walls = (2..12).map(|host| [1, host]).collect();
         cluster.restart_host(3);
         cluster.run(35_000);
         for _ in 0..1_200 {

@@ -199,6 +199,16 @@ fn councils_that_have_ended_in_order_displace_no_lost_one() {
     }
     let first = disks[0].as_ref().unwrap().cluster;
     assert_eq!(council.past().councils.map(|it| it.ended.cluster), [first, 8, 3, 1]);
+    // A member that leaves before the last node does not learn of the end.
+    let term = council.as_inferred_end().term;
+    let nights = [1, 2, 3].map(|night| crate::council::OF_CLAIMANT | night << 32);
+    for cluster in nights {
+        council.note_former(
+            FormerCouncil { ended: EndedCouncil { cluster, term }, exit: Exit::ChangedOver },
+            false,
+        );
+    }
+    assert_eq!(council.past().councils.map(|it| it.ended.cluster), [first, nights[2], 3, 1]);
 }
 
 /// Host 1 is paused while its driver reads the claim. Meanwhile its council is lost, and the first one leads again.
@@ -263,4 +273,30 @@ fn news_of_greater_tokens_does_not_end_the_council_of_its_receiver() {
     cluster.run(10_000);
     let record = cluster.hosts[cluster.leader().unwrap()].node.council().record();
     assert!(record.cluster == id && record.term > ended.term);
+}
+
+/// Host 1 knows an earlier generation of the lost council, whose cluster id shows no claim.
+#[test]
+fn member_tells_the_voters_of_another_generation_of_a_former_council() {
+    for recovery in [0, 5] {
+        let (mut cluster, mut disks) = Cluster::with_a_former_voter();
+        cluster.run(100_000);
+        let lost = disks[0].as_mut().unwrap();
+        lost.cluster = 3 << 32;
+        let ended = EndedCouncil { cluster: lost.cluster | recovery, term: Term::ZERO };
+        let council = &mut cluster.hosts[1].node.protocols.council;
+        council.note_former(FormerCouncil { ended, exit: Exit::Inferred }, false);
+        let voter = cluster.start(2, Some(lost));
+        cluster.run(10_000);
+        assert_eq!(
+            cluster.hosts[voter].node.council().record().cluster,
+            3 << 32,
+            "a lease is no sign"
+        );
+        let node = &mut cluster.hosts[1].node;
+        node.note_claim_read_at(cluster.now);
+        node.handle_own_claim(cluster.now, node.council().record().cluster);
+        cluster.run(DOUBT_MS);
+        assert_ne!(cluster.hosts[voter].node.council().record().cluster, 3 << 32);
+    }
 }

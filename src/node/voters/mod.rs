@@ -100,11 +100,12 @@ pub(super) fn update_voters<const N: usize>(
         is_stopping: swim.condition(voter.address).is_stopping(),
         lacks_locks: swim.lacks_locks(voter.address),
     });
-    if council.is_only_voter() && *shutdown != Shutdown::None {
+    if council.record().state.configuration.old_set().len() == 1 && *shutdown != Shutdown::None {
         let is_successor = |(_, it): &(usize, Member<'_>)| {
             !it.own
                 && it.is_live()
                 && !must_not_vote(it)
+                && !swim.runs_first_release(it.address)
                 && !swim.condition(it.address).is_stopping()
         };
         council.set_has_other_successor(swim.members(0).filter(is_successor).nth(1).is_some());

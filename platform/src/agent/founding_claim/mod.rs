@@ -84,6 +84,8 @@ pub(super) struct FoundingClaim {
     pub(super) has_ended: bool,
     /// The node had a council when [`advance`](Self::advance) last ran.
     has_council: bool,
+    /// It doubted the end of that council then.
+    doubts_end: bool,
     doubts: Doubts,
     /// When a node last began to wait for a reading: see [`Node::is_asked_for_claim`].
     asked_at: Instant,
@@ -125,6 +127,7 @@ impl FoundingClaim {
             is_unconfirmed: false,
             has_ended: false,
             has_council: false,
+            doubts_end: false,
             doubts: Doubts { lacks_leader: false, hears_other: false, is_asked: false },
             asked_at: Instant::ZERO,
             is_doubted: false,
@@ -371,8 +374,13 @@ impl FoundingClaim {
     }
 
     /// Logs that the node has forgotten a council that another node has ended. It may have read that in the claim, or
-    /// have heard it from a member.
+    /// have heard it from a member. Also logs when it begins to doubt such news.
     fn log_end<const N: usize>(&mut self, node: &Node<N>) {
+        let doubts_end = node.council().past().doubts_end;
+        if !core::mem::replace(&mut self.doubts_end, doubts_end) && doubts_end {
+            let note = "a member has said that the cluster of this node has ended. This node does not lead until a node with --bootstrap-cmd has read the claim";
+            say(Level::Warn, format_args!("former_cluster=doubted note=\"{note}\""));
+        }
         let had_council =
             core::mem::replace(&mut self.has_council, node.council().claimant().is_some());
         if had_council && node.council().ended().is_some() && self.step == Step::None {
