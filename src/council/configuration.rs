@@ -3,6 +3,7 @@
 
 use heapless::Vec;
 
+use super::term::NOBODY;
 use crate::address::Address;
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 
@@ -13,6 +14,11 @@ pub struct Voter {
     pub id: u64,
     /// Its address.
     pub address: Address,
+}
+
+impl Voter {
+    /// Stands for no node.
+    pub(crate) const NONE: Self = Self { id: NOBODY, address: Address::NONE };
 }
 
 /// A set of voters, at most 7.
@@ -72,7 +78,7 @@ impl Configuration {
                 let same = |v: &&Voter| v.id == voter.id;
                 set.iter().take(at).find(same).is_none()
                     && other.iter().find(same).is_none_or(|v| v == voter)
-                    && voter.id != super::term::NOBODY
+                    && voter.id != NOBODY
             })
         };
         sound(&self.old, &self.new)

@@ -102,7 +102,6 @@ pub use {
     term::Id,
 };
 
-use crate::address::Address;
 use crate::time::{Duration, Instant};
 use configuration::is_majority;
 use doubt::Doubt;
@@ -218,11 +217,7 @@ pub struct Council {
 impl Council {
     /// A node that has not started. It refuses all messages. All bytes of this value are zero.
     pub const EMPTY: Self = Self {
-        settings: Settings {
-            me: Voter { id: NOBODY, address: Address::NONE },
-            require_clock: false,
-            rules: Rules::ALL,
-        },
+        settings: Settings { me: Voter::NONE, require_clock: false, rules: Rules::ALL },
         role: Role::Follower,
         record: DurableRecord::EMPTY,
         committed: Version::ZERO,
@@ -290,7 +285,7 @@ impl Council {
         if me == NOBODY
             || message.to.id != me
             || message.from.id == me
-            || self.is_voter_elsewhere(&message.from)
+            || self.is_voter_elsewhere(&message.from) && self.follows(Rule::VoterAtItsAddress)
         {
             return Err(Refused::NotForMe);
         }

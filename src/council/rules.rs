@@ -117,6 +117,8 @@ pub enum Rule {
     ConfirmLeader,
     /// A voter that cannot read the claim asks the other members before it believes an inferred end.
     AskForClaim,
+    /// A node refuses a message with the id of a voter from another address. The first release does not.
+    VoterAtItsAddress,
 }
 
 impl From<Rule> for u32 {

@@ -169,6 +169,9 @@ impl<const N: usize> Node<N> {
     fn handle_message(&mut self, now: Instant, from: Address, section: &PartSection<'_>) -> bool {
         let own = self.protocols.own_address();
         let Some(message) = section.decode(from, own) else { return false };
+        if self.announcements.note_pre_voted(&self.protocols, &message) {
+            return true;
+        }
         self.protocols.follow_sender(now, &message);
         let clocks = self.protocols.clocks(now);
         let council = &self.protocols.council;
@@ -215,9 +218,7 @@ impl<const N: usize> Node<N> {
             }
             _ => {}
         }
-        if let (Ok(()), Body::PreVoted { granted: false, id }) = (handled, &message.body) {
-            self.announcements.note_refused_pre_vote(&self.protocols, from, *id);
-        }
+
         if handled.is_ok() && self.protocols.council.is_other_voter_leaving() {
             self.tasks.schedule_soon(now);
         }

@@ -24,6 +24,7 @@ impl<const N: usize> Node<N> {
             // The requests that have just run may have caused a message.
             || has_run && self.encode_message(now, out)
             || self.announcements.encode_question(&mut self.protocols, now, needs_sign, out)
+            || self.announcements.encode_pre_vote_for_leader(&mut self.protocols, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.claim_checks.encode_next(&mut self.protocols, now, since, out)

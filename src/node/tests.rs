@@ -165,11 +165,13 @@ impl Cluster {
         config.epoch = self.now.as_micros() / 1_000;
         config.record = record;
         config.require_clock = self.need_clocks.contains(&host);
+        let mut rules = mutation::rules();
         if self.first_release.contains(&host) {
             config.protocol_high = 1;
+            rules = rules.and_without(Rule::VoterAtItsAddress);
         }
         node.init(&config, [self.nodes_started as u8; 32], self.nodes_started, self.now).unwrap();
-        node.protocols.council.set_rules(mutation::rules());
+        node.protocols.council.set_rules(rules);
         node.set_keeps_record(!self.diskless.contains(&host));
         if let Some(first) = self.hosts.first() {
             node.join(self.now, first.address).unwrap();

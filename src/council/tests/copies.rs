@@ -85,3 +85,11 @@ fn leader_proposes_the_present_addresses_of_voters_that_have_moved() {
     let other = cluster.node(follower % 3 + 1);
     assert!(!other.is_voter_elsewhere(&moved_again) && other.is_voter_elsewhere(&moved(follower)));
 }
+
+#[test]
+fn rule_of_the_address_is_needed() {
+    mutation::assert_needed(
+        Rule::VoterAtItsAddress,
+        message_with_the_id_of_a_voter_but_another_address_is_refused,
+    );
+}

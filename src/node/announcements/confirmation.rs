@@ -36,7 +36,7 @@ pub(super) struct Confirmation {
     is_due: bool,
     /// How many questions this node has sent since the last confirmation, or the last answer of the leader.
     unanswered: u8,
-    /// The same since the last pre-vote that a voter of the first release has refused.
+    /// The same since a voter of the first release has last shown that it hears the leader.
     unrefused: u8,
     /// The position of the voter that gets the next question. The leader has position 0, and the *witnesses* come last:
     /// members without a vote, which may have asked the leader itself.
@@ -49,7 +49,7 @@ pub(super) struct Confirmation {
     witnesses_until: Instant,
     /// The leader has answered "not me", or a member has said that its leadership is over.
     is_denied: bool,
-    /// A member has answered that the leadership is over, so refused pre-votes show nothing.
+    /// A member has answered that the leadership is over, so such a voter shows nothing.
     is_refuted: bool,
 }
 
@@ -70,6 +70,15 @@ impl Confirmation {
 
     pub(super) const fn has_expired(&self) -> bool {
         self.unanswered > ATTEMPTS && (self.is_refuted || self.unrefused > ATTEMPTS)
+    }
+
+    pub(super) const fn is_unanswered(&self) -> bool {
+        self.unanswered > 0
+    }
+
+    /// A [voter of the first release](super::old_voters) has refused a pre-vote because it hears the leader.
+    pub(super) const fn note_refusal(&mut self) {
+        self.unrefused = 0;
     }
 
     pub(super) const fn note_denial(&mut self) {
@@ -291,21 +300,6 @@ impl Announcements {
             self.note_not_leading(now, from);
         }
         leads
-    }
-
-    /// Another voter has refused this node a pre-vote, and has this version. One of the first release confirms no
-    /// leader. So its refusal keeps the name from expiring, unless a newer version explains it. But it may also refuse
-    /// because it lacks its clock, so the answer of a member that knows of the end counts more.
-    pub(in crate::node) fn note_refused_pre_vote<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        from: Address,
-        version: Version,
-    ) {
-        if protocols.swim.runs_first_release(from) && version <= protocols.council.record().state.id
-        {
-            self.confirmation.unrefused = 0;
-        }
     }
 
     /// The announced leader has shown that it still leads.

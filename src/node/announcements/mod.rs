@@ -6,6 +6,7 @@ mod broadcast;
 mod confirmation;
 mod intention;
 mod memory;
+mod old_voters;
 mod replaced_voters;
 mod rival;
 mod successor;
@@ -53,6 +54,8 @@ pub(super) struct Announcements {
     /// When this node has got `latest`, in Unix milliseconds.
     received_unix_ms: u64,
     confirmation: Confirmation,
+    /// A [voter of the first release](old_voters) that has just refused a pre-vote; [`Voter::NONE`] = none.
+    refuser: Voter,
     /// How many voters still have to learn that this node has taken over the address of a lost voter.
     voters_to_tell: u8,
     /// The leader in `latest` leads no more.
@@ -110,6 +113,7 @@ impl Announcements {
         ids: Vec::new(),
         received_unix_ms: 0,
         confirmation: Confirmation::NONE,
+        refuser: Voter::NONE,
         voters_to_tell: 0,
         is_leadership_over: false,
         was_wrongly_over: false,

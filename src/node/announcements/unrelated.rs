@@ -16,8 +16,6 @@ use crate::time::{Duration, Instant};
 /// council.
 const UNRELATED_TIMEOUT: Duration = Duration::from_secs(60);
 
-const NO_MEMBER: Voter = Voter { id: NOBODY, address: Address::NONE };
-
 /// The member that last announced an unrelated council with a leader.
 #[derive(Debug)]
 pub(super) struct UnrelatedCouncil {
@@ -39,7 +37,7 @@ impl UnrelatedCouncil {
     pub(super) const NONE: Self = Self {
         cluster: 0,
         term: Term::ZERO,
-        member: NO_MEMBER,
+        member: Voter::NONE,
         told_at: Instant::ZERO,
         voters: Vec::new(),
         promise_ms: 0,
@@ -111,7 +109,7 @@ pub(super) struct LeaderlessCouncil {
 
 impl LeaderlessCouncil {
     pub(super) const NONE: Self =
-        Self { cluster: 0, term: Term::ZERO, member: NO_MEMBER, elected_by: Instant::ZERO };
+        Self { cluster: 0, term: Term::ZERO, member: Voter::NONE, elected_by: Instant::ZERO };
 
     /// Whether the member is live, and its council is still unrelated to that of this node.
     fn is_there<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
@@ -133,7 +131,7 @@ impl Announcements {
         let known = &mut self.unrelated;
         if relation != Relation::Unrelated {
             if member == known.member.address {
-                known.member = NO_MEMBER;
+                known.member = Voter::NONE;
             }
             return;
         }

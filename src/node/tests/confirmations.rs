@@ -221,3 +221,18 @@ fn member_confirms_a_leader_only_while_that_answers_it() {
     assert_eq!([3, 4].map(|at| cluster.named_by(at)), [None; 2]);
     assert!(cluster.hosts[3].node.may_have_leader(cluster.now));
 }
+
+/// Host 3 runs the first release, and lacks its clock. No other member knows that host 1 leads no more.
+#[test]
+fn voter_of_the_first_release_that_refuses_all_candidates_confirms_no_leader() {
+    let mut cluster =
+        Cluster { first_release: [3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.need_clocks.push(3);
+    cluster.walls = [[1, 2]].into();
+    cluster.restart_host(3);
+    cluster.run(25_000);
+    for _ in 0..600 {
+        cluster.run(100);
+        assert_eq!((cluster.leader(), cluster.named_by(1)), (None, None));
+    }
+}
