@@ -105,7 +105,7 @@ impl Council {
     /// Whether this node may vote and acknowledge heartbeats. A node that may not do this may not lead either.
     pub(super) fn may_vote(&self, now: &Now) -> bool {
         let abstains = self.shares_id() && self.follows(Rule::SharedIdAbstains);
-        !abstains && !self.lacks_clock(now)
+        !abstains && !self.has_resumed_doubt() && !self.lacks_clock(now)
     }
 
     /// The clock readings `now`, without the window of true time if that is too wide for the leases of this council.

@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
-use super::{Council, EndedCouncil, Rule};
+use super::{Council, EndedCouncil, Now, Rule};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -24,8 +24,20 @@ pub struct ClaimCheck {
     /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
     /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none.
     pub age_ms: u32,
-    /// The sender answers, and can read the claim.
-    pub is_answer: bool,
+    /// Whether this is a question or an answer.
+    pub step: ClaimStep,
+}
+
+/// The kinds of [`ClaimCheck`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ClaimStep {
+    /// The sender asks for a reading.
+    Question = 0,
+    /// The sender answers.
+    Answer = 1,
+    /// The sender is a voter that has restarted during a doubt. It also takes the word of a node whose own doubt was refuted, or
+    /// that leads.
+    QuestionAfterRestart = 2,
 }
 
 /// An end of this node's council that another node has told of.
@@ -56,6 +68,8 @@ pub(super) struct Doubt {
     until: Instant,
     /// The claim has named this council at this instant or later, as far as this node knows; zero = never.
     confirmed_at: Instant,
+    /// A reading has refuted the last doubt of this node.
+    was_refuted: bool,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -66,6 +80,7 @@ impl Doubt {
         opened_at: Instant::ZERO,
         until: Instant::ZERO,
         confirmed_at: Instant::ZERO,
+        was_refuted: false,
         told: 0,
     };
 
@@ -100,7 +115,7 @@ impl Council {
             return false;
         }
         let until = now + if reads { CLAIM_TIME } else { ANSWER_TIME };
-        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, told: 0 };
+        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, ..Doubt::NONE };
         true
     }
 
@@ -124,8 +139,23 @@ impl Council {
     pub(crate) fn note_confirmed_claim(&mut self, at: Instant) {
         self.doubt.confirmed_at = self.doubt.confirmed_at.max(at);
         if self.doubt.rumour.sign_at < at {
-            self.doubt.rumour = Rumour::NONE;
+            self.refute_doubt();
         }
+    }
+
+    /// Ends the doubt, if there is one, because the claim names this council.
+    pub(crate) fn refute_doubt(&mut self) {
+        self.doubt.was_refuted |= self.take_doubted_end().is_some();
+    }
+
+    /// Whether this voter has restarted during its doubt. It then abstains, because it cannot pass the news on.
+    pub(crate) fn has_resumed_doubt(&self) -> bool {
+        self.doubt.is_open() && !self.doubt.has_news()
+    }
+
+    /// Whether this node can end the doubt of a voter that has restarted. A leader has its lease without that voter.
+    pub(crate) fn can_refute_resumed_doubt(&self, now: &Now) -> bool {
+        self.doubt.was_refuted || self.claim(now).is_ok()
     }
 
     /// A member has written the claim of this council after a removal. Another node may still tell of an end that it
@@ -149,7 +179,7 @@ impl Council {
     }
 
     /// This voter has restarted during a doubt. After a power cut, the store or the members that read it may be late.
-    /// So the doubt lasts until one of them answers, or the news comes again.
+    /// So the doubt lasts until a member ends it, or the news comes again.
     pub(super) fn resume_doubt(&mut self, now: Instant) {
         self.doubt.rumour = Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true };
         self.doubt.until = Instant::FAR_FUTURE;

@@ -70,7 +70,7 @@ pub use announcement::Announcement;
 pub(crate) use answers::{Answers, DISK_CHECK_TIME, SentRequest, Work};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
-pub use doubt::ClaimCheck;
+pub use doubt::{ClaimCheck, ClaimStep};
 pub(crate) use doubt::{Rumour, TELLING_TIME};
 pub use ended::{EndedCouncil, ToldEnd};
 pub(crate) use ended::{

@@ -93,7 +93,7 @@ impl Council {
         // A fleet may scale to zero each night. Those councils must not displace a lost one.
         let is_spare = |it: &FormerCouncil| it.ended.cluster == 0 || it.exit == Exit::Named;
         let free = others.iter().position(is_same).or_else(|| others.iter().position(is_spare));
-        // Each member that reads the claim can tell the voters of such a council.
+        // The cluster id alone lets each member tell the voters of such a council.
         let is_obvious = |it: &FormerCouncil| has_origin_of_claim(it.ended.cluster, it.ended.term);
         let free = free.or_else(|| others.iter().rposition(is_obvious)).unwrap_or(others.len() - 1);
         others.copy_within(..free, 1);

@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::ClaimCheck;
+use crate::council::{ClaimCheck, ClaimStep};
 use crate::limits::COUNCIL_PEERS;
 use crate::member::Member;
 use crate::time::{Duration, Instant};
@@ -33,8 +33,8 @@ pub(super) struct ClaimChecks {
     /// The same for the last one that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
-    /// The slots of the members that need an answer. Addresses would take more memory.
-    askers: Vec<u16, COUNCIL_PEERS>,
+    /// The slots of the members that need an answer, and whether this node ends their doubts without a reading.
+    askers: Vec<(u16, bool), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
     is_asking: bool,
@@ -88,16 +88,20 @@ impl ClaimChecks {
         out: &mut Outgoing<'_>,
     ) -> bool {
         let cluster = protocols.council.record().cluster;
-        let asker = self.askers.pop().and_then(|slot| protocols.swim.members(slot.into()).next());
-        let is_answer = asker.is_some();
-        let next = if let Some((_, Member { address: asker, .. })) = asker {
+        let answer = self.askers.pop().and_then(|(slot, refutes)| {
+            let (_, asker) = protocols.swim.members(slot.into()).next()?;
             let has_read = self.confirmed == cluster;
-            Some((asker, if has_read { age_ms(now, self.confirmed_at) } else { u32::MAX }))
-        } else {
-            self.poll_question(protocols, now, needs_sign_since)
+            let age_ms = if has_read { age_ms(now, self.confirmed_at) } else { u32::MAX };
+            Some((asker.address, if refutes { 0 } else { age_ms }))
+        });
+        let step = match answer {
+            Some(_) => ClaimStep::Answer,
+            None if protocols.council.has_resumed_doubt() => ClaimStep::QuestionAfterRestart,
+            None => ClaimStep::Question,
         };
+        let next = answer.or_else(|| self.poll_question(protocols, now, needs_sign_since));
         next.is_some_and(|(to, age_ms)| {
-            let check = ClaimCheck { cluster, age_ms, is_answer };
+            let check = ClaimCheck { cluster, age_ms, step };
             protocols.swim.start_datagram(&to, out)
                 && leader::encode_claim_check(&check, &mut out.builder)
         })
@@ -145,12 +149,15 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
+        let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
         if check.cluster != council.record().cluster {
             return;
         }
         let at = now - Duration::from_millis(check.age_ms.into());
-        if check.is_answer {
+        let refutes = check.step == ClaimStep::QuestionAfterRestart
+            && council.can_refute_resumed_doubt(&clocks);
+        if check.step == ClaimStep::Answer {
             council.wait_for_reader(now);
             if check.age_ms != u32::MAX {
                 council.note_confirmed_claim(at);
@@ -158,16 +165,16 @@ impl<const N: usize> Node<N> {
             if self.needs_sign_since(now).is_some_and(|since| since <= at) {
                 self.take_reading_as_sign(now, at);
             }
-        } else if council.checks_end() {
+        } else if refutes || council.checks_end() {
             let checks = &mut self.claim_checks;
-            if checks.confirmed != check.cluster || checks.confirmed_at <= at {
+            if !refutes && (checks.confirmed != check.cluster || checks.confirmed_at <= at) {
                 checks.asked_until = now + QUESTION_TIME;
             }
             if let Some((slot, _)) =
                 self.protocols.swim.members(0).find(|(_, it)| it.address == from)
             {
                 // If the list is full, the member asks again.
-                let _ = checks.askers.push(slot as u16);
+                let _ = checks.askers.push((slot as u16, refutes));
             }
         }
     }

@@ -230,7 +230,7 @@ impl EndNews {
         let is_forgotten = council.former_council(cluster).is_some_and(|it| includes(it.ended));
         let may_have_had_claim = council.has_former_origin(cluster)
             || self.ended.is_founded_by(cluster)
-            || council.checks_end() && has_origin_of_claim(cluster, term);
+            || has_origin_of_claim(cluster, term);
         let is_other = council.claimant().is_some() && !council.has_claimant(cluster);
         if is_other && may_have_had_claim && !is_forgotten && !includes(self.ended) {
             self.suspect(heard.inferred());

@@ -16,7 +16,7 @@ impl<const N: usize> Node<N> {
     /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
     pub fn dismiss_told_end(&mut self, now: Instant) {
         let council = &mut self.protocols.council;
-        council.take_doubted_end();
+        council.refute_doubt();
         council.note_confirmed_claim(self.claim_checks.read_at(now));
         self.claim_checks.note_confirmed(now, council.record().cluster);
     }

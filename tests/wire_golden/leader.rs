@@ -3,7 +3,7 @@
 
 use midge::Address;
 use midge::council::{
-    ClaimCheck, Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, ToldEnd,
+    ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, ToldEnd,
 };
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
@@ -106,7 +106,11 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
         ),
         (
             "claim_check",
-            OwnedSection::ClaimCheck(ClaimCheck { cluster: 7 << 32, age_ms: 5, is_answer: true }),
+            OwnedSection::ClaimCheck(ClaimCheck {
+                cluster: 7 << 32,
+                age_ms: 5,
+                step: ClaimStep::Answer,
+            }),
         ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
@@ -174,8 +178,10 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any::<u32>(), any::<bool>()).prop_map(|(cluster, age_ms, is_answer)| {
-            OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, is_answer })
+        (1..=u64::MAX, any::<u32>(), 0..3_usize).prop_map(|(cluster, age_ms, step)| {
+            let step =
+                [ClaimStep::Question, ClaimStep::Answer, ClaimStep::QuestionAfterRestart][step];
+            OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
         }),
         (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<(u32, bool)>()).prop_map(
             |(cluster, term, leases_ms, (age_ms, is_final))| {

@@ -5,8 +5,8 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, ClaimCheck, Constants, EndedCouncil, Inquiry, LeaderRequest, NOBODY,
-    Outcome, PROMISE_MS_MAX, Term, ToldEnd,
+    Announcement, Answered, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, LeaderRequest,
+    NOBODY, Outcome, PROMISE_MS_MAX, Term, ToldEnd,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -145,20 +145,19 @@ fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
     let leases_ms = r.varint();
     r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
-    ToldEnd { ended, leases_ms, age_ms: r.varint(), is_final: read_flag(r) }
+    let (age_ms, flag) = (r.varint(), r.byte());
+    r.check(flag <= 1);
+    ToldEnd { ended, leases_ms, age_ms, is_final: flag == 1 }
 }
 
 fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
     let cluster = r.u64();
     r.check(cluster != 0);
-    ClaimCheck { cluster, age_ms: r.varint(), is_answer: read_flag(r) }
-}
-
-/// Reads a byte that is 0 or 1.
-fn read_flag(r: &mut Reader<'_>) -> bool {
-    let byte = r.byte();
-    r.check(byte <= 1);
-    byte == 1
+    let (age_ms, byte) = (r.varint(), r.byte());
+    let steps = [ClaimStep::Question, ClaimStep::Answer, ClaimStep::QuestionAfterRestart];
+    let step = steps.into_iter().find(|it| *it as u8 == byte);
+    r.check(step.is_some());
+    ClaimCheck { cluster, age_ms, step: step.unwrap_or(ClaimStep::Question) }
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -253,7 +252,7 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
     builder.section(kind::CLAIM_CHECK, |b| {
         put_ids(b, [check.cluster]);
         b.put_varint(check.age_ms);
-        b.put(&[check.is_answer.into()]);
+        b.put(&[check.step as u8]);
         true
     })
 }

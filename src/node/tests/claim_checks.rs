@@ -121,3 +121,33 @@ fn doubt_does_not_prolong_the_lease_of_a_leader_of_the_first_release() {
     cluster.run(DOUBT_MS);
     assert!(cluster.hosts[1].node.council().ended().is_some());
 }
+
+/// Host 1 has never had the news, and host 3 is gone.
+#[test]
+fn voter_that_has_restarted_in_its_doubt_helps_no_other_one_to_lead() {
+    let (mut cluster, _) = Cluster::doubting_beside_a_reader(1);
+    cluster.restart_host(2);
+    cluster.remove(cluster.position(3));
+    cluster.hosts.iter_mut().for_each(|host| host.cut = host.address == address(1));
+    cluster.run(2_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    for _ in 0..300 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+    }
+}
+
+/// Host 2 is off while a reading refutes the end. Then the reader and the leader are lost.
+#[test]
+fn voter_that_has_restarted_in_its_doubt_believes_one_whose_doubt_was_refuted() {
+    let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
+    cluster.run(100);
+    let off = cluster.remove(1);
+    cluster.read_own_claim_when_asked(reader - 1, 10);
+    cluster.run(2_000);
+    cluster.hosts.retain(|host| host.address == address(3));
+    cluster.hosts.push(off);
+    cluster.restart_host(2);
+    assert!(cluster.hosts[1].node.council().past().doubts_end);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+}

@@ -98,7 +98,6 @@ fn node_tells_voters_of_an_unknown_council_when_it_has_read_its_own_claim() {
         let (mut cluster, disks) = Cluster::with_a_former_voter();
         cluster.remove(1);
         cluster.run(10_000);
-        cluster.hosts[0].node.set_checks_end(true);
         cluster.start_lost_voters(&disks);
         for _ in 0..100 {
             cluster.run(100);

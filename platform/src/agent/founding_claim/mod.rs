@@ -16,7 +16,7 @@ use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
-/// A voter doubts an end for at most this long. Other members may go on asking for the claim, but can wait.
+/// A voter that has no reading by this time forgets its council. Nodes that go on asking for the claim can wait.
 const DOUBT_TIME: Duration = Duration::from_secs(10);
 
 /// The shortest [`patience`] of a node.

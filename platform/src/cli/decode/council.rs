@@ -1,7 +1,7 @@
 //! Writes the sections of the council, locks and messages. `docs/wire.md` lists their fields.
 
 use midge::Address;
-use midge::council::{Append, Body, Constants, Message, Report, State, ToldEnd, Voters};
+use midge::council::{Append, Body, ClaimStep, Constants, Message, Report, State, ToldEnd, Voters};
 use midge::node::Announcement;
 use midge::node::requests::LeaderRequest;
 use midge::wire::{Field, PartSection};
@@ -48,7 +48,8 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
     } else if let Some(check) = section.claim_check() {
         output.hex("cluster", check.cluster, 16);
         output.number("age_ms", check.age_ms.into());
-        output.flag("answer", check.is_answer);
+        output.flag("answer", check.step == ClaimStep::Answer);
+        output.flag("after_restart", check.step == ClaimStep::QuestionAfterRestart);
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),
