@@ -7,11 +7,14 @@ use super::{
     ChangeError, Constants, Council, Message, NOBODY, Now, Release, RemainingPromise, Role, Rule,
     Voter,
 };
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 
 /// A node that leaves may be elected again after its transfer. Then it leads for this long before it tries another
 /// voter, so that transfers that fail do not add up to one long time without a leader.
 const NEXT_SUCCESSOR_PAUSE: Duration = Duration::from_secs(3);
+
+/// An election is slow if the first commit has taken this long.
+const SLOW_COMMIT: Duration = Duration::from_secs(1);
 
 /// It waits this long before it tries a voter a second time, because the others may still be storing its first version.
 const SAME_SUCCESSOR_PAUSE: Duration = Duration::from_secs(15);
@@ -172,6 +175,14 @@ impl Council {
     /// Whether this node leaves, and has been elected again after a transfer to this voter.
     pub(crate) fn has_failed_as_successor(&self, id: u64) -> bool {
         self.peers.get(id).is_some_and(|peer| peer.transfers > 0)
+    }
+
+    /// Whether this node has just won a slow election, and should lead for a moment before it stops. Otherwise the
+    /// elections of a rolling restart would add up to one long time without a leader.
+    pub(crate) fn has_to_lead_first(&self, now: Instant) -> bool {
+        let committed_at = self.leadership.first_commit_at();
+        committed_at.since(self.leadership.elected_at()) >= SLOW_COMMIT
+            && now.since(committed_at) < NEXT_SUCCESSOR_PAUSE
     }
 
     /// Whether a leader that leaves may transfer its leadership to this voter now. It tries each one twice at most.

@@ -31,8 +31,14 @@ const SPARES_A_REQUEST: usize = 64;
 /// wait for it whenever the whole fleet stops.
 const AGENT_RESTART_TIME: Duration = Duration::from_secs(5);
 
+/// The voter stays at most this long for an election. A cloud may kill it 30 s after the signal.
+const ELECTION_TIME: Duration = Duration::from_secs(20);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct QuorumCheck {
+    began_at: Instant,
+    /// A voter has been writing since then.
+    has_seen_write: bool,
     /// Zero = the first round has not begun.
     round_ends_at: Instant,
     request_at: Instant,
@@ -47,6 +53,8 @@ pub(super) struct QuorumCheck {
 impl QuorumCheck {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
+            began_at: now,
+            has_seen_write: false,
             round_ends_at: Instant::ZERO,
             request_at: Instant::ZERO,
             has_hope: false,
@@ -64,10 +72,13 @@ impl QuorumCheck {
         now: Instant,
     ) -> bool {
         let others = Others { protocols, id_conflicts, now };
-        if !others.may_need_me() {
+        self.has_seen_write |= others.is_any_voter_writing();
+        let helps_election =
+            self.has_seen_write && now < self.began_at + ELECTION_TIME && others.are_electing();
+        if !helps_election && !others.may_need_me() {
             return false;
         }
-        if self.round_ends_at != Instant::ZERO {
+        if !helps_election && self.round_ends_at != Instant::ZERO {
             if others.are_quorum(&|voter| others.can_vote(voter), false) {
                 return false;
             }
@@ -185,6 +196,23 @@ impl<const N: usize> Others<'_, N> {
             && (is_follower && self.are_quorum(&|it| may_be_live(swim, it), true)
                 || self.can_do_without_me(Count::Live)
                 || self.may_answer_later())
+    }
+
+    /// Whether the present term has no commit yet, and the live voters that stay are a quorum with this one. A restart
+    /// would cost that election another write, or its candidate.
+    fn are_electing(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let stays = |it: &Voter| may_be_live(swim, it) && !self.stops(it);
+        council.has_vote()
+            && !council.is_only_voter()
+            && council.committed().term < council.record().term
+            && self.are_quorum(&stays, true)
+    }
+
+    fn is_any_voter_writing(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let mut voters = council.record().state.configuration.voters();
+        council.poll_persist().is_some() || voters.any(|it| swim.condition(it.address).is_unready())
     }
 
     /// Whether the leader could do without this node if the silent members answered.

@@ -245,7 +245,8 @@ fn look_for_successor<const N: usize>(
         // Before a leader transfers its leadership, it replaces the other voters that leave. The only voter cannot
         // transfer its leadership yet: `voters` first makes other members voters.
         let has_other_voters = council.record().state.configuration.old_set().len() > 1;
-        if has_other_voters && !council.is_other_voter_leaving() {
+        let leads_first = !is_leaving && council.has_to_lead_first(now);
+        if has_other_voters && !council.is_other_voter_leaving() && !leads_first {
             let clocks = protocols.clocks(now);
             let council = &mut protocols.council;
             // A node that only stops has already checked the disks of the voters.

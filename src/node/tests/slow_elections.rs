@@ -387,3 +387,30 @@ fn voter_of_the_first_release_is_not_elected_after_an_absence_if_another_one_can
         assert_eq!(cluster.leader(), Some(at), "{lease_ms} {head_start_ms}");
     }
 }
+
+/// The operator restarts the next voter a second after the last one has started.
+#[test]
+fn elections_of_a_rolling_restart_do_not_add_up() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(20_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(5));
+    let mut led_at = cluster.now;
+    let mut step = |cluster: &mut Cluster| {
+        cluster.run(100);
+        if cluster.leader().is_some() {
+            led_at = cluster.now;
+        }
+        assert!(cluster.now.since(led_at) < Duration::from_secs(30));
+    };
+    for host in [1, 2, 3, 1, 2, 3] {
+        let at = cluster.position(host);
+        cluster.hosts[at].node.stop(cluster.now);
+        while !cluster.hosts[at].node.may_stop() {
+            step(&mut cluster);
+        }
+        cluster.restart_host(host);
+        let at = cluster.position(host);
+        cluster.hosts[at].write_time = Duration::from_secs(5);
+        (0..10).for_each(|_| step(&mut cluster));
+    }
+}
