@@ -35,8 +35,8 @@ pub enum ClaimStep {
     Question = 0,
     /// The sender answers.
     Answer = 1,
-    /// The sender is a voter that has restarted during a doubt. It also takes the word of a node whose own doubt was refuted, or
-    /// that leads.
+    /// The sender is a voter that has restarted during a doubt. It also takes the word of a node whose own doubt was
+    /// refuted, or that leads.
     QuestionAfterRestart = 2,
 }
 

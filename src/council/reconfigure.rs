@@ -19,7 +19,8 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 /// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
-/// The leader tries another successor sooner if the disk of this one has stalled for this long, which is more than 10 s.
+/// The leader tries another successor sooner if the disk of this one has stalled for this long, which is more than 10
+/// s.
 const SUCCESSOR_STALL: Duration = Duration::from_millis(10_300);
 
 /// A learner is slow if its first write takes this long.

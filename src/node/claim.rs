@@ -239,8 +239,8 @@ impl<const N: usize> Node<N> {
             && !self.end_news.is_only_heard()
     }
 
-    /// If this node has got no such sign in time: since when it has heard that voter. Another member may be able to read
-    /// the claim.
+    /// If this node has got no such sign in time: since when it has heard that voter. Another member may be able to
+    /// read the claim.
     pub(super) fn needs_sign_since(&self, now: Instant) -> Option<Instant> {
         self.end_news.lacks_sign_since(now).filter(|_| self.hears_former_council(now))
     }

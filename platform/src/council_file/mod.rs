@@ -200,8 +200,8 @@ impl CouncilFile {
         self.notes
     }
 
-    /// Sets the notes for the next write. Only what the node knows of the claim and of ends can change without the record, and
-    /// then gets a write of its own. Call this only if the owner has written a record, or has one to write.
+    /// Sets the notes for the next write. Only what the node knows of the claim and of ends can change without the
+    /// record, and then gets a write of its own. Call this only if the owner has written a record, or has one to write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
         if (notes.predecessor, notes.offer, notes.past) != (predecessor, offer, past)

@@ -257,7 +257,8 @@ impl Announcements {
                 || is_fresh && self.named_leader(protocols, now).is_some())
     }
 
-    /// Handles the announcement that has come with an answer. Returns whether it confirms the leader that this node knows.
+    /// Handles the announcement that has come with an answer. Returns whether it confirms the leader that this node
+    /// knows.
     pub(in crate::node) fn handle_added(&mut self, added: &Announcement) -> bool {
         let is_of_term =
             (added.cluster, added.id.term) == (self.latest.cluster, self.latest.id.term);

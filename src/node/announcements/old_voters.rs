@@ -1,6 +1,7 @@
 //! A voter of the first release confirms no leader, but refuses pre-votes while it hears one. It also refuses them for
 //! other reasons, such as a missing clock. It would grant one to the leader that it hears, and stores nothing
-//! for a pre-vote. So a voter that was refused asks again in the name of the announced leader, to tell these cases apart.
+//! for a pre-vote. So a voter that was refused asks again in the name of the announced leader, to tell these cases
+//! apart.
 
 use super::Announcements;
 use crate::council::{Body, Message, Voter};

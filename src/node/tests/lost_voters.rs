@@ -255,7 +255,8 @@ fn member_that_was_paused_ends_no_unknown_council_before_its_leader_answers() {
     assert_eq!(cluster.leader(), Some(0));
 }
 
-/// Host 4 has forgotten the council for a wrong reason, and has joined it again. Then it learns of another one's tokens.
+/// Host 4 has forgotten the council for a wrong reason, and has joined it again. Then it learns of another one's
+/// tokens.
 #[test]
 fn news_of_greater_tokens_does_not_end_the_council_of_its_receiver() {
     let mut cluster = Cluster::founded_with_the_claim(1_000);

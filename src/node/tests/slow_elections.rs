@@ -414,3 +414,18 @@ fn elections_of_a_rolling_restart_do_not_add_up() {
         (0..10).for_each(|_| step(&mut cluster));
     }
 }
+
+/// Host 2 gets its signal while it stores its vote for host 3.
+#[test]
+fn voter_that_stops_stays_until_a_slow_election_is_over() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(20_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(5));
+    let term = cluster.hosts[0].node.council().record().term;
+    let to = cluster.hosts[2].node.council().me().id;
+    cluster.transfer_at_once(to);
+    cluster.run_until("a vote", |it| it.hosts[1].node.council().record().term > term);
+    cluster.hosts[1].node.stop(cluster.now);
+    cluster.run_until("the stop", |it| it.hosts[1].node.may_stop());
+    assert!(cluster.hosts[2].node.council().committed().term > term);
+}
