@@ -19,6 +19,9 @@ use crate::logger::say;
 /// A voter that has no reading by this time forgets its council. Nodes that go on asking for the claim can wait.
 const DOUBT_TIME: Duration = Duration::from_secs(10);
 
+/// The log tells of a forgotten council when the disk has stored that, or after this time.
+const STORING_TIME: Duration = Duration::from_secs(10);
+
 /// The shortest [`patience`] of a node.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -86,6 +89,8 @@ pub(super) struct FoundingClaim {
     has_council: bool,
     /// It doubted the end of that council then.
     doubts_end: bool,
+    /// The node has forgotten its council, and has not logged that yet.
+    logs_end_by: Option<Instant>,
     doubts: Doubts,
     /// When a node last began to wait for a reading: see [`Node::is_asked_for_claim`].
     asked_at: Instant,
@@ -128,6 +133,7 @@ impl FoundingClaim {
             has_ended: false,
             has_council: false,
             doubts_end: false,
+            logs_end_by: None,
             doubts: Doubts { lacks_leader: false, hears_other: false, is_asked: false },
             asked_at: Instant::ZERO,
             is_doubted: false,
@@ -240,7 +246,7 @@ impl FoundingClaim {
         council_since: Instant,
     ) -> bool {
         if !self.is_used {
-            self.log_end(node);
+            self.log_end(now, node);
             return false;
         }
         self.known.note_council(node.council());
@@ -266,7 +272,7 @@ impl FoundingClaim {
                 self.known.note_failure(node.council());
             }
         }
-        self.log_end(node);
+        self.log_end(now, node);
         let answer = result.map(|it| it.answer);
         let is_late = answer.is_some_and(|it| {
             it.is_ok_and(|it| it.entry.founder == node.status().own.id)
@@ -375,7 +381,7 @@ impl FoundingClaim {
 
     /// Logs that the node has forgotten a council that another node has ended. It may have read that in the claim, or
     /// have heard it from a member. Also logs when it begins to doubt such news.
-    fn log_end<const N: usize>(&mut self, node: &Node<N>) {
+    fn log_end<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let doubts_end = node.council().past().doubts_end;
         if !core::mem::replace(&mut self.doubts_end, doubts_end) && doubts_end {
             let note = "a member has said that the cluster of this node has ended. This node does not lead until a node with --bootstrap-cmd has read the claim";
@@ -384,6 +390,10 @@ impl FoundingClaim {
         let had_council =
             core::mem::replace(&mut self.has_council, node.council().claimant().is_some());
         if had_council && node.council().ended().is_some() && self.step == Step::None {
+            self.logs_end_by = Some(now + STORING_TIME);
+        }
+        // Until the disk has the end, a power cut would bring the council back.
+        if self.logs_end_by.take_if(|by| now >= *by || node.poll_persist().is_none()).is_some() {
             let note = "the founding claim says that the cluster of this node has ended or was replaced, so the node forgets it";
             say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
         }
