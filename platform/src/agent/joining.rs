@@ -476,7 +476,7 @@ impl<'s> Joining<'s> {
         if let Some(file) = &mut self.file {
             file.refresh();
         }
-        self.lookup.refresh();
+        self.lookup.reload();
     }
 }
 

@@ -94,6 +94,8 @@ pub(super) struct NameLookup<'s> {
     next_spare: Instant,
     /// When all names are looked up again; `FAR_FUTURE` = not planned yet.
     next_refresh: Instant,
+    /// All names have to be looked up again when the running lookups have ended.
+    repeats: bool,
     /// The next pause with [`Pace::Urgent`].
     pause: Duration,
     /// The pace at which `next_refresh` was planned.
@@ -119,6 +121,7 @@ impl<'s> NameLookup<'s> {
             spare_places: (os::limit(os::Resource::Descriptors) / 4).min(LOOKUPS - SEEDS),
             next_spare: Instant::ZERO,
             next_refresh: Instant::FAR_FUTURE,
+            repeats: false,
             pause: RETRY_FIRST,
             pace: Pace::Regular,
         }
@@ -140,6 +143,13 @@ impl<'s> NameLookup<'s> {
     /// Makes the next [`run`](Self::run) look up all names. The pauses after that begin with the shortest one again.
     pub(super) fn refresh(&mut self) {
         (self.next_refresh, self.pause) = (Instant::ZERO, RETRY_FIRST);
+    }
+
+    /// Like [`refresh`](Self::refresh), but the answer to a running lookup does not count. An operator may have changed
+    /// the name after its query.
+    pub(super) fn reload(&mut self) {
+        self.repeats = self.lookups.iter().flatten().any(|lookup| !lookup.is_spare);
+        self.refresh();
     }
 
     /// Call this for each event with the token of the lookups.
@@ -189,6 +199,9 @@ impl<'s> NameLookup<'s> {
         }
         if pace >= Pace::Steady || !seeds.awaits_lookup() {
             self.schedule(now, seeds, pace);
+        }
+        if !seeds.awaits_lookup() && core::mem::take(&mut self.repeats) {
+            self.refresh();
         }
     }
 
