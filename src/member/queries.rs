@@ -54,6 +54,11 @@ impl<const N: usize> Swim<N> {
         self.table.rows_from(first).map(|(slot, row)| (slot.index(), self.view(slot, row)))
     }
 
+    /// The slot of the member at this address, as [`members`](Self::members) counts slots.
+    pub(crate) fn slot_of(&self, address: Address) -> Option<usize> {
+        self.find(&address).map(|slot| slot.index())
+    }
+
     /// How many members are alive or suspect, including this node.
     pub(crate) fn live(&self) -> u32 {
         self.table.live_count()

@@ -170,9 +170,7 @@ impl<const N: usize> Node<N> {
             if !refutes && (checks.confirmed != check.cluster || checks.confirmed_at <= at) {
                 checks.asked_until = now + QUESTION_TIME;
             }
-            if let Some((slot, _)) =
-                self.protocols.swim.members(0).find(|(_, it)| it.address == from)
-            {
+            if let Some(slot) = self.protocols.swim.slot_of(from) {
                 // If the list is full, the member asks again.
                 let _ = checks.askers.push((slot as u16, refutes));
             }

@@ -122,6 +122,11 @@ impl Confirmation {
     }
 }
 
+/// An interval between questions, made longer in a large cluster.
+fn scaled<const N: usize>(interval: Duration, protocols: &Protocols<N>) -> Duration {
+    interval.max(INTERVAL_PER_MEMBER.times(protocols.swim.live_count()))
+}
+
 impl Announcements {
     /// Encodes the question whether the announced leader still leads; returns `false` if none is due.
     /// `is_needed` = this node needs the answer, even if it has no doubt.
@@ -184,8 +189,7 @@ impl Announcements {
     ) {
         let Protocols { council, swim, clock, .. } = protocols;
         let Confirmation { asked_at, unanswered, is_denied, .. } = self.confirmation;
-        let least = INTERVAL_PER_MEMBER.times(swim.live_count());
-        let has_waited = |interval: Duration| now >= asked_at + interval.max(least);
+        let has_waited = |interval| now >= asked_at + scaled(interval, protocols);
         // Members of the first release do not pass on that a leadership is over.
         let may_have_missed_news = swim.has_first_release_member()
             || swim.missed_ack_at().max(clock.awake_since) > asked_at.max(self.term_known_at);
@@ -290,9 +294,8 @@ impl Announcements {
             if is_of_leader {
                 self.note_leading();
                 // In a cluster with members of the first release, the next question is due by then.
-                let interval = INTERVAL.max(INTERVAL_PER_MEMBER.times(protocols.swim.live_count()));
                 self.confirmation.witnesses_until =
-                    self.confirmation.asked_at + interval + OVER_INTERVAL;
+                    self.confirmation.asked_at + scaled(INTERVAL, protocols) + OVER_INTERVAL;
             }
         } else if is_of_leader {
             self.confirmation.witnesses_until = Instant::ZERO;
