@@ -77,6 +77,25 @@ fn seeds_follow_the_addresses_of_their_name() {
     }
 }
 
+/// The first lookup has its IPv4 address, and still waits for an IPv6 address when the name changes.
+#[test]
+fn sighup_during_a_lookup_causes_another_one() {
+    let first = Agent::start(&at(v4(1), 0));
+    let second = Agent::start(&at(v4(2), first.port()));
+    let nameserver = Nameserver::start(Manner::Honest, &[v4(1)]);
+    let joiner = Agent::start(&by_name(at(v4(3), 0), first.port(), &nameserver));
+    wait_for_one_view(&[&joiner, &first]);
+    nameserver.set(Manner::HalfDeaf, &[v4(1)]);
+    let before = nameserver.asked().len();
+    joiner.signal(Signal::SIGHUP);
+    eventually("the agent sends both queries", || {
+        if nameserver.asked().len() >= before + 2 { Ok(()) } else { Err("".into()) }
+    });
+    nameserver.set(Manner::Honest, &[v4(2)]);
+    joiner.signal(Signal::SIGHUP);
+    wait_for_seeds(&joiner, &[&second]);
+}
+
 /// A new machine with another address replaces the only seed. The leader has to find the new machine within seconds.
 /// Otherwise, the new machine may found a council of its own.
 #[test]
