@@ -1,5 +1,7 @@
 //! The memory of an agent: its tables and buffers.
 
+use core::mem::MaybeUninit;
+
 use midge::Node;
 
 use super::CAPACITY;
@@ -11,6 +13,7 @@ use crate::files::FILE_BYTES;
 use crate::http::Buffers;
 use crate::locks::Locks;
 use crate::messages::Messages;
+use crate::os::Slot;
 use crate::seeds::{Seeds, Spares};
 
 /// The size is several megabytes, but memory pages that the agent never uses take no RAM.
@@ -33,18 +36,29 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    /// All bytes of this value have to be zero, because `embedded/thread.rs` uses new, zeroed pages in its place.
-    pub(crate) const EMPTY: Self = Self {
-        seeds: Seeds::EMPTY,
-        spares: Spares::NONE,
-        node: Node::EMPTY,
-        locks: Locks::EMPTY,
-        messages: Messages::EMPTY,
-        events: Events::EMPTY,
-        buffers: Buffers::EMPTY,
-        resolvers: Resolvers::IDLE,
-        file: [0; _],
-        answer: [0; _],
-        outputs: Outputs::EMPTY,
-    };
+    /// The memory of a new agent. All bytes of this value have to be zero, because agents use zeroed pages in its place.
+    /// A constant of this size would add seconds to each build.
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test compares it with zeroed pages"))]
+    pub(crate) const fn empty() -> Self {
+        Self {
+            seeds: Seeds::EMPTY,
+            spares: Spares::NONE,
+            node: Node::EMPTY,
+            locks: Locks::EMPTY,
+            messages: Messages::EMPTY,
+            events: Events::EMPTY,
+            buffers: Buffers::EMPTY,
+            resolvers: Resolvers::IDLE,
+            file: [0; _],
+            answer: [0; _],
+            outputs: Outputs::EMPTY,
+        }
+    }
+
+    /// Returns the static memory at the first call, and `None` after that.
+    pub(crate) fn take_static() -> Option<&'static mut Self> {
+        static MEMORY: Slot<MaybeUninit<Memory>> = Slot::new(MaybeUninit::zeroed());
+        // SAFETY: all bytes of `Memory::empty()` are zero, as a test checks.
+        MEMORY.take().map(|memory| unsafe { memory.assume_init_mut() })
+    }
 }

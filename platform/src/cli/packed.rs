@@ -73,24 +73,23 @@ impl Packed {
 /// text.
 macro_rules! text {
     ($text:expr $(,)?) => {{
-        const TEXT: &str = $text;
-        const BYTES: usize = $crate::cli::packed::pack::<0>(TEXT).1;
-        $crate::cli::packed::Packed(&const { $crate::cli::packed::pack::<BYTES>(TEXT).0 })
+        const PACKED: ([u8; $crate::cli::packed::TEXT_BYTES], usize) =
+            $crate::cli::packed::pack($text);
+        // Only this copy becomes a part of the program.
+        const BYTES: [u8; PACKED.1] = *PACKED.0.first_chunk().unwrap();
+        $crate::cli::packed::Packed(&BYTES)
     }};
 }
 pub(super) use text;
 
-/// Returns the packed text, and its length. `N` must be this length. To get it, call `pack::<0>(text)`, which only
-/// counts.
-pub(super) const fn pack<const N: usize>(text: &str) -> ([u8; N], usize) {
+/// Returns a buffer that begins with the packed text, and the length of that text.
+pub(super) const fn pack(text: &str) -> ([u8; TEXT_BYTES], usize) {
     assert!(text.len() <= TEXT_BYTES, "the text is too long to be unpacked");
     let text = text.as_bytes();
-    let (mut packed, mut len, mut at) = ([0; N], 0, 0);
+    let (mut packed, mut len, mut at) = ([0; TEXT_BYTES], 0, 0);
     while at < text.len() {
         let (byte, taken) = pack_next(text, at);
-        if len < N {
-            packed[len] = byte;
-        }
+        packed[len] = byte;
         (at, len) = (at + taken, len + 1);
     }
     (packed, len)

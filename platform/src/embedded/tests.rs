@@ -28,11 +28,11 @@ use crate::api::tests::Cluster;
 use crate::cli::OPTIONS;
 use crate::monotonic::now_and_slept;
 
-/// A new agent needs a `Memory::EMPTY`. Instead of writing this value, it takes new pages, whose bytes are all zero. So
-/// all bytes of `Memory::EMPTY` must be zero, too.
+/// A new agent needs a `Memory::empty()`. Instead of writing this value, it takes new pages, whose bytes are all zero.
+/// So all bytes of that value must be zero, too.
 #[test]
 fn memory_of_a_new_agent_is_zero() {
-    static EMPTY: Memory = Memory::EMPTY;
+    static EMPTY: Memory = Memory::empty();
     for memory in [&EMPTY, Pages::new().unwrap().memory()] {
         let start = (&raw const *memory).cast::<u8>();
         // SAFETY: `at` is within the memory. The padding between the fields can be read, too: its bytes come from the

@@ -117,7 +117,7 @@ impl Pages {
 
     pub(super) fn memory(&mut self) -> &mut Memory {
         // SAFETY: the pages have room for a `Memory`, and nothing else refers to them. New pages are all zero, and so
-        // is `Memory::EMPTY`, as a test checks.
+        // is `Memory::empty()`, as a test checks.
         unsafe { &mut *self.0.as_mut_ptr().cast() }
     }
 }

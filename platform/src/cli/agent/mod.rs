@@ -13,18 +13,13 @@ use super::{Failure, connection};
 use crate::address::exclude_each_other;
 use crate::agent::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
 use crate::logger;
-use crate::os::Slot;
 use crate::seeds::{Seeds, Source};
 use crate::text::cut;
 pub(crate) use error::OptionError;
 pub(crate) use options::OPTIONS;
 
-/// The memory of the agent: several megabytes. The system provides a page of it only when the agent first uses this
-/// page.
-static MEMORY: Slot<Memory> = Slot::new(Memory::EMPTY);
-
 pub(super) fn run(options: &Options) -> Result<(), Failure> {
-    let memory = MEMORY.take().ok_or(Failure::Failed)?;
+    let memory = Memory::take_static().ok_or(Failure::Failed)?;
     let settings = read_settings(options, &mut memory.seeds)?;
     logger::init(settings.log);
     // The driver runs inside `prepared`. Moving it to a variable of its own would use more pages of the stack.
