@@ -59,11 +59,6 @@ impl<const N: usize> Swim<N> {
         self.find(&address).map(|slot| slot.index())
     }
 
-    /// How many members are alive or suspect, including this node.
-    pub(crate) fn live(&self) -> u32 {
-        self.table.live_count()
-    }
-
     /// See [`Node::member`](crate::Node::member).
     #[must_use]
     pub fn member(&self, address: Address) -> Option<Member<'_>> {

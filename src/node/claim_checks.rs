@@ -120,9 +120,9 @@ impl ClaimChecks {
         self.is_asking = since.is_some();
         let since = since?;
         if now >= self.next_at {
-            let fast = SMALLEST_BATCH.max(swim.live().div_ceil(MOST_BATCHES));
+            let fast = SMALLEST_BATCH.max(swim.live_count().div_ceil(MOST_BATCHES));
             self.left = if doubts_since.is_some() { fast } else { SLOW_BATCH };
-            self.left = self.left.min(swim.live().saturating_sub(1));
+            self.left = self.left.min(swim.live_count().saturating_sub(1));
             self.next_at = now + INTERVAL;
         }
         self.left = self.left.checked_sub(1)?;

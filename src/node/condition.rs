@@ -106,7 +106,7 @@ impl<const N: usize> Node<N> {
         // A disk that has failed shows only in a write. Without a spare member, that news would be of no use, and the
         // write could delay an election.
         let live_voters = voters().filter(|voter| is_live(swim, voter)).count();
-        let has_spare = swim.live() as usize > live_voters;
+        let has_spare = swim.live_count() as usize > live_voters;
         if has_spare && council.poll_persist().is_none() && council.follows(Rule::CheckDisksAtStop)
         {
             council.store_again();

@@ -120,7 +120,7 @@ impl InquiryRounds {
             self.is_seeking = core::mem::take(&mut self.has_sought) || reads_claim;
             self.began_at = now;
         }
-        self.left = SMALLEST_BATCH.max(protocols.swim.live() / MOST_BATCHES);
+        self.left = SMALLEST_BATCH.max(protocols.swim.live_count() / MOST_BATCHES);
         self.next_at = now + PAUSE;
     }
 

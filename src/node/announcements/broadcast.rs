@@ -88,7 +88,8 @@ impl Announcements {
         if founding.is_some() && self.needs_answer(protocols, now, &member) {
             protocols.swim.request_details(to);
         }
-        let batch = if founding.is_some() { protocols.swim.live() / FOUNDING_BATCHES } else { 0 };
+        let batch =
+            if founding.is_some() { protocols.swim.live_count() / FOUNDING_BATCHES } else { 0 };
         self.broadcast.advance(now, slot, BATCH.max(batch as u16));
         let announcement = founding.as_ref().unwrap_or(&self.latest);
         protocols.swim.start_datagram(&to, out)
