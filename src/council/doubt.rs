@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
-use super::{Council, EndedCouncil, Now, Rule};
+use super::{Council, EndedCouncil, Rule};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -22,7 +22,8 @@ pub struct ClaimCheck {
     /// The cluster id of that council.
     pub cluster: u64,
     /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
-    /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none.
+    /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none. In a denial:
+    /// how many milliseconds ago that reading began.
     pub age_ms: u32,
     /// Whether this is a question or an answer.
     pub step: ClaimStep,
@@ -35,9 +36,11 @@ pub enum ClaimStep {
     Question = 0,
     /// The sender answers.
     Answer = 1,
-    /// The sender is a voter that has restarted during a doubt. It also takes the word of a node whose own doubt was
-    /// refuted, or that leads.
+    /// The sender is a voter that has restarted during a doubt. More nodes answer it, because silence does not end its
+    /// doubt.
     QuestionAfterRestart = 2,
+    /// The sender has no council, and answers such a voter: its last reading has not named the voter's council.
+    Denial = 3,
 }
 
 /// An end of this node's council that another node has told of.
@@ -68,8 +71,8 @@ pub(super) struct Doubt {
     until: Instant,
     /// The claim has named this council at this instant or later, as far as this node knows; zero = never.
     confirmed_at: Instant,
-    /// A reading has refuted the last doubt of this node.
-    was_refuted: bool,
+    /// See [`Past::doubt_unix_ms`](super::Past::doubt_unix_ms).
+    pub(super) unix_ms: u64,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -80,7 +83,7 @@ impl Doubt {
         opened_at: Instant::ZERO,
         until: Instant::ZERO,
         confirmed_at: Instant::ZERO,
-        was_refuted: false,
+        unix_ms: 0,
         told: 0,
     };
 
@@ -96,7 +99,8 @@ impl Doubt {
 
 impl Council {
     /// Another node says that this council has ended. Returns `false` if this node has to believe that at once.
-    pub(crate) fn doubt_end(&mut self, now: Instant, rumour: Rumour) -> bool {
+    /// `unix_ms` is the time of the sender's sign.
+    pub(crate) fn doubt_end(&mut self, now: Instant, rumour: Rumour, unix_ms: u64) -> bool {
         if rumour.is_named() || !self.follows(Rule::DoubtEnd) {
             return false;
         }
@@ -115,7 +119,7 @@ impl Council {
             return false;
         }
         let until = now + if reads { CLAIM_TIME } else { ANSWER_TIME };
-        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, ..Doubt::NONE };
+        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, unix_ms, told: 0 };
         true
     }
 
@@ -132,30 +136,47 @@ impl Council {
 
     /// Ends the doubt, and returns what this node believes now.
     pub(crate) fn take_doubted_end(&mut self) -> Option<Rumour> {
-        self.doubt.is_open().then(|| core::mem::replace(&mut self.doubt.rumour, Rumour::NONE))
+        self.doubt.is_open().then(|| {
+            self.doubt.unix_ms = 0;
+            core::mem::replace(&mut self.doubt.rumour, Rumour::NONE)
+        })
     }
 
-    /// The claim has named this council at this instant or later. So news of an end with an earlier sign is outdated.
-    pub(crate) fn note_confirmed_claim(&mut self, at: Instant) {
+    /// The claim has named this council at this instant, which is `unix_ms`, or later. So news of an end with an
+    /// earlier sign is outdated.
+    pub(crate) fn note_confirmed_claim(&mut self, at: Instant, unix_ms: u64) {
         self.doubt.confirmed_at = self.doubt.confirmed_at.max(at);
-        if self.doubt.rumour.sign_at < at {
-            self.refute_doubt();
+        // No instant of this process compares with a sign from before its start.
+        let is_after_stored =
+            self.has_resumed_doubt() && (1..unix_ms).contains(&self.doubt.unix_ms);
+        if self.doubt.rumour.sign_at < at || is_after_stored {
+            self.refute_doubt(unix_ms);
         }
     }
 
-    /// Ends the doubt, if there is one, because the claim names this council.
-    pub(crate) fn refute_doubt(&mut self) {
-        self.doubt.was_refuted |= self.take_doubted_end().is_some();
+    /// Ends the doubt, if there is one, because a reading or a lease at `unix_ms` has shown that this council goes on.
+    pub(crate) fn refute_doubt(&mut self, unix_ms: u64) {
+        if self.take_doubted_end().is_some() {
+            self.doubt.unix_ms = unix_ms;
+        }
+    }
+
+    /// The time of what has refuted the last doubt of this node, in Unix milliseconds.
+    pub(crate) fn refuted_unix_ms(&self) -> Option<u64> {
+        Some(self.doubt.unix_ms).filter(|it| *it != 0 && !self.doubt.is_open())
+    }
+
+    /// A reading that began at this instant has not named this council. That counts like news of the end.
+    pub(crate) fn note_denied_claim(&mut self, now: Instant, at: Instant) {
+        if self.has_resumed_doubt() && self.doubt.rumour.sign_at < at {
+            (self.doubt.opened_at, self.doubt.until) = (now, now + ANSWER_TIME);
+            self.doubt.rumour.sign_at = at;
+        }
     }
 
     /// Whether this voter has restarted during its doubt. It then abstains, because it cannot pass the news on.
     pub(crate) fn has_resumed_doubt(&self) -> bool {
         self.doubt.is_open() && !self.doubt.has_news()
-    }
-
-    /// Whether this node can end the doubt of a voter that has restarted. A leader has its lease without that voter.
-    pub(crate) fn can_refute_resumed_doubt(&self, now: &Now) -> bool {
-        self.doubt.was_refuted || self.claim(now).is_ok()
     }
 
     /// A member has written the claim of this council after a removal. Another node may still tell of an end that it

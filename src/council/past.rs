@@ -40,19 +40,29 @@ pub struct Past {
     pub councils: [FormerCouncil; FORMER_COUNCILS],
     /// Another node has told this voter of the end of its present council, and nothing has refuted that yet.
     pub doubts_end: bool,
+    /// In Unix milliseconds of this node's clock; 0 = not known. During a doubt: when the teller had its sign of the
+    /// end. Otherwise: when the reading or lease began that has refuted the last doubt.
+    pub doubt_unix_ms: u64,
 }
 
 impl Past {
     /// The past of a new node.
-    pub const NONE: Self =
-        Self { councils: [FormerCouncil::NONE; FORMER_COUNCILS], doubts_end: false };
+    pub const NONE: Self = Self {
+        councils: [FormerCouncil::NONE; FORMER_COUNCILS],
+        doubts_end: false,
+        doubt_unix_ms: 0,
+    };
 }
 
 impl Council {
     /// See [`Past`].
     #[must_use]
     pub const fn past(&self) -> Past {
-        Past { councils: self.participation.former, doubts_end: self.doubt.is_open() }
+        Past {
+            councils: self.participation.former,
+            doubts_end: self.doubt.is_open(),
+            doubt_unix_ms: self.doubt.unix_ms,
+        }
     }
 
     /// Only the first call after a start has an effect.
@@ -63,8 +73,11 @@ impl Council {
         if self.participation.former[0] == FormerCouncil::NONE {
             self.participation.former = past.councils;
         }
-        if past.doubts_end && self.has_vote() {
-            self.resume_doubt(now);
+        if self.has_vote() {
+            self.doubt.unix_ms = past.doubt_unix_ms;
+            if past.doubts_end {
+                self.resume_doubt(now);
+            }
         }
     }
 

@@ -182,9 +182,10 @@ impl<const N: usize> Node<N> {
         self.protocols.council.is_marked(founder)
     }
 
-    /// Call this for each founding claim that names a `founder`. If it has a [mark](ClaimMark), a council that this
-    /// node founds or recovers later does not begin in an earlier generation.
+    /// Call this for each reading of the founding claim, with its `founder`; 0 = it names none. If that has a
+    /// [mark](ClaimMark), a council that this node founds or recovers later does not begin in an earlier generation.
     pub fn note_mark(&mut self, founder: u64) {
+        self.claim_checks.note_founder(founder);
         self.protocols.council.note_mark(founder);
     }
 

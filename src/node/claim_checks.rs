@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep};
+use crate::council::{ClaimCheck, ClaimMark, ClaimStep, EndedCouncil};
 use crate::limits::COUNCIL_PEERS;
 use crate::member::Member;
 use crate::time::{Duration, Instant};
@@ -30,11 +30,13 @@ const QUESTION_TIME: Duration = Duration::from_secs(2);
 pub(super) struct ClaimChecks {
     /// When the last reading of the claim by this node began.
     read_at: Instant,
-    /// The same for the last one that has named the council `confirmed`.
+    /// The founder in that reading; 0 = none.
+    founder: u64,
+    /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
-    /// The slots of the members that need an answer, and whether this node ends their doubts without a reading.
-    askers: Vec<(u16, bool), COUNCIL_PEERS>,
+    /// The answers that are due, each with the slot of its receiver.
+    answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
     is_asking: bool,
@@ -49,9 +51,10 @@ pub(super) struct ClaimChecks {
 impl ClaimChecks {
     pub(super) const NONE: Self = Self {
         read_at: Instant::ZERO,
+        founder: 0,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
-        askers: Vec::new(),
+        answers: Vec::new(),
         asked_until: Instant::ZERO,
         is_asking: false,
         next_at: Instant::ZERO,
@@ -65,6 +68,10 @@ impl ClaimChecks {
 
     pub(super) const fn note_reading(&mut self, at: Instant) {
         self.read_at = at;
+    }
+
+    pub(super) const fn note_founder(&mut self, founder: u64) {
+        self.founder = founder;
     }
 
     /// When the last reading began; `now` if the driver has not said so.
@@ -87,33 +94,23 @@ impl ClaimChecks {
         needs_sign_since: Option<Instant>,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        let cluster = protocols.council.record().cluster;
-        let answer = self.askers.pop().and_then(|(slot, refutes)| {
-            let (_, asker) = protocols.swim.members(slot.into()).next()?;
-            let has_read = self.confirmed == cluster;
-            let age_ms = if has_read { age_ms(now, self.confirmed_at) } else { u32::MAX };
-            Some((asker.address, if refutes { 0 } else { age_ms }))
+        let answer = self.answers.pop().and_then(|(slot, answer)| {
+            protocols.swim.members(slot.into()).next().map(|(_, asker)| (asker.address, answer))
         });
-        let step = match answer {
-            Some(_) => ClaimStep::Answer,
-            None if protocols.council.has_resumed_doubt() => ClaimStep::QuestionAfterRestart,
-            None => ClaimStep::Question,
-        };
         let next = answer.or_else(|| self.poll_question(protocols, now, needs_sign_since));
-        next.is_some_and(|(to, age_ms)| {
-            let check = ClaimCheck { cluster, age_ms, step };
+        next.is_some_and(|(to, check)| {
             protocols.swim.start_datagram(&to, out)
                 && leader::encode_claim_check(&check, &mut out.builder)
         })
     }
 
-    /// The receiver and the age of the next question.
+    /// The next question, and its receiver.
     fn poll_question<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,
         needs_sign_since: Option<Instant>,
-    ) -> Option<(Address, u32)> {
+    ) -> Option<(Address, ClaimCheck)> {
         let Protocols { council, swim, .. } = protocols;
         let doubts_since = council.needs_reader_since(now);
         let since = doubts_since.or(needs_sign_since);
@@ -130,7 +127,13 @@ impl ClaimChecks {
         let next_from = |slot| swim.members(slot).find(is_receiver);
         let (slot, member) = next_from(self.next_slot).or_else(|| next_from(0))?;
         self.next_slot = slot + 1;
-        Some((member.address, age_ms(now, since)))
+        let step = if council.has_resumed_doubt() {
+            ClaimStep::QuestionAfterRestart
+        } else {
+            ClaimStep::Question
+        };
+        let cluster = council.record().cluster;
+        Some((member.address, ClaimCheck { cluster, age_ms: age_ms(now, since), step }))
     }
 }
 
@@ -149,31 +152,73 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
-        let clocks = self.protocols.clocks(now);
-        let council = &mut self.protocols.council;
-        if check.cluster != council.record().cluster {
-            return;
+        let Protocols { council, clock, .. } = &mut self.protocols;
+        let age = Duration::from_millis(check.age_ms.into());
+        let at = now - age;
+        let answer = match check.step {
+            ClaimStep::QuestionAfterRestart if council.claimant().is_none() => {
+                self.answer_without_council(now, check.cluster)
+            }
+            _ if check.cluster != council.record().cluster => None,
+            ClaimStep::Question | ClaimStep::QuestionAfterRestart => {
+                self.answer_as_member(now, at, check)
+            }
+            ClaimStep::Answer => {
+                council.wait_for_reader(now);
+                if check.age_ms != u32::MAX {
+                    council.note_confirmed_claim(at, clock.unix_ms_before(now, age));
+                }
+                if self.needs_sign_since(now).is_some_and(|since| since <= at) {
+                    self.take_reading_as_sign(now, at);
+                }
+                None
+            }
+            ClaimStep::Denial => {
+                council.note_denied_claim(now, at);
+                None
+            }
+        };
+        if let Some((slot, answer)) = self.protocols.swim.slot_of(from).zip(answer) {
+            // If the list is full, the member asks again.
+            let _ = self.claim_checks.answers.push((slot as u16, answer));
         }
-        let at = now - Duration::from_millis(check.age_ms.into());
-        let refutes = check.step == ClaimStep::QuestionAfterRestart
-            && council.can_refute_resumed_doubt(&clocks);
-        if check.step == ClaimStep::Answer {
-            council.wait_for_reader(now);
-            if check.age_ms != u32::MAX {
-                council.note_confirmed_claim(at);
-            }
-            if self.needs_sign_since(now).is_some_and(|since| since <= at) {
-                self.take_reading_as_sign(now, at);
-            }
-        } else if refutes || council.checks_end() {
-            let checks = &mut self.claim_checks;
-            if !refutes && (checks.confirmed != check.cluster || checks.confirmed_at <= at) {
+    }
+
+    /// The answer to a `question` of this node's own council, which needs a reading that began after `since`.
+    fn answer_as_member(
+        &mut self,
+        now: Instant,
+        since: Instant,
+        question: ClaimCheck,
+    ) -> Option<ClaimCheck> {
+        let (Protocols { council, clock, .. }, checks) = (&self.protocols, &mut self.claim_checks);
+        let read = council.checks_end().then(|| {
+            let has_read = checks.confirmed == question.cluster;
+            if !has_read || checks.confirmed_at <= since {
                 checks.asked_until = now + QUESTION_TIME;
             }
-            if let Some(slot) = self.protocols.swim.slot_of(from) {
-                // If the list is full, the member asks again.
-                let _ = checks.askers.push((slot as u16, refutes));
-            }
-        }
+            if has_read { age_ms(now, checks.confirmed_at) } else { u32::MAX }
+        });
+        let refuted = council
+            .refuted_unix_ms()
+            .filter(|_| question.step == ClaimStep::QuestionAfterRestart)
+            .and_then(|it| u32::try_from(clock.unix_ms(now).checked_sub(it)?).ok());
+        let age_ms = read.into_iter().chain(refuted).min()?;
+        Some(ClaimCheck { age_ms, step: ClaimStep::Answer, ..question })
+    }
+
+    /// What the last reading says about a council that this node only knows from members. The node reads the claim
+    /// again and again, because that council has no leader.
+    fn answer_without_council(&self, now: Instant, cluster: u64) -> Option<ClaimCheck> {
+        let ClaimChecks { read_at, founder, .. } = self.claim_checks;
+        let remembered = self.announcements.memory(&self.protocols);
+        let term =
+            remembered.filter(|it| it.cluster == cluster && read_at != Instant::ZERO)?.id.term;
+        let council = EndedCouncil { cluster, term };
+        let is_replaced =
+            ClaimMark::in_claim(founder).is_some_and(|it| it.replaces(council.mark()));
+        let is_named = founder != 0 && council.is_founded_by(founder) && !is_replaced;
+        let step = if is_named { ClaimStep::Answer } else { ClaimStep::Denial };
+        Some(ClaimCheck { cluster, age_ms: age_ms(now, read_at), step })
     }
 }

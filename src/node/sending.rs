@@ -19,11 +19,12 @@ impl<const N: usize> Node<N> {
             self.end_news.renew(&self.protocols, now, now);
         }
         let since = self.needs_sign_since(now);
+        let needs_lease = needs_sign || self.protocols.council.has_resumed_doubt();
         let Self { protocols, announcements, requests, .. } = self;
         requests.encode_next(protocols, announcements, now, out)
             // The requests that have just run may have caused a message.
             || has_run && self.encode_message(now, out)
-            || self.announcements.encode_question(&mut self.protocols, now, needs_sign, out)
+            || self.announcements.encode_question(&mut self.protocols, now, needs_lease, out)
             || self.announcements.encode_pre_vote_for_leader(&mut self.protocols, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)

@@ -15,9 +15,11 @@ impl<const N: usize> Node<N> {
     /// Another node may have inferred its end from an earlier claim. If this node [needs the
     /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
     pub fn dismiss_told_end(&mut self, now: Instant) {
-        let council = &mut self.protocols.council;
-        council.refute_doubt();
-        council.note_confirmed_claim(self.claim_checks.read_at(now));
+        let Protocols { council, clock, .. } = &mut self.protocols;
+        let read_at = self.claim_checks.read_at(now);
+        let unix_ms = clock.unix_ms_before(now, now.since(read_at));
+        council.refute_doubt(unix_ms);
+        council.note_confirmed_claim(read_at, unix_ms);
         self.claim_checks.note_confirmed(now, council.record().cluster);
     }
 
@@ -37,7 +39,8 @@ impl<const N: usize> Node<N> {
         if is_recent && self.may_have_ended_as(now, ended, is_final) {
             self.end_news.note_sign(sign_at, is_final);
             let rumour = Rumour { ended, sign_at, is_final };
-            if self.protocols.council.doubt_end(now, rumour) {
+            let unix_ms = self.protocols.clock.unix_ms_before(now, age);
+            if self.protocols.council.doubt_end(now, rumour, unix_ms) {
                 self.follow_council(now);
             } else {
                 self.believe_end(now, rumour);

@@ -178,9 +178,13 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any::<u32>(), 0..3_usize).prop_map(|(cluster, age_ms, step)| {
-            let step =
-                [ClaimStep::Question, ClaimStep::Answer, ClaimStep::QuestionAfterRestart][step];
+        (1..=u64::MAX, any::<u32>(), 0..4_usize).prop_map(|(cluster, age_ms, step)| {
+            let step = [
+                ClaimStep::Question,
+                ClaimStep::Answer,
+                ClaimStep::QuestionAfterRestart,
+                ClaimStep::Denial,
+            ][step];
             OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
         }),
         (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<(u32, bool)>()).prop_map(

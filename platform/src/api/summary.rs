@@ -282,6 +282,12 @@ impl<const N: usize> Summary<'_, N> {
             voters.iter_mut().for_each(|voter| voter.answers = voter.is_live);
             counts.iter_mut().for_each(|set| set.answering = set.live);
         }
+        if self.node.council().past().doubts_end {
+            return f.write_str(
+                "no leader: a member has said that this cluster has ended. If this lasts, start a node with \
+                 --bootstrap-cmd that reaches the store",
+            );
+        }
         if self.node.may_have_leader(self.now.mono) {
             f.write_str("no known leader: neither the last one nor a voter confirms it. Check that this node reaches ")?;
             return self.write_names(f, &mut voters.iter().map(|voter| voter.address));

@@ -154,7 +154,12 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
     let cluster = r.u64();
     r.check(cluster != 0);
     let (age_ms, byte) = (r.varint(), r.byte());
-    let steps = [ClaimStep::Question, ClaimStep::Answer, ClaimStep::QuestionAfterRestart];
+    let steps = [
+        ClaimStep::Question,
+        ClaimStep::Answer,
+        ClaimStep::QuestionAfterRestart,
+        ClaimStep::Denial,
+    ];
     let step = steps.into_iter().find(|it| *it as u8 == byte);
     r.check(step.is_some());
     ClaimCheck { cluster, age_ms, step: step.unwrap_or(ClaimStep::Question) }

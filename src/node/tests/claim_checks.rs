@@ -14,16 +14,21 @@ impl Cluster {
         node.dismiss_told_end(self.now);
     }
 
+    /// A node of another council tells the host at this position that its council has just ended.
+    fn tell_of_end(&mut self, at: usize) {
+        let node = &mut self.hosts[at].node;
+        let ended = node.council().as_inferred_end();
+        node.handle_ended(self.now, ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: true });
+    }
+
     /// Three voters, and this many more members, of which only the last one can read the claim. A node of another
     /// council has just told a follower of an end. Returns the position of the reader.
     fn doubting_beside_a_reader(members: u8) -> (Self, usize) {
-        let mut cluster = Self::founded_with_the_claim(1_000);
+        let mut cluster = Self { now: IN_2027, ..Self::new() }.found_with_the_claim(1_000);
         let reader = (4..4 + members).map(|host| cluster.start(host, None)).last().unwrap();
         cluster.run(10_000);
         cluster.hosts[reader].node.set_checks_end(true);
-        let node = &mut cluster.hosts[1].node;
-        let ended = node.council().as_inferred_end();
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: true });
+        cluster.tell_of_end(1);
         (cluster, reader)
     }
 }
@@ -140,14 +145,71 @@ fn voter_that_has_restarted_in_its_doubt_helps_no_other_one_to_lead() {
 /// Host 2 is off while a reading refutes the end. Then the reader and the leader are lost.
 #[test]
 fn voter_that_has_restarted_in_its_doubt_believes_one_whose_doubt_was_refuted() {
+    for restarts in [&[2][..], &[2, 3]] {
+        let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
+        cluster.run(100);
+        let off = cluster.remove(1);
+        cluster.read_own_claim_when_asked(reader - 1, 10);
+        cluster.run(2_000);
+        cluster.hosts.retain(|host| host.address == address(3));
+        cluster.hosts.push(off);
+        restarts.iter().for_each(|host| cluster.restart_host(*host));
+        assert!(cluster.hosts[cluster.position(2)].node.council().past().doubts_end);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+/// A reading refutes a first end. Host 3 misses the news of the second one.
+#[test]
+fn refutation_does_not_end_a_later_doubt() {
     let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
-    cluster.run(100);
-    let off = cluster.remove(1);
-    cluster.read_own_claim_when_asked(reader - 1, 10);
-    cluster.run(2_000);
-    cluster.hosts.retain(|host| host.address == address(3));
-    cluster.hosts.push(off);
+    cluster.read_own_claim_when_asked(reader, 10);
+    cluster.run(20_000);
+    cluster.hosts.retain(|host| [2, 3].map(address).contains(&host.address));
+    cluster.tell_of_end(cluster.position(2));
     cluster.restart_host(2);
-    assert!(cluster.hosts[1].node.council().past().doubts_end);
-    cluster.run_until("a leader", |it| it.leader().is_some());
+    for _ in 0..300 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+    }
+}
+
+#[test]
+fn voter_that_has_restarted_in_its_doubt_votes_again_when_another_one_leads() {
+    for first_release in [&[][..], &[1, 3]] {
+        let first_release = first_release.iter().copied().collect();
+        let mut cluster = Cluster { first_release, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.tell_of_end(1);
+        cluster.restart_host(2);
+        let at = cluster.position(2);
+        assert!(cluster.hosts[at].node.council().past().doubts_end);
+        cluster.run(5_000);
+        assert!(!cluster.hosts[at].node.council().past().doubts_end);
+        assert!(cluster.hosts[at].node.council().has_vote());
+    }
+}
+
+/// All voters have restarted in their doubt, and the only reader is a new node.
+#[test]
+fn new_node_tells_voters_that_have_restarted_in_their_doubt_what_the_claim_names() {
+    for names_council in [true, false] {
+        let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
+        let claimant = cluster.hosts[0].node.council().claimant().unwrap();
+        cluster.remove(reader);
+        cluster.run(1_000);
+        (1..=3).for_each(|host| cluster.restart_host(host));
+        let new = cluster.start(5, None);
+        cluster.hosts[new].node.set_checks_end(true);
+        cluster.run(20_000);
+        assert_eq!(cluster.leader(), None);
+        let node = &mut cluster.hosts[new].node;
+        assert_eq!(node.council().claimant(), None);
+        node.note_claim_read_at(cluster.now);
+        node.note_mark(if names_council { claimant } else { !claimant });
+        cluster.run(20_000);
+        assert_eq!(cluster.leader().is_some(), names_council);
+        for voter in &cluster.hosts[..new] {
+            assert_eq!(voter.node.council().ended().is_none(), names_council);
+        }
+    }
 }
