@@ -34,6 +34,23 @@ impl Council {
         if end.is_ahead(now) { Ok(end) } else { Err(NoClaim::NotAcknowledged) }
     }
 
+    /// Whether this node has led since its start, or has had a heartbeat of a leader that no longer waits for earlier
+    /// leases or for the founding claim.
+    #[must_use]
+    pub const fn has_seen_lease(&self) -> bool {
+        self.participation.has_seen_lease
+    }
+
+    /// Notes when this leader begins to lead.
+    pub(super) fn note_first_lease(&mut self, now: &Now) {
+        if self.leadership.first_lease_at == Instant::FAR_FUTURE && self.claim(now).is_ok() {
+            self.leadership.first_lease_at = now.mono;
+            self.participation.has_seen_lease = true;
+            // Somebody may recover the council again from now on.
+            self.participation.has_new_recovery = false;
+        }
+    }
+
     /// The time at which the leases of earlier leaders are over and this leader can claim to lead. If the leader also
     /// waits for its driver (`Node::set_checks_end`), it may lead sooner. `None` unless
     /// [`claim`](Self::claim) returns [`NoClaim::Waiting`]. Call [`handle_timeout`](Self::handle_timeout) at that time,

@@ -86,7 +86,7 @@ impl Council {
 
     /// Opens or ends an inquiry if it is time for that. Call this before anything else happens at `now`.
     pub(crate) fn update_inquiry(&mut self, now: &Now) {
-        self.update_new_recovery(now);
+        self.note_first_lease(now);
         if !self.inquiry.is_open() {
             // The inquiry can run while slow disks store the votes. An only voter has no sign that its network works.
             let is_new = |since| self.inquiry.is_new_for(now.mono, since);

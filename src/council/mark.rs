@@ -175,13 +175,6 @@ impl Council {
         }
     }
 
-    /// A recovery is no longer new once this node has led. Somebody may recover the council again after that.
-    pub(super) fn update_new_recovery(&mut self, now: &Now) {
-        if self.participation.has_new_recovery && self.claim(now).is_ok() {
-            self.participation.has_new_recovery = false;
-        }
-    }
-
     /// Whether this node forgets its council for a `mark` that [replaces](ClaimMark::replaces) its own.
     fn gives_way_to(&self, now: &Now, mark: ClaimMark) -> bool {
         let own = self.mark();

@@ -220,6 +220,7 @@ impl Council {
     /// Call this for a heartbeat of a leader that no longer waits. If this node has been away, it may have been paused,
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
+        self.participation.has_seen_lease = true;
         self.inquiry.close();
         // The claim goes on showing a removal until a leader has risen.
         self.removal = Removal::NONE;

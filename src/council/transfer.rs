@@ -13,8 +13,8 @@ use crate::time::{Duration, Instant};
 /// voter, so that transfers that fail do not add up to one long time without a leader.
 const NEXT_SUCCESSOR_PAUSE: Duration = Duration::from_secs(3);
 
-/// An election is slow if the first commit has taken this long.
-const SLOW_COMMIT: Duration = Duration::from_secs(1);
+/// An election is slow if the elected node needs this long for its first lease.
+const SLOW_ELECTION: Duration = Duration::from_secs(1);
 
 /// It waits this long before it tries a voter a second time, because the others may still be storing its first version.
 const SAME_SUCCESSOR_PAUSE: Duration = Duration::from_secs(15);
@@ -180,9 +180,9 @@ impl Council {
     /// Whether this node has just won a slow election, and should lead for a moment before it stops. Otherwise the
     /// elections of a rolling restart would add up to one long time without a leader.
     pub(crate) fn has_to_lead_first(&self, now: Instant) -> bool {
-        let committed_at = self.leadership.first_commit_at();
-        committed_at.since(self.leadership.elected_at()) >= SLOW_COMMIT
-            && now.since(committed_at) < NEXT_SUCCESSOR_PAUSE
+        let leads_since = self.leadership.first_lease_at;
+        leads_since.since(self.leadership.elected_at()) >= SLOW_ELECTION
+            && now.since(leads_since) < NEXT_SUCCESSOR_PAUSE
     }
 
     /// Whether a leader that leaves may transfer its leadership to this voter now. It tries each one twice at most.

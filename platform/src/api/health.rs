@@ -39,7 +39,7 @@ impl<const N: usize> Api<'_, N> {
                 "this voter has restarted, and needs a clock with a bound; see: midge clock"
             }
             _ if self.voting.awaits_disk => {
-                "this voter has restarted, and waits for a disk; see the log"
+                "this voter has restarted, and waits for a disk, or for the first lease of the elected node"
             }
             _ if status.seeds.is_empty() && self.seeds.has_unresolved() => {
                 "not joined yet: names do not resolve"

@@ -91,7 +91,7 @@ impl fmt::Display for LostClaim {
 pub struct VotingStatus {
     /// Why this node cannot write its record, and so has no vote.
     pub disk: Option<Trouble>,
-    /// This voter has restarted, and still waits for its first write, or for the first commit of the elected node.
+    /// This voter has restarted, and still waits for its first write, or for the first lease of the elected node.
     pub awaits_disk: bool,
     /// This voter has restarted, and has not had the bounded clock that it needs since then.
     pub awaits_clock: bool,

@@ -47,6 +47,8 @@ pub(crate) struct Leadership {
     pub(crate) proposed_at: Instant,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
+    /// When this leader could first say that it leads; [`Instant::FAR_FUTURE`] until then.
+    pub(crate) first_lease_at: Instant,
     /// Since its first commit, a quorum has acknowledged a heartbeat in time for a lease without gaps.
     has_had_lease: bool,
     /// When this leader last committed a shorter lease. If it has committed none, this is the time of its election.
@@ -88,6 +90,7 @@ impl Leadership {
         elected_at: Instant::ZERO,
         proposed_at: Instant::ZERO,
         first_commit_at: Instant::ZERO,
+        first_lease_at: Instant::ZERO,
         has_had_lease: false,
         lease_lowered_at: Instant::ZERO,
         heartbeat_at: Instant::ZERO,
@@ -106,7 +109,7 @@ impl Leadership {
     pub(crate) const fn start(&mut self, now: Instant, own: Promise, earlier_leases: Promise) {
         self.lease = Lease::after(own, earlier_leases);
         self.elected_at = now;
-        self.first_commit_at = Instant::FAR_FUTURE;
+        (self.first_commit_at, self.first_lease_at) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         self.has_had_lease = false;
         self.lease_lowered_at = now;
         self.is_checking_end = false;

@@ -35,6 +35,8 @@ pub(crate) struct Participation {
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
     pub(crate) has_past: bool,
+    /// See [`Council::has_seen_lease`](crate::council::Council::has_seen_lease).
+    pub(crate) has_seen_lease: bool,
 }
 
 impl Participation {
@@ -53,5 +55,6 @@ impl Participation {
         marked_generation: 0,
         former: Past::NONE.councils,
         has_past: false,
+        has_seen_lease: false,
     };
 }

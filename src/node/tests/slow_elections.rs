@@ -391,9 +391,32 @@ fn voter_of_the_first_release_is_not_elected_after_an_absence_if_another_one_can
 /// The operator restarts the next voter a second after the last one has started.
 #[test]
 fn elections_of_a_rolling_restart_do_not_add_up() {
-    let mut cluster = Cluster::founded(2);
+    restart_in_turn(Cluster::founded(2), Duration::from_secs(5), 2);
+}
+
+/// Each restarted voter assumes that it has made the longest promise.
+#[test]
+fn waits_for_earlier_leases_in_a_rolling_restart_do_not_add_up() {
+    restart_in_turn(Cluster::founded_with_the_claim(10_000), Duration::ZERO, 20);
+}
+
+#[test]
+fn restarted_voter_sees_no_lease_while_the_elected_node_waits() {
+    let mut cluster = Cluster::founded_with_the_claim(10_000);
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    let has_seen = |host: &Host| host.node.council().has_seen_lease();
+    while cluster.leader().is_none() {
+        assert!(!cluster.hosts.iter().any(has_seen));
+        cluster.run(100);
+    }
+    cluster.run(5_000);
+    assert!(cluster.hosts.iter().all(has_seen));
+}
+
+/// Restarts three voters one after the other, and fails if no node leads for 30 s.
+fn restart_in_turn(mut cluster: Cluster, write_time: Duration, rounds: usize) {
     cluster.run(20_000);
-    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(5));
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = write_time);
     let mut led_at = cluster.now;
     let mut step = |cluster: &mut Cluster| {
         cluster.run(100);
@@ -402,15 +425,13 @@ fn elections_of_a_rolling_restart_do_not_add_up() {
         }
         assert!(cluster.now.since(led_at) < Duration::from_secs(30));
     };
-    for host in [1, 2, 3, 1, 2, 3] {
+    for host in [1, 2, 3].repeat(rounds) {
         let at = cluster.position(host);
         cluster.hosts[at].node.stop(cluster.now);
         while !cluster.hosts[at].node.may_stop() {
             step(&mut cluster);
         }
         cluster.restart_host(host);
-        let at = cluster.position(host);
-        cluster.hosts[at].write_time = Duration::from_secs(5);
         (0..10).for_each(|_| step(&mut cluster));
     }
 }

@@ -211,11 +211,9 @@ impl Voting {
 
     /// See [`VotingStatus::awaits_disk`].
     fn awaits_disk<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        let awaits_commit = !self.has_seen_commit
-            && !has_commit_in_term(node.council())
-            && node.may_have_leader(now);
+        let awaits_lease = !node.council().has_seen_lease() && node.may_have_leader(now);
         node.council().has_vote()
-            && self.file.as_ref().is_some_and(|file| !file.has_written() || awaits_commit)
+            && self.file.as_ref().is_some_and(|file| !file.has_written() || awaits_lease)
     }
 
     /// The number of failed writes of the record.
