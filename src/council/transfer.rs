@@ -178,11 +178,13 @@ impl Council {
     }
 
     /// Whether this node has just won a slow election, and should lead for a moment before it stops. Otherwise the
-    /// elections of a rolling restart would add up to one long time without a leader.
-    pub(crate) fn has_to_lead_first(&self, now: Instant) -> bool {
+    /// elections of a rolling restart would add up to one long time without a leader. The node does not wait for a
+    /// lease that begins after `latest`.
+    pub(crate) fn has_to_lead_first(&self, now: &Now, latest: Instant) -> bool {
         let leads_since = self.leadership.first_lease_at;
         leads_since.since(self.leadership.elected_at()) >= SLOW_ELECTION
-            && now.since(leads_since) < NEXT_SUCCESSOR_PAUSE
+            && now.mono.since(leads_since) < NEXT_SUCCESSOR_PAUSE
+            && self.claim_starts_at(now).is_none_or(|at| at <= latest)
     }
 
     /// Whether a leader that leaves may transfer its leadership to this voter now. It tries each one twice at most.

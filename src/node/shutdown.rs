@@ -24,6 +24,10 @@ const EXTRA_TIMEOUT: Duration = Duration::from_secs(25);
 /// extra time lasts at least this much longer.
 const TIMEOUT_AFTER_LEASE: Duration = Duration::from_secs(20);
 
+/// An elected node that stops waits at most this long for the end of earlier leases. It still has to lead, and to
+/// transfer its leadership, within 30 s.
+const LONGEST_WAIT_TO_LEAD: Duration = Duration::from_secs(20);
+
 /// A disk that has been busy for this long has stalled.
 const STALL: Duration = Duration::from_secs(5);
 
@@ -170,7 +174,7 @@ impl Shutdown {
             && departure.needs_successor()
             && departure.may_get_successor(id_conflicts)
         {
-            look_for_successor(protocols, announcements, is_leaving, now);
+            look_for_successor(protocols, announcements, is_leaving, begun_at, now);
             return true;
         }
         if now < until && announcements.has_just_withdrawn(now) {
@@ -238,6 +242,7 @@ fn look_for_successor<const N: usize>(
     protocols: &mut Protocols<N>,
     announcements: &Announcements,
     is_leaving: bool,
+    begun_at: Instant,
     now: Instant,
 ) {
     let council = &protocols.council;
@@ -245,9 +250,10 @@ fn look_for_successor<const N: usize>(
         // Before a leader transfers its leadership, it replaces the other voters that leave. The only voter cannot
         // transfer its leadership yet: `voters` first makes other members voters.
         let has_other_voters = council.record().state.configuration.old_set().len() > 1;
-        let leads_first = !is_leaving && council.has_to_lead_first(now);
+        let clocks = protocols.clocks(now);
+        let leads_first =
+            !is_leaving && council.has_to_lead_first(&clocks, begun_at + LONGEST_WAIT_TO_LEAD);
         if has_other_voters && !council.is_other_voter_leaving() && !leads_first {
-            let clocks = protocols.clocks(now);
             let council = &mut protocols.council;
             // A node that only stops has already checked the disks of the voters.
             let to = if is_leaving {

@@ -177,7 +177,7 @@ fn refutation_does_not_end_a_later_doubt() {
 #[test]
 fn voter_that_has_restarted_in_its_doubt_votes_again_when_another_one_leads() {
     for first_release in [&[][..], &[1, 3]] {
-        let first_release = first_release.iter().copied().collect();
+        let first_release = first_release.to_vec();
         let mut cluster = Cluster { first_release, ..Cluster::new() }.found_with_the_claim(1_000);
         cluster.tell_of_end(1);
         cluster.restart_host(2);

@@ -401,6 +401,26 @@ fn waits_for_earlier_leases_in_a_rolling_restart_do_not_add_up() {
 }
 
 #[test]
+fn elected_node_that_stops_transfers_at_once_if_its_lease_would_begin_too_late() {
+    let mut cluster = Cluster::founded_with_the_claim(60_000);
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    let waits = |host: &Host, now| {
+        host.node.council().claim_starts_at(&host.node.protocols.clocks(now)).is_some()
+    };
+    let elected = loop {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), None);
+        if let Some(at) = cluster.hosts.iter().position(|host| waits(host, cluster.now)) {
+            break at;
+        }
+    };
+    cluster.hosts[elected].node.stop(cluster.now);
+    cluster.run(3_000);
+    assert!(cluster.hosts[elected].node.may_stop());
+    assert!(cluster.hosts.iter().any(|host| waits(host, cluster.now)), "a successor is elected");
+}
+
+#[test]
 fn restarted_voter_sees_no_lease_while_the_elected_node_waits() {
     let mut cluster = Cluster::founded_with_the_claim(10_000);
     (1..=3).for_each(|host| cluster.restart_host(host));
