@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
-use super::{Council, EndedCouncil, Rule};
+use super::{Council, EndedCouncil, Rule, Term};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ pub struct ClaimCheck {
     pub cluster: u64,
     /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
     /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none. In a denial:
-    /// how many milliseconds ago that reading began.
+    /// how many milliseconds ago that reading began. In a refutation: 0.
     pub age_ms: u32,
     /// Whether this is a question or an answer.
     pub step: ClaimStep,
@@ -33,14 +33,24 @@ pub struct ClaimCheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ClaimStep {
     /// The sender asks for a reading.
-    Question = 0,
+    Question,
     /// The sender answers.
-    Answer = 1,
+    Answer,
     /// The sender is a voter that has restarted during a doubt. More nodes answer it, because silence does not end its
     /// doubt.
-    QuestionAfterRestart = 2,
+    QuestionAfterRestart {
+        /// The term of the voter.
+        term: Term,
+        /// The [id](super::ToldEnd::id) of the news that it doubts; 0 = none.
+        news: u32,
+    },
     /// The sender has no council, and answers such a voter: its last reading has not named the voter's council.
-    Denial = 3,
+    Denial,
+    /// The sender answers such a voter: it has doubted the same news, and that doubt was refuted.
+    Refutation {
+        /// The id of that news.
+        news: u32,
+    },
 }
 
 /// An end of this node's council that another node has told of.
@@ -51,10 +61,13 @@ pub(crate) struct Rumour {
     pub(crate) sign_at: Instant,
     /// See [`ToldEnd::is_final`](super::ToldEnd::is_final).
     pub(crate) is_final: bool,
+    /// See [`ToldEnd::id`](super::ToldEnd::id).
+    pub(crate) id: u32,
 }
 
 impl Rumour {
-    const NONE: Self = Self { ended: EndedCouncil::NONE, sign_at: Instant::ZERO, is_final: false };
+    const NONE: Self =
+        Self { ended: EndedCouncil::NONE, sign_at: Instant::ZERO, is_final: false, id: 0 };
 
     /// Whether the last node of the council has ended it, as the claim has shown.
     pub(crate) const fn is_named(&self) -> bool {
@@ -71,8 +84,10 @@ pub(super) struct Doubt {
     until: Instant,
     /// The claim has named this council at this instant or later, as far as this node knows; zero = never.
     confirmed_at: Instant,
-    /// See [`Past::doubt_unix_ms`](super::Past::doubt_unix_ms).
-    pub(super) unix_ms: u64,
+    /// See [`Past::news`](super::Past::news).
+    pub(super) news: u32,
+    /// When the sender of that news had its sign. Later news may have come since the doubt began.
+    news_at: Instant,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -83,7 +98,8 @@ impl Doubt {
         opened_at: Instant::ZERO,
         until: Instant::ZERO,
         confirmed_at: Instant::ZERO,
-        unix_ms: 0,
+        news: 0,
+        news_at: Instant::ZERO,
         told: 0,
     };
 
@@ -99,8 +115,7 @@ impl Doubt {
 
 impl Council {
     /// Another node says that this council has ended. Returns `false` if this node has to believe that at once.
-    /// `unix_ms` is the time of the sender's sign.
-    pub(crate) fn doubt_end(&mut self, now: Instant, rumour: Rumour, unix_ms: u64) -> bool {
+    pub(crate) fn doubt_end(&mut self, now: Instant, rumour: Rumour) -> bool {
         if rumour.is_named() || !self.follows(Rule::DoubtEnd) {
             return false;
         }
@@ -110,6 +125,12 @@ impl Council {
             && confirmed_at != Instant::ZERO
             && now < confirmed_at + TELLING_TIME
             && self.end_check_since().is_none();
+        if self.doubt.has_news()
+            && rumour.sign_at > self.doubt.news_at
+            && rumour.id != self.doubt.news
+        {
+            (self.doubt.news, self.doubt.news_at) = (rumour.id, rumour.sign_at);
+        }
         if self.doubt.has_news() || rumour.sign_at < confirmed_at || has_just_read {
             return true;
         }
@@ -119,7 +140,8 @@ impl Council {
             return false;
         }
         let until = now + if reads { CLAIM_TIME } else { ANSWER_TIME };
-        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, unix_ms, told: 0 };
+        let (news, news_at) = (rumour.id, rumour.sign_at);
+        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, news, news_at, told: 0 };
         true
     }
 
@@ -137,40 +159,55 @@ impl Council {
     /// Ends the doubt, and returns what this node believes now.
     pub(crate) fn take_doubted_end(&mut self) -> Option<Rumour> {
         self.doubt.is_open().then(|| {
-            self.doubt.unix_ms = 0;
+            self.doubt.news = 0;
             core::mem::replace(&mut self.doubt.rumour, Rumour::NONE)
         })
     }
 
-    /// The claim has named this council at this instant, which is `unix_ms`, or later. So news of an end with an
-    /// earlier sign is outdated.
-    pub(crate) fn note_confirmed_claim(&mut self, at: Instant, unix_ms: u64) {
+    /// The claim has named this council at this instant or later. So news of an end with an earlier sign is outdated.
+    pub(crate) fn note_confirmed_claim(&mut self, at: Instant) {
         self.doubt.confirmed_at = self.doubt.confirmed_at.max(at);
-        // No instant of this process compares with a sign from before its start.
-        let is_after_stored =
-            self.has_resumed_doubt() && (1..unix_ms).contains(&self.doubt.unix_ms);
-        if self.doubt.rumour.sign_at < at || is_after_stored {
-            self.refute_doubt(unix_ms);
+        if self.doubt.rumour.sign_at < at {
+            self.refute_doubt(at);
         }
     }
 
-    /// Ends the doubt, if there is one, because a reading or a lease at `unix_ms` has shown that this council goes on.
-    pub(crate) fn refute_doubt(&mut self, unix_ms: u64) {
-        if self.take_doubted_end().is_some() {
-            self.doubt.unix_ms = unix_ms;
+    /// Ends the doubt, if there is one, because a reading or a lease at this instant has shown that this council goes
+    /// on.
+    pub(crate) fn refute_doubt(&mut self, at: Instant) {
+        let Doubt { news, news_at, .. } = self.doubt;
+        if self.take_doubted_end().is_some() && news_at <= at {
+            self.doubt.news = news;
         }
     }
 
-    /// The time of what has refuted the last doubt of this node, in Unix milliseconds.
-    pub(crate) fn refuted_unix_ms(&self) -> Option<u64> {
-        Some(self.doubt.unix_ms).filter(|it| *it != 0 && !self.doubt.is_open())
+    /// The step with which this node asks for a reading.
+    pub(crate) fn claim_question(&self) -> ClaimStep {
+        if self.has_resumed_doubt() {
+            ClaimStep::QuestionAfterRestart { term: self.record.term, news: self.doubt.news }
+        } else {
+            ClaimStep::Question
+        }
     }
 
-    /// A reading that began at this instant has not named this council. That counts like news of the end.
+    /// Whether this node has doubted the news with this id, and that doubt was refuted.
+    pub(crate) const fn has_refuted(&self, news: u32) -> bool {
+        news != 0 && news == self.doubt.news && !self.doubt.is_open()
+    }
+
+    /// Another member [has refuted](Self::has_refuted) the news with this id.
+    pub(crate) fn note_refutation(&mut self, now: Instant, news: u32) {
+        if self.has_resumed_doubt() && news != 0 && news == self.doubt.news {
+            self.refute_doubt(now);
+        }
+    }
+
+    /// A reading that began at this instant has not named this council. That counts like news of the end, which no
+    /// other voter has refuted.
     pub(crate) fn note_denied_claim(&mut self, now: Instant, at: Instant) {
         if self.has_resumed_doubt() && self.doubt.rumour.sign_at < at {
             (self.doubt.opened_at, self.doubt.until) = (now, now + ANSWER_TIME);
-            self.doubt.rumour.sign_at = at;
+            (self.doubt.rumour.sign_at, self.doubt.news, self.doubt.news_at) = (at, 0, at);
         }
     }
 
@@ -202,7 +239,8 @@ impl Council {
     /// This voter has restarted during a doubt. After a power cut, the store or the members that read it may be late.
     /// So the doubt lasts until a member ends it, or the news comes again.
     pub(super) fn resume_doubt(&mut self, now: Instant) {
-        self.doubt.rumour = Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true };
+        self.doubt.rumour =
+            Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true, id: 0 };
         self.doubt.until = Instant::FAR_FUTURE;
         if self.participation.checks_end {
             self.inquiry.ask_anew_for_claim(now);

@@ -36,6 +36,8 @@ pub struct ToldEnd {
     /// No member will give its claim to that council; only an operator can undo the end. Without this, the receiver
     /// stores the end as an [inferred](EndedCouncil::is_inferred) one.
     pub is_final: bool,
+    /// Names the sign, and stays the same when a voter passes the news on. It is below 2^31; 0 = the news has no id.
+    pub id: u32,
 }
 
 impl EndedCouncil {

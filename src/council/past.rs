@@ -40,18 +40,15 @@ pub struct Past {
     pub councils: [FormerCouncil; FORMER_COUNCILS],
     /// Another node has told this voter of the end of its present council, and nothing has refuted that yet.
     pub doubts_end: bool,
-    /// In Unix milliseconds of this node's clock; 0 = not known. During a doubt: when the teller had its sign of the
-    /// end. Otherwise: when the reading or lease began that has refuted the last doubt.
-    pub doubt_unix_ms: u64,
+    /// The [id](super::ToldEnd::id) of the latest news that this voter doubts. Without a doubt: that of the last news
+    /// that was refuted. 0 = none.
+    pub news: u32,
 }
 
 impl Past {
     /// The past of a new node.
-    pub const NONE: Self = Self {
-        councils: [FormerCouncil::NONE; FORMER_COUNCILS],
-        doubts_end: false,
-        doubt_unix_ms: 0,
-    };
+    pub const NONE: Self =
+        Self { councils: [FormerCouncil::NONE; FORMER_COUNCILS], doubts_end: false, news: 0 };
 }
 
 impl Council {
@@ -61,7 +58,7 @@ impl Council {
         Past {
             councils: self.participation.former,
             doubts_end: self.doubt.is_open(),
-            doubt_unix_ms: self.doubt.unix_ms,
+            news: self.doubt.news,
         }
     }
 
@@ -74,7 +71,7 @@ impl Council {
             self.participation.former = past.councils;
         }
         if self.has_vote() {
-            self.doubt.unix_ms = past.doubt_unix_ms;
+            self.doubt.news = past.news;
             if past.doubts_end {
                 self.resume_doubt(now);
             }

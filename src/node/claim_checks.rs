@@ -127,11 +127,7 @@ impl ClaimChecks {
         let next_from = |slot| swim.members(slot).find(is_receiver);
         let (slot, member) = next_from(self.next_slot).or_else(|| next_from(0))?;
         self.next_slot = slot + 1;
-        let step = if council.has_resumed_doubt() {
-            ClaimStep::QuestionAfterRestart
-        } else {
-            ClaimStep::Question
-        };
+        let step = council.claim_question();
         let cluster = council.record().cluster;
         Some((member.address, ClaimCheck { cluster, age_ms: age_ms(now, since), step }))
     }
@@ -152,21 +148,24 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
-        let Protocols { council, clock, .. } = &mut self.protocols;
-        let age = Duration::from_millis(check.age_ms.into());
-        let at = now - age;
+        let council = &mut self.protocols.council;
+        let at = now - Duration::from_millis(check.age_ms.into());
+        let cluster = check.cluster;
         let answer = match check.step {
-            ClaimStep::QuestionAfterRestart if council.claimant().is_none() => {
-                self.answer_without_council(now, check.cluster)
+            ClaimStep::QuestionAfterRestart { term, .. } if council.claimant().is_none() => {
+                self.answer_without_council(now, at, EndedCouncil { cluster, term })
             }
-            _ if check.cluster != council.record().cluster => None,
-            ClaimStep::Question | ClaimStep::QuestionAfterRestart => {
-                self.answer_as_member(now, at, check)
+            _ if cluster != council.record().cluster => None,
+            ClaimStep::QuestionAfterRestart { news, .. } if council.has_refuted(news) => {
+                Some((0, ClaimStep::Refutation { news }))
+            }
+            ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. } => {
+                self.answer_as_member(now, at)
             }
             ClaimStep::Answer => {
                 council.wait_for_reader(now);
                 if check.age_ms != u32::MAX {
-                    council.note_confirmed_claim(at, clock.unix_ms_before(now, age));
+                    council.note_confirmed_claim(at);
                 }
                 if self.needs_sign_since(now).is_some_and(|since| since <= at) {
                     self.take_reading_as_sign(now, at);
@@ -177,48 +176,51 @@ impl<const N: usize> Node<N> {
                 council.note_denied_claim(now, at);
                 None
             }
+            ClaimStep::Refutation { news } => {
+                council.note_refutation(now, news);
+                None
+            }
         };
-        if let Some((slot, answer)) = self.protocols.swim.slot_of(from).zip(answer) {
+        if let Some((slot, (age_ms, step))) = self.protocols.swim.slot_of(from).zip(answer) {
             // If the list is full, the member asks again.
-            let _ = self.claim_checks.answers.push((slot as u16, answer));
+            let _ =
+                self.claim_checks.answers.push((slot as u16, ClaimCheck { cluster, age_ms, step }));
         }
     }
 
-    /// The answer to a `question` of this node's own council, which needs a reading that began after `since`.
-    fn answer_as_member(
+    /// The age and the step of the answer to a member of this council, which needs a reading that began after `since`.
+    fn answer_as_member(&mut self, now: Instant, since: Instant) -> Option<(u32, ClaimStep)> {
+        let (council, checks) = (&self.protocols.council, &mut self.claim_checks);
+        if !council.checks_end() {
+            return None;
+        }
+        let has_read = checks.confirmed == council.record().cluster;
+        if !has_read || checks.confirmed_at <= since {
+            checks.asked_until = now + QUESTION_TIME;
+        }
+        Some((
+            if has_read { age_ms(now, checks.confirmed_at) } else { u32::MAX },
+            ClaimStep::Answer,
+        ))
+    }
+
+    /// The same if this node has no council, and the question is about the `other` one.
+    fn answer_without_council(
         &mut self,
         now: Instant,
         since: Instant,
-        question: ClaimCheck,
-    ) -> Option<ClaimCheck> {
-        let (Protocols { council, clock, .. }, checks) = (&self.protocols, &mut self.claim_checks);
-        let read = council.checks_end().then(|| {
-            let has_read = checks.confirmed == question.cluster;
-            if !has_read || checks.confirmed_at <= since {
-                checks.asked_until = now + QUESTION_TIME;
-            }
-            if has_read { age_ms(now, checks.confirmed_at) } else { u32::MAX }
-        });
-        let refuted = council
-            .refuted_unix_ms()
-            .filter(|_| question.step == ClaimStep::QuestionAfterRestart)
-            .and_then(|it| u32::try_from(clock.unix_ms(now).checked_sub(it)?).ok());
-        let age_ms = read.into_iter().chain(refuted).min()?;
-        Some(ClaimCheck { age_ms, step: ClaimStep::Answer, ..question })
-    }
-
-    /// What the last reading says about a council that this node only knows from members. The node reads the claim
-    /// again and again, because that council has no leader.
-    fn answer_without_council(&self, now: Instant, cluster: u64) -> Option<ClaimCheck> {
+        other: EndedCouncil,
+    ) -> Option<(u32, ClaimStep)> {
         let ClaimChecks { read_at, founder, .. } = self.claim_checks;
-        let remembered = self.announcements.memory(&self.protocols);
-        let term =
-            remembered.filter(|it| it.cluster == cluster && read_at != Instant::ZERO)?.id.term;
-        let council = EndedCouncil { cluster, term };
-        let is_replaced =
-            ClaimMark::in_claim(founder).is_some_and(|it| it.replaces(council.mark()));
-        let is_named = founder != 0 && council.is_founded_by(founder) && !is_replaced;
-        let step = if is_named { ClaimStep::Answer } else { ClaimStep::Denial };
-        Some(ClaimCheck { cluster, age_ms: age_ms(now, read_at), step })
+        if !self.protocols.council.checks_end() {
+            return None;
+        }
+        if read_at <= since {
+            self.claim_checks.asked_until = now + QUESTION_TIME;
+            return None;
+        }
+        let is_replaced = ClaimMark::in_claim(founder).is_some_and(|it| it.replaces(other.mark()));
+        let is_named = founder != 0 && other.is_founded_by(founder) && !is_replaced;
+        Some((age_ms(now, read_at), if is_named { ClaimStep::Answer } else { ClaimStep::Denial }))
     }
 }

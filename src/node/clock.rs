@@ -39,12 +39,7 @@ impl Clock {
         if has_clock { self.unix_ms.saturating_add(now.since(self.unix_at).as_millis()) } else { 0 }
     }
 
-    /// The same for the time that was `age` ago.
-    pub(super) fn unix_ms_before(&self, now: Instant, age: Duration) -> u64 {
-        self.unix_ms(now).saturating_sub(age.as_millis())
-    }
-
-    /// The present time in Unix seconds; 0 if it is not known.
+    /// The same in seconds.
     pub(super) fn unix_secs(&self, now: Instant) -> u64 {
         self.unix_ms(now) / 1_000
     }

@@ -14,6 +14,7 @@ use crate::council::{
     has_origin_of_claim,
 };
 use crate::limits::COUNCIL_PEERS;
+use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
@@ -335,13 +336,15 @@ impl EndNews {
             told.or_else(|| Some((first_other(own, || self.last_term.poll_receiver())?, last)));
         let told = told.map(|(to, ended)| {
             let is_final = self.is_final() || !self.is_of_other_council && !ended.is_inferred();
-            (to, Rumour { ended, sign_at: self.sign_at, is_final })
+            let id = (mix(protocols.council.me().id ^ mix(self.sign_at.as_micros())) >> 33) as u32;
+            (to, Rumour { ended, sign_at: self.sign_at, is_final, id })
         });
         let Some((to, rumour)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let (Rumour { ended, is_final, .. }, age_ms) = (rumour, age_ms(now, rumour.sign_at));
-        let told = ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms, is_final };
+        let (Rumour { ended, is_final, id, .. }, age_ms) = (rumour, age_ms(now, rumour.sign_at));
+        let told =
+            ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms, is_final, id };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }
 }

@@ -155,14 +155,14 @@ impl<const N: usize> Node<N> {
         let Self { protocols, announcements, .. } = self;
         let leads =
             announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed);
-        let (council, clock) = (&mut protocols.council, &protocols.clock);
+        let council = &mut protocols.council;
         let latest = announcements.latest();
         let is_own_leader = (latest.cluster, latest.id.term)
             == (council.record().cluster, answer.term)
             && latest.leader() == Some(from);
         if leads && is_own_leader && council.has_resumed_doubt() {
             // The leader has its lease without this voter, so abstaining prevents nothing.
-            council.refute_doubt(clock.unix_ms_before(now, now.since(announcements.asked_at())));
+            council.refute_doubt(announcements.asked_at());
         }
         // A leader that still needs the founding claim adds its announcement.
         if leads && !is_confirmed && self.needs_lease_as_sign(now) {

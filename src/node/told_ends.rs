@@ -15,11 +15,9 @@ impl<const N: usize> Node<N> {
     /// Another node may have inferred its end from an earlier claim. If this node [needs the
     /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
     pub fn dismiss_told_end(&mut self, now: Instant) {
-        let Protocols { council, clock, .. } = &mut self.protocols;
-        let read_at = self.claim_checks.read_at(now);
-        let unix_ms = clock.unix_ms_before(now, now.since(read_at));
-        council.refute_doubt(unix_ms);
-        council.note_confirmed_claim(read_at, unix_ms);
+        let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
+        council.refute_doubt(read_at);
+        council.note_confirmed_claim(read_at);
         self.claim_checks.note_confirmed(now, council.record().cluster);
     }
 
@@ -32,15 +30,14 @@ impl<const N: usize> Node<N> {
 
     /// Another member has read in the founding claim that a council has ended.
     pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
-        let ToldEnd { ended, leases_ms, age_ms, is_final } = told;
+        let ToldEnd { ended, leases_ms, age_ms, is_final, id } = told;
         let age = Duration::from_millis(age_ms.into());
         let sign_at = now - age;
         let is_recent = is_final || !self.may_have_missed_claim(now, age);
         if is_recent && self.may_have_ended_as(now, ended, is_final) {
             self.end_news.note_sign(sign_at, is_final);
-            let rumour = Rumour { ended, sign_at, is_final };
-            let unix_ms = self.protocols.clock.unix_ms_before(now, age);
-            if self.protocols.council.doubt_end(now, rumour, unix_ms) {
+            let rumour = Rumour { ended, sign_at, is_final, id };
+            if self.protocols.council.doubt_end(now, rumour) {
                 self.follow_council(now);
             } else {
                 self.believe_end(now, rumour);

@@ -102,6 +102,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 leases_ms: 100,
                 age_ms: 5,
                 is_final: true,
+                id: 0,
             }),
         ),
         (
@@ -178,25 +179,28 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any::<u32>(), 0..4_usize).prop_map(|(cluster, age_ms, step)| {
-            let step = [
-                ClaimStep::Question,
-                ClaimStep::Answer,
-                ClaimStep::QuestionAfterRestart,
-                ClaimStep::Denial,
-            ][step];
-            OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
-        }),
-        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<(u32, bool)>()).prop_map(
-            |(cluster, term, leases_ms, (age_ms, is_final))| {
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..5_usize).prop_map(
+            |(cluster, [age_ms, news], term, step)| {
+                let step = [
+                    ClaimStep::Question,
+                    ClaimStep::Answer,
+                    ClaimStep::QuestionAfterRestart { term, news },
+                    ClaimStep::Denial,
+                    ClaimStep::Refutation { news },
+                ][step];
+                OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
+            }
+        ),
+        (1..=u64::MAX, any_term(), 0..=PROMISE_MS_MAX, any::<(u32, bool)>(), 0..1_u32 << 31)
+            .prop_map(|(cluster, term, leases_ms, (age_ms, is_final), id)| {
                 OwnedSection::Ended(ToldEnd {
                     ended: EndedCouncil { cluster, term },
                     leases_ms,
                     age_ms,
                     is_final,
+                    id,
                 })
-            }
-        ),
+            }),
         (
             1..=u64::MAX,
             1..=u64::MAX,

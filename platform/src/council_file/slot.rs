@@ -11,7 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 705 | 8 | the [time of the last doubt](Past::doubt_unix_ms) in Unix milliseconds, or 0 |
+//! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
@@ -59,7 +59,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
-const DOUBT_TIME_AT: usize = DOUBT_AT - 8;
+const NEWS_AT: usize = DOUBT_AT - 4;
 const DOUBT_AT: usize = PAST_AT - 1;
 const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
 const ONLY_GIVES_AT: usize = VOTERS_AT - 1;
@@ -148,7 +148,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..DOUBT_TIME_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..NEWS_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -235,6 +235,7 @@ impl ClaimNotes {
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
+        slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
         slot[DOUBT_AT] = self.past.doubts_end.into();
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
@@ -245,7 +246,6 @@ impl ClaimNotes {
             put(former_council_at(index), ended.cluster);
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
-        put(DOUBT_TIME_AT, self.past.doubt_unix_ms);
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
@@ -263,7 +263,7 @@ impl ClaimNotes {
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
                 doubts_end: slot[DOUBT_AT] == 1,
-                doubt_unix_ms: number(&slot[DOUBT_TIME_AT..DOUBT_AT]),
+                news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
             },
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),

@@ -184,7 +184,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
                 }
             }),
             doubts_end: true,
-            doubt_unix_ms: 1_800_000_000_123,
+            news: 0x7654_3210,
         },
         has_unused_id: true,
         first_founder: u64::MAX,

@@ -27,6 +27,13 @@ const READS_CLAIM: u8 = 4;
 const KNOWS_SEEKER: u8 = 8;
 const KNOWS_REMOVAL: u8 = 16;
 
+/// The steps of a claim check.
+const QUESTION: u8 = 0;
+const ANSWER: u8 = 1;
+const QUESTION_AFTER_RESTART: u8 = 2;
+const DENIAL: u8 = 3;
+const REFUTATION: u8 = 4;
+
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
     #[must_use]
@@ -145,24 +152,27 @@ fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
     let leases_ms = r.varint();
     r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
-    let (age_ms, flag) = (r.varint(), r.byte());
-    r.check(flag <= 1);
-    ToldEnd { ended, leases_ms, age_ms, is_final: flag == 1 }
+    let (age_ms, last) = (r.varint(), r.varint());
+    ToldEnd { ended, leases_ms, age_ms, is_final: last & 1 == 1, id: last >> 1 }
 }
 
 fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
     let cluster = r.u64();
     r.check(cluster != 0);
-    let (age_ms, byte) = (r.varint(), r.byte());
-    let steps = [
-        ClaimStep::Question,
-        ClaimStep::Answer,
-        ClaimStep::QuestionAfterRestart,
-        ClaimStep::Denial,
-    ];
-    let step = steps.into_iter().find(|it| *it as u8 == byte);
-    r.check(step.is_some());
-    ClaimCheck { cluster, age_ms, step: step.unwrap_or(ClaimStep::Question) }
+    let age_ms = r.varint();
+    let step = match r.byte() {
+        QUESTION => ClaimStep::Question,
+        ANSWER => ClaimStep::Answer,
+        QUESTION_AFTER_RESTART => {
+            ClaimStep::QuestionAfterRestart { term: read_term(r), news: r.varint() }
+        }
+        DENIAL => ClaimStep::Denial,
+        step => {
+            r.check(step == REFUTATION);
+            ClaimStep::Refutation { news: r.varint() }
+        }
+    };
+    ClaimCheck { cluster, age_ms, step }
 }
 
 /// Appends a council announcement, or returns `false` if there is no room.
@@ -247,7 +257,7 @@ pub fn encode_ended(told: &ToldEnd, builder: &mut Builder<'_>) -> bool {
         put_term(b, told.ended.term);
         b.put_varint(told.leases_ms);
         b.put_varint(told.age_ms);
-        b.put(&[told.is_final.into()]);
+        b.put_varint(told.id << 1 | u32::from(told.is_final));
         true
     })
 }
@@ -257,7 +267,20 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
     builder.section(kind::CLAIM_CHECK, |b| {
         put_ids(b, [check.cluster]);
         b.put_varint(check.age_ms);
-        b.put(&[check.step as u8]);
+        match check.step {
+            ClaimStep::Question => b.put(&[QUESTION]),
+            ClaimStep::Answer => b.put(&[ANSWER]),
+            ClaimStep::QuestionAfterRestart { term, news } => {
+                b.put(&[QUESTION_AFTER_RESTART]);
+                put_term(b, term);
+                b.put_varint(news);
+            }
+            ClaimStep::Denial => b.put(&[DENIAL]),
+            ClaimStep::Refutation { news } => {
+                b.put(&[REFUTATION]);
+                b.put_varint(news);
+            }
+        }
         true
     })
 }

@@ -550,10 +550,7 @@ impl Announcements {
     }
 
     /// The announcement of a council without a leader, if the member that remembers this council is live.
-    pub(in crate::node) fn memory<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-    ) -> Option<&Announcement> {
+    pub(super) fn memory<const N: usize>(&self, protocols: &Protocols<N>) -> Option<&Announcement> {
         self.memory.is_member_live(protocols).then_some(&self.memory.announcement)
     }
 

@@ -17,14 +17,14 @@ impl Cluster {
     /// A node of another council tells the host at this position that its council has just ended.
     fn tell_of_end(&mut self, at: usize) {
         let node = &mut self.hosts[at].node;
-        let ended = node.council().as_inferred_end();
-        node.handle_ended(self.now, ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: true });
+        let (ended, id) = (node.council().as_inferred_end(), (self.now.as_micros() / 1_000) as u32);
+        node.handle_ended(self.now, ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: true, id });
     }
 
     /// Three voters, and this many more members, of which only the last one can read the claim. A node of another
     /// council has just told a follower of an end. Returns the position of the reader.
     fn doubting_beside_a_reader(members: u8) -> (Self, usize) {
-        let mut cluster = Self { now: IN_2027, ..Self::new() }.found_with_the_claim(1_000);
+        let mut cluster = Self::founded_with_the_claim(1_000);
         let reader = (4..4 + members).map(|host| cluster.start(host, None)).last().unwrap();
         cluster.run(10_000);
         cluster.hosts[reader].node.set_checks_end(true);
@@ -116,7 +116,7 @@ fn doubt_does_not_prolong_the_lease_of_a_leader_of_the_first_release() {
     let mut cluster =
         Cluster { first_release: [1].into(), ..Cluster::new() }.found_with_the_claim(1_000);
     let ended = cluster.remove(2).node.council().as_ended();
-    let told = ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: false };
+    let told = ToldEnd { ended, leases_ms: 0, age_ms: 5, is_final: false, id: 0 };
     cluster.walls = [[1, 2]].into();
     cluster.hosts[1].node.handle_ended(cluster.now, told);
     cluster.run(1);
@@ -174,6 +174,33 @@ fn refutation_does_not_end_a_later_doubt() {
     }
 }
 
+/// Host 2 is off while a reading refutes the news. Then it gets later news or a denial, and restarts again.
+#[test]
+fn refutation_does_not_outweigh_what_a_restarted_voter_has_learned_since() {
+    for is_denied in [true, false] {
+        let (mut cluster, reader) = Cluster::doubting_beside_a_reader(1);
+        cluster.run(100);
+        let off = cluster.remove(1);
+        cluster.read_own_claim_when_asked(reader - 1, 10);
+        cluster.run(2_000);
+        let witness = cluster.remove(cluster.position(3));
+        cluster.hosts = [off].into();
+        if is_denied {
+            cluster.restart_host(2);
+            cluster.run(100);
+            cluster.hosts[0].node.protocols.council.note_denied_claim(cluster.now, cluster.now);
+        } else {
+            cluster.tell_of_end(0);
+        }
+        cluster.hosts.insert(0, witness);
+        cluster.restart_host(2);
+        for _ in 0..300 {
+            cluster.run(100);
+            assert_eq!(cluster.leader(), None);
+        }
+    }
+}
+
 #[test]
 fn voter_that_has_restarted_in_its_doubt_votes_again_when_another_one_leads() {
     for first_release in [&[][..], &[1, 3]] {
@@ -204,6 +231,7 @@ fn new_node_tells_voters_that_have_restarted_in_their_doubt_what_the_claim_names
         assert_eq!(cluster.leader(), None);
         let node = &mut cluster.hosts[new].node;
         assert_eq!(node.council().claimant(), None);
+        assert!(node.is_asked_for_claim(cluster.now));
         node.note_claim_read_at(cluster.now);
         node.note_mark(if names_council { claimant } else { !claimant });
         cluster.run(20_000);

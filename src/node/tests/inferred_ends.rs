@@ -47,9 +47,10 @@ fn holder_of_the_claim_gives_up_a_council_whose_voters_have_forgotten_it() {
             let at = cluster.position(3);
             assert!(cluster.hosts[at].node.note_ended_council(cluster.now, ended, id));
         }
-        cluster.hosts[holder]
-            .node
-            .handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final: false });
+        cluster.hosts[holder].node.handle_ended(
+            cluster.now,
+            ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final: false, id: 0 },
+        );
         cluster.run(15_000);
         let node = &mut cluster.hosts[holder].node;
         assert_eq!(node.council().ended(), None, "one voter does not speak for the council");
@@ -205,7 +206,10 @@ fn member_that_cannot_read_the_claim_believes_an_inferred_end_if_it_knows_no_lea
         }
         let at = cluster.position(4);
         let node = &mut cluster.hosts[at].node;
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final: false });
+        node.handle_ended(
+            cluster.now,
+            ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final: false, id: 0 },
+        );
         assert_eq!(node.council().ended().is_none(), knows_leader);
     }
 }
@@ -298,7 +302,7 @@ fn voter_beside_one_of_the_first_release_believes_only_a_final_end() {
             Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
         let node = &mut cluster.hosts[2].node;
         let ended = node.council().as_inferred_end();
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final });
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final, id: 0 });
         cluster.run(DOUBT_MS);
         assert_eq!(cluster.hosts[2].node.council().ended().is_some(), is_final);
     }
@@ -351,7 +355,10 @@ fn voters_that_cannot_read_the_claim_ignore_a_late_reading_from_before_their_sta
         cluster.run(20_000);
         let node = &mut cluster.hosts[0].node;
         let ended = node.council().as_inferred_end();
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms, is_final: false });
+        node.handle_ended(
+            cluster.now,
+            ToldEnd { ended, leases_ms: 0, age_ms, is_final: false, id: 0 },
+        );
         cluster.run(DOUBT_MS);
         assert_eq!(cluster.hosts[0].node.council().ended().is_none(), is_ignored);
     }

@@ -268,7 +268,7 @@ fn news_of_greater_tokens_does_not_end_the_council_of_its_receiver() {
     node.end_news.stop_telling();
     let other = cluster.end_of_another_council();
     let ended = EndedCouncil { term: other.term.next().next(), ..other };
-    let told = ToldEnd { ended, leases_ms: 0, age_ms: 0, is_final: true };
+    let told = ToldEnd { ended, leases_ms: 0, age_ms: 0, is_final: true, id: 0 };
     cluster.hosts[member].node.handle_ended(cluster.now, told);
     cluster.run(10_000);
     let record = cluster.hosts[cluster.leader().unwrap()].node.council().record();

@@ -39,17 +39,30 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());
         }
-    } else if let Some(ToldEnd { ended, leases_ms, age_ms, is_final }) = section.ended() {
+    } else if let Some(ToldEnd { ended, leases_ms, age_ms, is_final, id }) = section.ended() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());
         output.number("leases_ms", leases_ms.into());
         output.number("age_ms", age_ms.into());
         output.flag("final", is_final);
+        output.number("news", id.into());
     } else if let Some(check) = section.claim_check() {
         output.hex("cluster", check.cluster, 16);
         output.number("age_ms", check.age_ms.into());
-        output.flag("answer", check.step == ClaimStep::Answer);
-        output.flag("after_restart", check.step == ClaimStep::QuestionAfterRestart);
+        let (step, news) = match check.step {
+            ClaimStep::Question => ("question", None),
+            ClaimStep::Answer => ("answer", None),
+            ClaimStep::QuestionAfterRestart { term, news } => {
+                output.number("term", term.token());
+                ("question_after_restart", Some(news))
+            }
+            ClaimStep::Denial => ("denial", None),
+            ClaimStep::Refutation { news } => ("refutation", Some(news)),
+        };
+        output.display("step", &step);
+        if let Some(news) = news {
+            output.number("news", news.into());
+        }
     } else {
         let mut write_field = |field: Field<'_>| match field {
             Field::Item => output.begin(2),

@@ -83,7 +83,7 @@ fn all() -> Vec<Content> {
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
     all.extend([(0, true), (22_000, false)].map(|(age_ms, is_final)| {
-        Content::Ended(ToldEnd { ended, leases_ms: 1_500, age_ms, is_final })
+        Content::Ended(ToldEnd { ended, leases_ms: 1_500, age_ms, is_final, id: age_ms })
     }));
     all
 }
