@@ -34,11 +34,22 @@ impl Council {
         if end.is_ahead(now) { Ok(end) } else { Err(NoClaim::NotAcknowledged) }
     }
 
-    /// Whether this node has led since its start, or has had a heartbeat of a leader that no longer waits for earlier
-    /// leases or for the founding claim.
+    /// Whether this voter has seen no leader with a lease since its start. An elected node may still wait for earlier
+    /// leases or for the founding claim, and the next restart of a voter would prolong that. A node that has given its
+    /// vote up gets no heartbeats, so it waits for at most twice the longest promise.
     #[must_use]
-    pub const fn has_seen_lease(&self) -> bool {
-        self.participation.has_seen_lease
+    pub fn awaits_lease(&self, now: Instant) -> bool {
+        !self.participation.has_seen_lease
+            && (self.has_vote() || now < self.participation.awaits_lease_until)
+    }
+
+    /// The leader has confirmed that it had a valid lease at this instant.
+    pub(crate) fn note_confirmed_lease(&mut self, at: Instant) {
+        self.participation.has_seen_lease = true;
+        if self.has_resumed_doubt() {
+            // The leader has its lease without this voter, so abstaining prevents nothing.
+            self.refute_doubt(at);
+        }
     }
 
     /// Notes when this leader begins to lead.

@@ -260,8 +260,11 @@ impl Council {
         // The record does not name the leader that proposed its version, so this node may have been that leader.
         let voters = &record.state.configuration;
         let may_have_removed_itself = !voters.is_empty() && !voters.contains(settings.me.id);
+        let promise = Some(record.state.constants.promise()).filter(|_| !voters.is_empty());
         let mut council = Self::with(settings, record, seed);
         council.participation.has_removed_itself = may_have_removed_itself;
+        council.participation.awaits_lease_until =
+            promise.map_or(Instant::ZERO, |it| now.mono + it.times(2));
         council.attendance = Attendance::after_restart(now.mono);
         council.assume_longest_promise(now);
         council.update_peers();

@@ -160,9 +160,8 @@ impl<const N: usize> Node<N> {
         let is_own_leader = (latest.cluster, latest.id.term)
             == (council.record().cluster, answer.term)
             && latest.leader() == Some(from);
-        if leads && is_own_leader && council.has_resumed_doubt() {
-            // The leader has its lease without this voter, so abstaining prevents nothing.
-            council.refute_doubt(announcements.asked_at());
+        if leads && is_own_leader {
+            council.note_confirmed_lease(announcements.asked_at());
         }
         // A leader that still needs the founding claim adds its announcement.
         if leads && !is_confirmed && self.needs_lease_as_sign(now) {

@@ -19,7 +19,10 @@ impl<const N: usize> Node<N> {
             self.end_news.renew(&self.protocols, now, now);
         }
         let since = self.needs_sign_since(now);
-        let needs_lease = needs_sign || self.protocols.council.has_resumed_doubt();
+        let council = &self.protocols.council;
+        let needs_lease = needs_sign
+            || council.has_resumed_doubt()
+            || !council.has_vote() && council.awaits_lease(now);
         let Self { protocols, announcements, requests, .. } = self;
         requests.encode_next(protocols, announcements, now, out)
             // The requests that have just run may have caused a message.

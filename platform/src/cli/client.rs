@@ -71,17 +71,7 @@ pub(super) fn status(options: &Options) -> Result<(), Failure> {
     // An operator who restarts one voter after the other has to wait until this one can vote again.
     let waits =
         contains(status, b"\"awaits_disk\":true") || contains(status, b"\"awaits_clock\":true");
-    if !has_joined || !is_led || waits {
-        return Err(Failure::No);
-    }
-    if !contains(status, b"\"valid\":\"unknown\"") {
-        return Ok(());
-    }
-    // Only an elected node itself knows whether it still waits for its first lease.
-    let mut request = [0; REQUEST_BYTES];
-    let answer =
-        get(options, &start_request(&mut request, "GET /v1/leader?confirm=1"), &mut space)?;
-    if contains(answer, b"\"valid\":\"no\"") { Err(Failure::No) } else { Ok(()) }
+    if has_joined && is_led && !waits { Ok(()) } else { Err(Failure::No) }
 }
 
 /// Gets a short answer in JSON.

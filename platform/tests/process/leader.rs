@@ -254,23 +254,3 @@ fn deleted_seeds_are_published_again() {
         fs::remove_file(&seeds).unwrap();
     }
 }
-
-/// Restarted voters assume that they have made the longest promise, so the elected node waits for seconds.
-#[test]
-fn status_check_of_a_member_fails_until_the_elected_node_leads() {
-    let mut council = Council::found(3, LONG_LEASE);
-    let first = council.leader_after(0);
-    let join = vec![council.agents[0].addr().to_string()];
-    council.join(vec![Options { join, ..voter(&["--voter=never"]) }]);
-    council.agents[3].wait_for_log(&["event=leader "]);
-    council.restart(&[0, 1, 2]);
-    let member = &council.agents[3];
-    eventually("the member names the next leader, and passes the check", || {
-        let leader = member.get("/v1/leader")?;
-        let is_next = leader["token"].as_u64() > Some(first.token);
-        let passes = is_next && member.client(&["status", "--check"]).status.success();
-        if passes { Ok(()) } else { Err(leader.to_string()) }
-    });
-    let leads = |voter: &Agent| voter.client(&["leader", "--check"]).status.success();
-    assert!(council.agents[..3].iter().any(leads));
-}

@@ -2,6 +2,7 @@
 //! same id.
 
 use crate::council::{ClaimMark, FORMER_COUNCILS, FormerCouncil, Past};
+use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Participation {
@@ -35,8 +36,10 @@ pub(crate) struct Participation {
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
     pub(crate) has_past: bool,
-    /// See [`Council::has_seen_lease`](crate::council::Council::has_seen_lease).
+    /// Since its start, this node has led, or has had a sign that an elected node no longer waits.
     pub(crate) has_seen_lease: bool,
+    /// Until when it [waits](crate::council::Council::awaits_lease) for that even if it has no vote.
+    pub(crate) awaits_lease_until: Instant,
 }
 
 impl Participation {
@@ -56,5 +59,6 @@ impl Participation {
         former: Past::NONE.councils,
         has_past: false,
         has_seen_lease: false,
+        awaits_lease_until: Instant::ZERO,
     };
 }

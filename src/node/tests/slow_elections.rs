@@ -29,6 +29,19 @@ impl Cluster {
         self.hosts[at].node.restore_past(self.now, &old.node.council().past());
     }
 
+    /// Runs until a host leads, and for half a lease more. Only then may a host stop waiting for a lease.
+    fn assert_all_await_the_first_lease(&mut self) {
+        let waiting = |it: &Self| {
+            it.hosts.iter().filter(|host| host.node.council().awaits_lease(it.now)).count()
+        };
+        while self.leader().is_none() {
+            assert_eq!(waiting(self), self.hosts.len());
+            self.run(100);
+        }
+        self.run(5_000);
+        assert_eq!(waiting(self), 0);
+    }
+
     /// Runs until a host leads, which has to happen within `limit_ms`. `drive` gets the time so far, every 50 ms.
     #[track_caller]
     fn assert_leader_within(&mut self, limit_ms: u64, mut drive: impl FnMut(&mut Self, u64)) {
@@ -424,13 +437,19 @@ fn elected_node_that_stops_transfers_at_once_if_its_lease_would_begin_too_late()
 fn restarted_voter_sees_no_lease_while_the_elected_node_waits() {
     let mut cluster = Cluster::founded_with_the_claim(10_000);
     (1..=3).for_each(|host| cluster.restart_host(host));
-    let has_seen = |host: &Host| host.node.council().has_seen_lease();
-    while cluster.leader().is_none() {
-        assert!(!cluster.hosts.iter().any(has_seen));
-        cluster.run(100);
-    }
-    cluster.run(5_000);
-    assert!(cluster.hosts.iter().all(has_seen));
+    cluster.assert_all_await_the_first_lease();
+}
+
+/// The other voters restart after they have replaced host 3.
+#[test]
+fn former_voter_sees_no_lease_while_the_elected_node_waits() {
+    let mut cluster = Cluster::founded_with_the_claim(10_000);
+    cluster.start(4, None);
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(120_000);
+    (1..=4).for_each(|host| cluster.restart_host(host));
+    assert!(!cluster.hosts[cluster.position(3)].node.council().has_vote());
+    cluster.assert_all_await_the_first_lease();
 }
 
 /// Restarts three voters one after the other, and fails if no node leads for 30 s.

@@ -211,9 +211,11 @@ impl Voting {
 
     /// See [`VotingStatus::awaits_disk`].
     fn awaits_disk<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        let awaits_lease = !node.council().has_seen_lease() && node.may_have_leader(now);
-        node.council().has_vote()
-            && self.file.as_ref().is_some_and(|file| !file.has_written() || awaits_lease)
+        let council = node.council();
+        let awaits_lease = council.awaits_lease(now) && node.may_have_leader(now);
+        self.file
+            .as_ref()
+            .is_some_and(|file| council.has_vote() && !file.has_written() || awaits_lease)
     }
 
     /// The number of failed writes of the record.

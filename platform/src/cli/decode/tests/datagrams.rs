@@ -121,7 +121,7 @@ fn council_announcements_and_requests_show_all_fields() {
             ", from 0000000000000009, age_ms 1250, asking yes, reads_claim yes, knows_seeker yes",
         ),
         ("ended, cluster 0000000700000000", ", term 7, leases_ms 100, age_ms 5, final yes, news 0"),
-        ("claim-check, cluster 0000000700000000", ", age_ms 5, answer yes"),
+        ("claim-check, cluster 0000000700000000", ", age_ms 5, step answer"),
         (
             "change-from, lease_ms 2000",
             ", longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, voters 0",
