@@ -87,6 +87,11 @@ impl ClaimMark {
     pub fn replaces(self, own: Self) -> bool {
         self.generation >= own.generation && self != own
     }
+
+    /// The same, but only for another council. One with the same number may just have reached a later generation.
+    pub(crate) fn is_of_successor(self, own: Self) -> bool {
+        self.replaces(own) && self.recovery != own.recovery
+    }
 }
 
 /// What the node has to do after the council has handled a mark.

@@ -23,6 +23,10 @@ impl<const N: usize> Node<N> {
     /// If another node has told this one of an end, this node now believes it, unless the driver has called
     /// [`dismiss_told_end`](Self::dismiss_told_end).
     pub fn pass_end_check(&mut self, now: Instant) {
+        let council = &mut self.protocols.council;
+        if council.has_resumed_doubt() && self.claim_checks.names(council.as_inferred_end()) {
+            council.refute_doubt(self.claim_checks.read_at(now));
+        }
         self.believe_doubted_end(now);
         let clocks = self.protocols.clocks(now);
         self.protocols.council.pass_end_check(&clocks);

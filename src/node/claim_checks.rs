@@ -74,6 +74,15 @@ impl ClaimChecks {
         self.founder = founder;
     }
 
+    /// Whether the last reading has named this council, perhaps in a later generation. A voter that has been off may
+    /// have missed that.
+    pub(super) fn names(&self, council: EndedCouncil) -> bool {
+        let mark = ClaimMark::in_claim(self.founder);
+        self.founder != 0
+            && council.is_founded_by(self.founder)
+            && !mark.is_some_and(|it| it.is_of_successor(council.mark()))
+    }
+
     /// When the last reading began; `now` if the driver has not said so.
     pub(super) fn read_at(&self, now: Instant) -> Instant {
         if self.read_at == Instant::ZERO { now } else { self.read_at }
@@ -211,16 +220,15 @@ impl<const N: usize> Node<N> {
         since: Instant,
         other: EndedCouncil,
     ) -> Option<(u32, ClaimStep)> {
-        let ClaimChecks { read_at, founder, .. } = self.claim_checks;
+        let checks = &mut self.claim_checks;
         if !self.protocols.council.checks_end() {
             return None;
         }
-        if read_at <= since {
-            self.claim_checks.asked_until = now + QUESTION_TIME;
+        if checks.read_at <= since {
+            checks.asked_until = now + QUESTION_TIME;
             return None;
         }
-        let is_replaced = ClaimMark::in_claim(founder).is_some_and(|it| it.replaces(other.mark()));
-        let is_named = founder != 0 && other.is_founded_by(founder) && !is_replaced;
-        Some((age_ms(now, read_at), if is_named { ClaimStep::Answer } else { ClaimStep::Denial }))
+        let step = if checks.names(other) { ClaimStep::Answer } else { ClaimStep::Denial };
+        Some((age_ms(now, checks.read_at), step))
     }
 }

@@ -1,7 +1,7 @@
 //! Nodes that cannot read the founding claim ask the members that can.
 
 use super::*;
-use crate::council::ToldEnd;
+use crate::council::{ClaimMark, ToldEnd};
 
 impl Cluster {
     /// Runs until the host at this position is asked for the claim. Its reading takes `read_ms`, and names its council.
@@ -239,5 +239,23 @@ fn new_node_tells_voters_that_have_restarted_in_their_doubt_what_the_claim_names
         for voter in &cluster.hosts[..new] {
             assert_eq!(voter.node.council().ended().is_none(), names_council);
         }
+    }
+}
+
+/// The council may have reached that generation while the voter was off.
+#[test]
+fn later_generation_in_the_claim_ends_a_doubt_from_before_a_restart() {
+    for (recovery, goes_on) in [(0, true), (5, false)] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.tell_of_end(1);
+        cluster.hosts.retain(|host| host.address == address(2));
+        cluster.restart_host(2);
+        let node = &mut cluster.hosts[0].node;
+        let Record { cluster: id, term, .. } = *node.council().record();
+        let later = Term::from_token(term.token() + (1 << 40)).unwrap();
+        node.note_mark(ClaimMark::of(id | recovery, later).written_into(id));
+        node.pass_end_check(cluster.now);
+        assert!(!node.council().past().doubts_end);
+        assert_eq!(node.council().has_vote(), goes_on);
     }
 }
