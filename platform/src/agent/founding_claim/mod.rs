@@ -472,8 +472,8 @@ impl FoundingClaim {
             && node.may_have_leader(now)
     }
 
-    /// Whether voters of this node's council seem to elect no leader until the claim names that council. Then no inquiry
-    /// opens in which they would repair the claim.
+    /// Whether voters of this node's council seem to elect no leader until the claim names that council. Then no
+    /// inquiry opens in which they would repair the claim.
     fn has_abstainers<const N: usize>(&self, node: &Node<N>) -> bool {
         self.doubts.is_asked && self.doubts.lacks_leader && node.council().claimant().is_some()
     }
