@@ -28,7 +28,10 @@ impl Council {
         is_urgent: bool,
     ) -> Result<Option<u64>, ChangeError> {
         let Some(check) = self.open_check(now.mono) else {
-            let successor = self.check_transfer(now, to)?;
+            let successor = match self.check_transfer(now, to) {
+                Err(ChangeError::NotReady) if self.may_be_storing(now.mono, to) => return Ok(None),
+                checked => checked?,
+            };
             if !self.follows(Rule::CheckDisksBeforeTransfer) {
                 return Ok(Some(successor));
             }
@@ -76,6 +79,15 @@ impl Council {
             self.peers.note_failed_check(now.mono, successor);
         }
         Ok(None)
+    }
+
+    /// Whether this voter answers, and may still be storing a version that the others have just committed.
+    fn may_be_storing(&self, now: Instant, id: u64) -> bool {
+        self.record.state.configuration.contains(id)
+            && id != self.settings.me.id
+            && !self.has_newest(id)
+            && self.is_answering(now, id)
+            && now.since(self.leadership.proposed_at) < PREFERENCE_TIME
     }
 
     /// When the voter `id` has last failed to reach a quorum in a check; `None` if it has not done so lately.

@@ -19,6 +19,21 @@ fn ask_for_transfer(cluster: &mut Cluster, at: usize) -> Outcome {
     }
 }
 
+/// The other two voters have committed a change, which the named one is still writing.
+#[test]
+fn transfer_waits_for_a_named_voter_that_stores_the_last_version() {
+    let mut cluster = with_voters(3);
+    cluster.hosts[2].write_time = Duration::from_millis(500);
+    let clocks = cluster.hosts[0].node.protocols.clocks(cluster.now);
+    cluster.hosts[0].node.protocols.council.renew_version(&clocks).unwrap();
+    cluster.run(100);
+    let to = cluster.hosts[2].node.council().me().id;
+    let reply = cluster.ask(0, LeaderRequest::Transfer { to });
+    assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done), "{reply:?}");
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(2));
+}
+
 /// An operator asks the leader or another node for a transfer, or gives the leader the tag `voter=never`.
 #[test]
 fn leader_that_could_stay_leads_until_the_disks_can_store_an_election() {
