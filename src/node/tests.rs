@@ -300,6 +300,15 @@ impl Cluster {
         }
     }
 
+    /// Runs for this many milliseconds, and checks every 100 ms that no host leads.
+    #[track_caller]
+    fn assert_no_leader_for(&mut self, ms: u64) {
+        for _ in 0..ms / 100 {
+            self.run(100);
+            assert_eq!(self.leader(), None);
+        }
+    }
+
     /// Runs the cluster until the condition holds, and returns how many milliseconds this took.
     fn run_until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> u64 {
         for ms in 0..60_000 {
