@@ -300,11 +300,11 @@ impl Cluster {
         }
     }
 
-    /// Runs for this many milliseconds, and checks every 100 ms that no host leads.
+    /// Runs for this many milliseconds, and checks every 50 ms that no host leads.
     #[track_caller]
-    fn assert_no_leader_for(&mut self, ms: u64) {
-        for _ in 0..ms / 100 {
-            self.run(100);
+    fn run_without_leader(&mut self, ms: u64) {
+        for _ in 0..ms / 50 {
+            self.run(50);
             assert_eq!(self.leader(), None);
         }
     }

@@ -57,7 +57,7 @@ fn voters_believe_the_end_if_the_member_has_only_an_earlier_reading() {
     let node = &mut cluster.hosts[reader].node;
     node.note_claim_read_at(cluster.now - Duration::from_secs(1));
     node.dismiss_told_end(cluster.now);
-    cluster.assert_no_leader_for(11_000);
+    cluster.run_without_leader(11_000);
     assert!(cluster.hosts[..3].iter().all(|it| it.node.council().ended().is_some()));
 }
 
@@ -99,7 +99,7 @@ fn voters_that_restart_in_their_doubt_wait_for_a_reading() {
     let (mut cluster, _) = Cluster::doubting_beside_a_reader(1);
     cluster.run(1_000);
     (1..=3).for_each(|host| cluster.restart_host(host));
-    cluster.assert_no_leader_for(30_000);
+    cluster.run_without_leader(30_000);
     cluster.read_own_claim_when_asked(cluster.position(4), 10);
     cluster.run_until("a leader", |it| it.leader().is_some());
 }
@@ -130,7 +130,7 @@ fn voter_that_has_restarted_in_its_doubt_helps_no_other_one_to_lead() {
     cluster.hosts.iter_mut().for_each(|host| host.cut = host.address == address(1));
     cluster.run(2_000);
     cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-    cluster.assert_no_leader_for(30_000);
+    cluster.run_without_leader(30_000);
 }
 
 /// Host 2 is off while a reading refutes the end. Then the reader and the leader are lost.
@@ -159,7 +159,7 @@ fn refutation_does_not_end_a_later_doubt() {
     cluster.hosts.retain(|host| [2, 3].map(address).contains(&host.address));
     cluster.tell_of_end(cluster.position(2));
     cluster.restart_host(2);
-    cluster.assert_no_leader_for(30_000);
+    cluster.run_without_leader(30_000);
 }
 
 /// Host 2 is off while a reading refutes the news. Then it gets later news or a denial, and restarts again.
@@ -182,7 +182,7 @@ fn refutation_does_not_outweigh_what_a_restarted_voter_has_learned_since() {
         }
         cluster.hosts.insert(0, witness);
         cluster.restart_host(2);
-        cluster.assert_no_leader_for(30_000);
+        cluster.run_without_leader(30_000);
     }
 }
 

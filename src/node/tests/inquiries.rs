@@ -174,7 +174,7 @@ fn voters_that_follow_read_the_claim_too() {
         assert!(node.end_check_since().is_some());
         assert!(node.note_ended_council(cluster.now, EndedCouncil { cluster: id, term }, 0));
     }
-    cluster.assert_no_leader_for(30_000);
+    cluster.run_without_leader(30_000);
 }
 
 /// The council may have been recovered and have ended during the break, whether the voters were cut off or paused.

@@ -71,7 +71,7 @@ fn moved_voters_elect_a_leader_if_they_have_the_tag_voter_keep() {
 fn moved_voters_elect_no_leader_without_the_tag_voter_keep() {
     let mut cluster = Cluster::of_five();
     cluster.move_all(&[11, 12, 13, 14, 15], "");
-    cluster.assert_no_leader_for(30_000);
+    cluster.run_without_leader(30_000);
 }
 
 /// The moved voters elect no leader, because they need bounded clocks to vote, and have none. They are live, and can

@@ -19,13 +19,6 @@ impl Cluster {
         })
     }
 
-    fn run_without_leader(&mut self, ms: u64) {
-        for _ in 0..ms / 50 {
-            self.run(50);
-            assert_eq!(self.leader(), None);
-        }
-    }
-
     fn id(&self, at: usize) -> u64 {
         self.hosts[at].node.id().unwrap().get()
     }
