@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
-use super::{Council, EndedCouncil, Rule, Term};
+use super::{Council, EndedCouncil, Rule, Term, Voter};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -14,6 +14,9 @@ pub(crate) const TELLING_TIME: Duration = Duration::from_secs(60);
 /// A voter that cannot read the claim doubts an end for this long, and as long again after each answer of a member
 /// that is reading it.
 const ANSWER_TIME: Duration = Duration::from_millis(1_500);
+
+/// A voter that has restarted during its doubt has this long to hear of a lease.
+const ABSTAINING_TIME: Duration = Duration::from_secs(10);
 
 /// A node asks the members of its council whether the founding claim names that council, or one of them answers.
 /// `docs/wire.md` has the bytes (1.9) and the rules (2.16).
@@ -43,8 +46,10 @@ pub enum ClaimStep {
         term: Term,
         /// The [id](super::ToldEnd::id) of the news that it doubts; 0 = none.
         news: u32,
+        /// The voter has heard of no lease in the 10 s since its restart, although a majority of the voters is live.
+        delays_election: bool,
     },
-    /// The sender has no council, and answers such a voter: its last reading has not named the voter's council.
+    /// The sender answers such a voter: a reading has not named the voter's council.
     Denial,
     /// The sender answers such a voter: it has doubted the same news, and that doubt was refuted.
     Refutation {
@@ -181,10 +186,22 @@ impl Council {
         }
     }
 
-    /// The step with which this node asks for a reading.
-    pub(crate) fn claim_question(&self) -> ClaimStep {
+    /// The step with which this node asks for a reading. `is_live` says whether a voter is a live member.
+    pub(crate) fn claim_question(
+        &self,
+        now: Instant,
+        is_live: &dyn Fn(&Voter) -> bool,
+    ) -> ClaimStep {
         if self.has_resumed_doubt() {
-            ClaimStep::QuestionAfterRestart { term: self.record.term, news: self.doubt.news }
+            let configuration = &self.record.state.configuration;
+            let delays_election = now.since(self.doubt.rumour.sign_at) >= ABSTAINING_TIME
+                && configuration
+                    .has_quorum(&|id| configuration.voters().any(|it| it.id == id && is_live(it)));
+            ClaimStep::QuestionAfterRestart {
+                term: self.record.term,
+                news: self.doubt.news,
+                delays_election,
+            }
         } else {
             ClaimStep::Question
         }

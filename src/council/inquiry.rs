@@ -221,6 +221,13 @@ impl Council {
         self.participation.checks_end
     }
 
+    /// Asks the driver for the founding claim outside an inquiry, if it can read that.
+    pub(crate) const fn begin_end_check(&mut self, now: Instant) {
+        if self.participation.checks_end {
+            self.inquiry.ask_for_claim(now);
+        }
+    }
+
     /// Since when the driver has to find out whether the council has ended.
     pub(crate) fn end_check_since(&self) -> Option<Instant> {
         self.inquiry.claim_since()

@@ -87,10 +87,14 @@ impl ClaimMark {
     pub fn replaces(self, own: Self) -> bool {
         self.generation >= own.generation && self != own
     }
+}
 
-    /// The same, but only for another council. One with the same number may just have reached a later generation.
-    pub(crate) fn is_of_successor(self, own: Self) -> bool {
-        self.replaces(own) && self.recovery != own.recovery
+impl EndedCouncil {
+    /// See [`Council::holds_claim`].
+    pub(crate) fn holds_claim(&self, founder: u64) -> bool {
+        let own = self.mark();
+        let is_of_successor = |mark: ClaimMark| mark.replaces(own) && mark.recovery != own.recovery;
+        self.is_founded_by(founder) && !ClaimMark::in_claim(founder).is_some_and(is_of_successor)
     }
 }
 
@@ -114,6 +118,13 @@ impl Council {
     #[must_use]
     pub fn mark(&self) -> ClaimMark {
         ClaimMark::of(self.record.cluster, self.record.term)
+    }
+
+    /// Whether the `founder` in a founding claim names this node's council. The mark may have a later generation, which
+    /// this node has missed, but must not be that of a council which has replaced this one by a forced recovery.
+    #[must_use]
+    pub fn holds_claim(&self, founder: u64) -> bool {
+        self.has_claimant(founder) && self.as_inferred_end().holds_claim(founder)
     }
 
     /// The mark that a voter writes. `None` if this node has no vote, has no version of its generation yet, or can give

@@ -23,10 +23,7 @@ impl<const N: usize> Node<N> {
     /// If another node has told this one of an end, this node now believes it, unless the driver has called
     /// [`dismiss_told_end`](Self::dismiss_told_end).
     pub fn pass_end_check(&mut self, now: Instant) {
-        let council = &mut self.protocols.council;
-        if council.has_resumed_doubt() && self.claim_checks.names(council.as_inferred_end()) {
-            council.refute_doubt(self.claim_checks.read_at(now));
-        }
+        self.claim_checks.note_end_check(now, &self.protocols.council);
         self.believe_doubted_end(now);
         let clocks = self.protocols.clocks(now);
         self.protocols.council.pass_end_check(&clocks);
@@ -75,7 +72,7 @@ impl<const N: usize> Node<N> {
     ///
     /// The claim must not be older than this node's knowledge of its council.
     ///
-    /// In any case, the generation of the end counts like that of a [mark](Self::note_mark), and a node that has
+    /// In any case, the generation of the end counts like that of a [mark](Self::note_founder_in_claim), and a node that has
     /// forgotten its council stores the term. Returns `false`, and changes nothing else, in these cases:
     ///
     /// - This node belongs to the council of `founder`.
@@ -186,9 +183,10 @@ impl<const N: usize> Node<N> {
         self.protocols.council.is_marked(founder)
     }
 
-    /// Call this for each reading of the founding claim, with its `founder`; 0 = it names none. If that has a
-    /// [mark](ClaimMark), a council that this node founds or recovers later does not begin in an earlier generation.
-    pub fn note_mark(&mut self, founder: u64) {
+    /// Call this for each reading of the founding claim, with its `founder`; 0 = it names none. The node answers
+    /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
+    /// does not begin in an earlier generation.
+    pub fn note_founder_in_claim(&mut self, founder: u64) {
         self.claim_checks.note_founder(founder);
         self.protocols.council.note_mark(founder);
     }
@@ -199,7 +197,7 @@ impl<const N: usize> Node<N> {
     /// council takes a later generation if this node has just recovered it, or has read a later mark that is gone now.
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
-        self.note_mark(founder);
+        self.note_founder_in_claim(founder);
         self.take_reading_as_sign(now, self.claim_checks.read_at(now));
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;

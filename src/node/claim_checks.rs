@@ -5,9 +5,9 @@
 use heapless::Vec;
 
 use super::Node;
-use super::protocols::Protocols;
+use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimMark, ClaimStep, EndedCouncil};
+use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil};
 use crate::limits::COUNCIL_PEERS;
 use crate::member::Member;
 use crate::time::{Duration, Instant};
@@ -35,6 +35,9 @@ pub(super) struct ClaimChecks {
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
+    /// When the last reading for an [end check](Node::end_check_since) began that has not named the council `denied`.
+    denied_at: Instant,
+    denied: u64,
     /// The answers that are due, each with the slot of its receiver.
     answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
@@ -54,6 +57,8 @@ impl ClaimChecks {
         founder: 0,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
+        denied_at: Instant::ZERO,
+        denied: 0,
         answers: Vec::new(),
         asked_until: Instant::ZERO,
         is_asking: false,
@@ -74,13 +79,11 @@ impl ClaimChecks {
         self.founder = founder;
     }
 
-    /// Whether the last reading has named this council, perhaps in a later generation. A voter that has been off may
-    /// have missed that.
-    pub(super) fn names(&self, council: EndedCouncil) -> bool {
-        let mark = ClaimMark::in_claim(self.founder);
-        self.founder != 0
-            && council.is_founded_by(self.founder)
-            && !mark.is_some_and(|it| it.is_of_successor(council.mark()))
+    /// The last reading has completed an end check of this `council`.
+    pub(super) fn note_end_check(&mut self, now: Instant, council: &Council) {
+        if !council.holds_claim(self.founder) {
+            (self.denied, self.denied_at) = (council.record().cluster, self.read_at(now));
+        }
     }
 
     /// When the last reading began; `now` if the driver has not said so.
@@ -136,7 +139,7 @@ impl ClaimChecks {
         let next_from = |slot| swim.members(slot).find(is_receiver);
         let (slot, member) = next_from(self.next_slot).or_else(|| next_from(0))?;
         self.next_slot = slot + 1;
-        let step = council.claim_question();
+        let step = council.claim_question(now, &|voter| is_live(swim, voter));
         let cluster = council.record().cluster;
         Some((member.address, ClaimCheck { cluster, age_ms: age_ms(now, since), step }))
     }
@@ -167,6 +170,9 @@ impl<const N: usize> Node<N> {
             _ if cluster != council.record().cluster => None,
             ClaimStep::QuestionAfterRestart { news, .. } if council.has_refuted(news) => {
                 Some((0, ClaimStep::Refutation { news }))
+            }
+            ClaimStep::QuestionAfterRestart { delays_election: true, .. } => {
+                self.check_end_for_voter(now, at)
             }
             ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. } => {
                 self.answer_as_member(now, at)
@@ -213,6 +219,20 @@ impl<const N: usize> Node<N> {
         ))
     }
 
+    /// The same for a voter that has abstained `since` its restart. Without an election, no inquiry opens. So this node
+    /// checks the claim as it would in an inquiry: its driver repairs a missing or outdated claim.
+    fn check_end_for_voter(&mut self, now: Instant, since: Instant) -> Option<(u32, ClaimStep)> {
+        let (checks, cluster) = (&self.claim_checks, self.protocols.council.record().cluster);
+        let is_confirmed = checks.confirmed == cluster && checks.confirmed_at > since;
+        if !is_confirmed && !self.may_have_leader(now) {
+            if checks.denied == cluster && checks.denied_at > since {
+                return Some((age_ms(now, checks.denied_at), ClaimStep::Denial));
+            }
+            self.protocols.council.begin_end_check(now);
+        }
+        self.answer_as_member(now, since)
+    }
+
     /// The same if this node has no council, and the question is about the `other` one.
     fn answer_without_council(
         &mut self,
@@ -228,7 +248,8 @@ impl<const N: usize> Node<N> {
             checks.asked_until = now + QUESTION_TIME;
             return None;
         }
-        let step = if checks.names(other) { ClaimStep::Answer } else { ClaimStep::Denial };
+        let step =
+            if other.holds_claim(checks.founder) { ClaimStep::Answer } else { ClaimStep::Denial };
         Some((age_ms(now, checks.read_at), step))
     }
 }

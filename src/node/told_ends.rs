@@ -11,9 +11,9 @@ use crate::time::{Duration, Instant};
 const LATE_READING: Duration = Duration::from_secs(10);
 
 impl<const N: usize> Node<N> {
-    /// Call this if the claim names the founder of this node's council, and has no mark that replaces the council.
-    /// Another node may have inferred its end from an earlier claim. If this node [needs the
-    /// claim](Self::end_check_since), only a later reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
+    /// Call this if the council of this node [holds the claim](crate::council::Council::holds_claim). Another node may
+    /// have inferred its end from an earlier claim. If this node [needs the claim](Self::end_check_since), only a later
+    /// reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
     pub fn dismiss_told_end(&mut self, now: Instant) {
         let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
         council.refute_doubt(read_at);

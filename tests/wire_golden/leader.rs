@@ -179,12 +179,13 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..5_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..6_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
                     ClaimStep::Answer,
-                    ClaimStep::QuestionAfterRestart { term, news },
+                    ClaimStep::QuestionAfterRestart { term, news, delays_election: false },
+                    ClaimStep::QuestionAfterRestart { term, news, delays_election: true },
                     ClaimStep::Denial,
                     ClaimStep::Refutation { news },
                 ][step];

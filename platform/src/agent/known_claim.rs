@@ -198,8 +198,8 @@ impl KnownClaim {
             && (node.is_marked(entry.founder) || entry.ended.is_some())
     }
 
-    /// Whether the entry is that of this council, and shows no end of it.
-    pub(super) fn confirms(&self, council: &Council) -> bool {
+    /// Whether the entry is that of this council, and of no later generation.
+    fn confirms(&self, council: &Council) -> bool {
         council.has_claimant(self.entry.founder) && !self.entry.replaces(council.mark())
     }
 
@@ -322,7 +322,7 @@ impl KnownClaim {
             let shown = if founder == 0 { entry } else { Entry { ended: None, ..entry } };
             say(Level::Info, format_args!("bootstrap_claim={shown}"));
         }
-        node.note_mark(founder);
+        node.note_founder_in_claim(founder);
         if occasion.is_some() && founder != 0 && !node.knows_council() {
             node.give_up_forgotten_council(now, founder);
         }
@@ -404,7 +404,8 @@ impl KnownClaim {
             Standing::Replaced if is_own => {
                 // The record of a member without a vote may have an earlier generation than its council.
                 let own = node.mark_to_write().unwrap_or(council.mark());
-                self.entry.replaces(own).then_some(LostClaim::ToRecovery)
+                let may_give_way = council.has_vote() || !council.holds_claim(founder);
+                (may_give_way && self.entry.replaces(own)).then_some(LostClaim::ToRecovery)
             }
             _ => None,
         }

@@ -141,6 +141,18 @@ impl Council {
         self.directory.path(&format!("state{agent}"))
     }
 
+    /// Changes both slots in the file `council` of an agent that does not run, and corrects their checksums.
+    pub(crate) fn edit_slots(&self, agent: usize, edit: impl Fn(&mut [u8])) {
+        let file = self.state(agent).join("council");
+        let mut bytes = std::fs::read(&file).unwrap();
+        for start in [0, 4_096] {
+            let (content, sum) = bytes[start..start + 1_024].split_at_mut(1_020);
+            edit(content);
+            sum.copy_from_slice(&midge::wire::crc_32c(content).to_le_bytes());
+        }
+        std::fs::write(&file, bytes).unwrap();
+    }
+
     /// Waits until every agent has logged this number of voters.
     pub(crate) fn wait_for_voters(&self, count: usize) {
         for agent in &self.agents {

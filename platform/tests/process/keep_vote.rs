@@ -48,17 +48,9 @@ fn agent_with_the_state_directory_of_another_machine_keeps_its_vote() {
     let mut council = Council::found(1, KEEP);
     let last = council.leader_after(0);
     council.agents[0].crash();
-    // The test makes the files `council` and `peers` look as if they came from another machine. The file `council` has
-    // two slots. In each slot, a checksum of the machine's id begins at byte 12, and a checksum of the whole slot comes
-    // last.
-    let file = council.state(0).join("council");
-    let mut bytes = fs::read(&file).unwrap();
-    for slot in [0, 4_096] {
-        bytes[slot + 12] ^= 1;
-        let sum = midge::wire::crc_32c(&bytes[slot..slot + 1_020]);
-        bytes[slot + 1_020..slot + 1_024].copy_from_slice(&sum.to_le_bytes());
-    }
-    fs::write(&file, bytes).unwrap();
+    // The test makes the files `council` and `peers` look as if they came from another machine. In a slot, a checksum
+    // of the machine's id begins at byte 12.
+    council.edit_slots(0, |slot| slot[12] ^= 1);
     fs::write(council.state(0).join("peers"), "cluster test\nmachine 1234\n").unwrap();
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["keeps its vote: the file `council` is from another machine"]);

@@ -6,7 +6,7 @@ use midge::council::ClaimMark;
 use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, now_us};
-use crate::harness::{Agent, Options, eventually, released, run};
+use crate::harness::{Agent, Options, eventually, released, run, stdout};
 use crate::marked_claim::{cluster_id, own_claim};
 use crate::scaled_to_zero::{
     KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, marked_claim,
@@ -392,6 +392,43 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
         assert_eq!(is_given_back, program == REPLACING_COMMAND, "{}", store.claim());
         council.check_claims();
     }
+}
+
+/// All nodes fail, two of them while they doubt an end. These two return, and cannot read the claim. They abstain, so no
+/// node is elected, and no inquiry opens.
+fn restart_two_voters_in_a_doubt(store: &Store, council: &mut Council) {
+    const DOUBT_AT: usize = 713;
+    lose_all(store, council);
+    for agent in [1, 2] {
+        council.edit_slots(agent, |slot| slot[DOUBT_AT] = 1);
+        council.remove_founding_options(agent);
+    }
+    council.restart(&[1, 2]);
+    let status = stdout(&council.agents[1].client(&["status"]));
+    assert!(status.contains("a member has said that this cluster has ended"), "{status}");
+}
+
+#[test]
+fn member_makes_the_claim_again_for_voters_that_abstain() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    let (token, claim) = (council.leader_after(0).token, store.claim());
+    restart_two_voters_in_a_doubt(&store, &mut council);
+    council.restart(&[0]);
+    council.leader_after(token);
+    assert_eq!(store.claim()[..8], claim[..8]);
+    council.check_claims();
+}
+
+/// Otherwise the member would take the claim as soon as an operator removes it for the other cluster.
+#[test]
+fn voters_that_abstain_forget_their_cluster_when_a_member_reads_another_claim() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    restart_two_voters_in_a_doubt(&store, &mut council);
+    store.put_claim(OTHER_FOUNDER);
+    council.restart(&[0]);
+    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
 }
 
 /// Only one of three voters returns, so its cluster cannot go on. It joins the cluster of a new node.

@@ -33,6 +33,7 @@ const ANSWER: u8 = 1;
 const QUESTION_AFTER_RESTART: u8 = 2;
 const DENIAL: u8 = 3;
 const REFUTATION: u8 = 4;
+const QUESTION_FOR_ELECTION: u8 = 5;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -163,8 +164,13 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
     let step = match r.byte() {
         QUESTION => ClaimStep::Question,
         ANSWER => ClaimStep::Answer,
-        QUESTION_AFTER_RESTART => {
-            ClaimStep::QuestionAfterRestart { term: read_term(r), news: r.varint() }
+        step @ (QUESTION_AFTER_RESTART | QUESTION_FOR_ELECTION) => {
+            let delays_election = step == QUESTION_FOR_ELECTION;
+            ClaimStep::QuestionAfterRestart {
+                term: read_term(r),
+                news: r.varint(),
+                delays_election,
+            }
         }
         DENIAL => ClaimStep::Denial,
         step => {
@@ -270,8 +276,12 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
         match check.step {
             ClaimStep::Question => b.put(&[QUESTION]),
             ClaimStep::Answer => b.put(&[ANSWER]),
-            ClaimStep::QuestionAfterRestart { term, news } => {
-                b.put(&[QUESTION_AFTER_RESTART]);
+            ClaimStep::QuestionAfterRestart { term, news, delays_election } => {
+                b.put(&[if delays_election {
+                    QUESTION_FOR_ELECTION
+                } else {
+                    QUESTION_AFTER_RESTART
+                }]);
                 put_term(b, term);
                 b.put_varint(news);
             }

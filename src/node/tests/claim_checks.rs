@@ -218,7 +218,7 @@ fn new_node_tells_voters_that_have_restarted_in_their_doubt_what_the_claim_names
         assert_eq!(node.council().claimant(), None);
         assert!(node.is_asked_for_claim(cluster.now));
         node.note_claim_read_at(cluster.now);
-        node.note_mark(if names_council { claimant } else { !claimant });
+        node.note_founder_in_claim(if names_council { claimant } else { !claimant });
         cluster.run(20_000);
         assert_eq!(cluster.leader().is_some(), names_council);
         for voter in &cluster.hosts[..new] {
@@ -227,20 +227,56 @@ fn new_node_tells_voters_that_have_restarted_in_their_doubt_what_the_claim_names
     }
 }
 
-/// The council may have reached that generation while the voter was off.
+/// The council may have reached that generation while the node was off.
 #[test]
-fn later_generation_in_the_claim_ends_a_doubt_from_before_a_restart() {
-    for (recovery, goes_on) in [(0, true), (5, false)] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        cluster.tell_of_end(1);
-        cluster.hosts.retain(|host| host.address == address(2));
-        cluster.restart_host(2);
-        let node = &mut cluster.hosts[0].node;
-        let Record { cluster: id, term, .. } = *node.council().record();
-        let later = Term::from_token(term.token() + (1 << 40)).unwrap();
-        node.note_mark(ClaimMark::of(id | recovery, later).written_into(id));
-        node.pass_end_check(cluster.now);
-        assert!(!node.council().past().doubts_end);
-        assert_eq!(node.council().has_vote(), goes_on);
+fn council_holds_the_claim_of_a_later_generation_unless_a_recovery_has_marked_it() {
+    let cluster = Cluster::founded_with_the_claim(1_000);
+    let council = cluster.hosts[1].node.council();
+    let Record { cluster: id, term, .. } = *council.record();
+    let later = Term::from_token(term.token() + (1 << 40)).unwrap();
+    for (recovery, holds) in [(0, true), (5, false)] {
+        assert_eq!(
+            council.holds_claim(ClaimMark::of(id | recovery, later).written_into(id)),
+            holds
+        );
+    }
+    assert!(!council.holds_claim(!id) && !council.holds_claim(0));
+}
+
+/// All voters have restarted in their doubt, and this many of them stay up. The only reader has no vote, and
+/// has restarted, too. So it does not know the voters.
+fn abstaining_beside_a_reader(live: u8) -> Cluster {
+    let (mut cluster, _) = Cluster::doubting_beside_a_reader(1);
+    cluster.run(1_000);
+    (live + 1..=3).for_each(|host| _ = cluster.remove(cluster.position(host)));
+    (1..=live).chain([4]).for_each(|host| cluster.restart_host(host));
+    let reader = cluster.position(4);
+    cluster.hosts[reader].node.set_checks_end(true);
+    cluster.run_without_leader(30_000);
+    cluster
+}
+
+/// In an end check, the driver makes a missing claim again. That would undo the removal of a lost council's claim.
+#[test]
+fn member_checks_the_end_for_voters_that_abstain_only_if_most_voters_are_live() {
+    for (live, checks) in [(1, false), (2, true)] {
+        let cluster = abstaining_beside_a_reader(live);
+        let reader = &cluster.hosts[cluster.position(4)].node;
+        assert!(reader.is_asked_for_claim(cluster.now));
+        assert_eq!(reader.end_check_since().is_some(), checks);
+    }
+}
+
+#[test]
+fn voters_that_abstain_forget_their_council_if_the_end_check_of_a_member_does_not_find_it() {
+    let mut cluster = abstaining_beside_a_reader(2);
+    let (at, other) = (cluster.position(4), !cluster.cluster_id());
+    let reader = &mut cluster.hosts[at].node;
+    reader.note_claim_read_at(cluster.now);
+    reader.note_founder_in_claim(other);
+    reader.pass_end_check(cluster.now);
+    cluster.run_without_leader(15_000);
+    for host in [1, 2] {
+        assert!(cluster.hosts[cluster.position(host)].node.council().ended().is_some());
     }
 }

@@ -87,7 +87,7 @@ fn recovery_rises_above_the_marks_that_a_voter_has_read() {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
 
         let node = &mut cluster.hosts[0].node;
-        node.note_mark(mark(node, later, 5) ^ u64::from(!is_own) << 32);
+        node.note_founder_in_claim(mark(node, later, 5) ^ u64::from(!is_own) << 32);
         let clocks = node.protocols.clocks(cluster.now);
         let council = &mut node.protocols.council;
         let Record { cluster, term, ref state, .. } = *council.record();

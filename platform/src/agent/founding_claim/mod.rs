@@ -203,8 +203,7 @@ impl FoundingClaim {
             Step::None
                 if self.is_awaited
                     || self.is_giving
-                    || (self.is_unread || self.is_unconfirmed || self.has_abstainers(node))
-                        && !node.is_shutting_down() =>
+                    || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
             {
                 // Without a claim, a new node that reaches nobody would found a second cluster.
                 Due::Now(match self.known.restoration(node) {
@@ -371,7 +370,7 @@ impl FoundingClaim {
         // Only a program that started during the inquiry knows whether the council had ended by then.
         let is_current =
             is_done && node.end_check_since().is_none_or(|since| self.read_at >= since);
-        if is_current && occasion.is_some() && self.known.confirms(node.council()) {
+        if is_current && occasion.is_some() && node.council().holds_claim(entry.founder) {
             node.dismiss_told_end(now);
         }
         if is_current && node.end_check_since().is_some() {
@@ -470,12 +469,6 @@ impl FoundingClaim {
         (is_unread || may_be_from_backup || may_have_changed || may_get_mark || is_outdated)
             && node.council().claimant().is_some()
             && node.may_have_leader(now)
-    }
-
-    /// Whether voters of this node's council seem to elect no leader until the claim names that council. Then no
-    /// inquiry opens in which they would repair the claim.
-    fn has_abstainers<const N: usize>(&self, node: &Node<N>) -> bool {
-        self.doubts.is_asked && self.doubts.lacks_leader && node.council().claimant().is_some()
     }
 
     /// Whether there has been a council without a leader for so long that this node has to read the claim.

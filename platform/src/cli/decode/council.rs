@@ -52,8 +52,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         let (step, news) = match check.step {
             ClaimStep::Question => ("question", None),
             ClaimStep::Answer => ("answer", None),
-            ClaimStep::QuestionAfterRestart { term, news } => {
+            ClaimStep::QuestionAfterRestart { term, news, delays_election } => {
                 output.number("term", term.token());
+                output.flag("delays_election", delays_election);
                 ("question_after_restart", Some(news))
             }
             ClaimStep::Denial => ("denial", None),
