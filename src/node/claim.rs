@@ -72,8 +72,8 @@ impl<const N: usize> Node<N> {
     ///
     /// The claim must not be older than this node's knowledge of its council.
     ///
-    /// In any case, the generation of the end counts like that of a [mark](Self::note_founder_in_claim), and a node that has
-    /// forgotten its council stores the term. Returns `false`, and changes nothing else, in these cases:
+    /// In any case, the generation of the end counts like that of a [mark](Self::note_founder_in_claim), and a node
+    /// that has forgotten its council stores the term. Returns `false`, and changes nothing else, in these cases:
     ///
     /// - This node belongs to the council of `founder`.
     /// - Its [`first_term`](Self::first_term) is above this end, so the store may have been restored from a backup. But

@@ -394,8 +394,8 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
     }
 }
 
-/// All nodes fail, two of them while they doubt an end. These two return, and cannot read the claim. They abstain, so no
-/// node is elected, and no inquiry opens.
+/// All nodes fail, two of them while they doubt an end. These two return, and cannot read the claim. They abstain, so
+/// no node is elected, and no inquiry opens.
 fn restart_two_voters_in_a_doubt(store: &Store, council: &mut Council) {
     const DOUBT_AT: usize = 713;
     lose_all(store, council);
