@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
-use super::{Council, EndedCouncil, Rule, Term, Voter};
+use super::{Council, EndedCouncil, Rule, Term};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -186,17 +186,11 @@ impl Council {
         }
     }
 
-    /// The step with which this node asks for a reading. `is_live` says whether a voter is a live member.
-    pub(crate) fn claim_question(
-        &self,
-        now: Instant,
-        is_live: &dyn Fn(&Voter) -> bool,
-    ) -> ClaimStep {
+    /// The step with which this node asks for a reading. `has_majority` = most voters are live.
+    pub(crate) fn claim_question(&self, now: Instant, has_majority: bool) -> ClaimStep {
         if self.has_resumed_doubt() {
-            let configuration = &self.record.state.configuration;
-            let delays_election = now.since(self.doubt.rumour.sign_at) >= ABSTAINING_TIME
-                && configuration
-                    .has_quorum(&|id| configuration.voters().any(|it| it.id == id && is_live(it)));
+            let delays_election =
+                has_majority && now.since(self.doubt.rumour.sign_at) >= ABSTAINING_TIME;
             ClaimStep::QuestionAfterRestart {
                 term: self.record.term,
                 news: self.doubt.news,

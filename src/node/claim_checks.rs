@@ -5,7 +5,7 @@
 use heapless::Vec;
 
 use super::Node;
-use super::protocols::{Protocols, is_live};
+use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil};
 use crate::limits::COUNCIL_PEERS;
@@ -98,18 +98,19 @@ impl ClaimChecks {
     }
 
     /// Encodes the next answer or question; returns `false` if none is due. With `needs_sign_since`, this node needs a
-    /// reading that begins after that instant, even if it doubts no end.
+    /// reading that begins after that instant, even if it doubts no end. A question has the `step`.
     pub(super) fn encode_next<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
         needs_sign_since: Option<Instant>,
+        step: ClaimStep,
         out: &mut Outgoing<'_>,
     ) -> bool {
         let answer = self.answers.pop().and_then(|(slot, answer)| {
             protocols.swim.members(slot.into()).next().map(|(_, asker)| (asker.address, answer))
         });
-        let next = answer.or_else(|| self.poll_question(protocols, now, needs_sign_since));
+        let next = answer.or_else(|| self.poll_question(protocols, now, needs_sign_since, step));
         next.is_some_and(|(to, check)| {
             protocols.swim.start_datagram(&to, out)
                 && leader::encode_claim_check(&check, &mut out.builder)
@@ -122,6 +123,7 @@ impl ClaimChecks {
         protocols: &Protocols<N>,
         now: Instant,
         needs_sign_since: Option<Instant>,
+        step: ClaimStep,
     ) -> Option<(Address, ClaimCheck)> {
         let Protocols { council, swim, .. } = protocols;
         let doubts_since = council.needs_reader_since(now);
@@ -139,7 +141,6 @@ impl ClaimChecks {
         let next_from = |slot| swim.members(slot).find(is_receiver);
         let (slot, member) = next_from(self.next_slot).or_else(|| next_from(0))?;
         self.next_slot = slot + 1;
-        let step = council.claim_question(now, &|voter| is_live(swim, voter));
         let cluster = council.record().cluster;
         Some((member.address, ClaimCheck { cluster, age_ms: age_ms(now, since), step }))
     }
@@ -157,6 +158,21 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn is_asked_for_claim(&self, now: Instant) -> bool {
         now < self.claim_checks.asked_until || self.protocols.council.doubts_until().is_some()
+    }
+
+    /// Whether this voter doubts the end of its council, and most voters are not live. The council may be lost, and an
+    /// operator may have removed its claim. So the driver only reads the claim, and a missing one completes no
+    /// [check](Self::end_check_since).
+    #[must_use]
+    pub fn doubts_without_majority(&self, now: Instant) -> bool {
+        let council = &self.protocols.council;
+        council.doubts_until().is_some()
+            && council.has_vote()
+            && self.voter_counts(now).iter().any(|set| set.live < set.majority())
+    }
+
+    pub(super) fn claim_question(&self, now: Instant) -> ClaimStep {
+        self.protocols.council.claim_question(now, !self.doubts_without_majority(now))
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
@@ -228,7 +244,8 @@ impl<const N: usize> Node<N> {
             if checks.denied == cluster && checks.denied_at > since {
                 return Some((age_ms(now, checks.denied_at), ClaimStep::Denial));
             }
-            self.protocols.council.begin_end_check(now);
+            // When the questions stop, the voters may be gone, and an operator may remove their claim.
+            self.protocols.council.check_end_until(now, now + QUESTION_TIME);
         }
         self.answer_as_member(now, since)
     }

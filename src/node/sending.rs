@@ -19,6 +19,7 @@ impl<const N: usize> Node<N> {
             self.end_news.renew(&self.protocols, now, now);
         }
         let since = self.needs_sign_since(now);
+        let question = self.claim_question(now);
         let council = &self.protocols.council;
         let needs_lease = needs_sign
             || council.has_resumed_doubt()
@@ -31,7 +32,7 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_pre_vote_for_leader(&mut self.protocols, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
-            || self.claim_checks.encode_next(&mut self.protocols, now, since, out)
+            || self.claim_checks.encode_next(&mut self.protocols, now, since, question, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)

@@ -394,13 +394,17 @@ fn cluster_that_returns_after_its_claim_was_removed_makes_the_claim_again() {
     }
 }
 
+/// Changes the file `council` as if the agent had lost power while it doubted an end.
+fn store_doubt(council: &Council, agent: usize) {
+    council.edit_slots(agent, |slot| slot[713] = 1);
+}
+
 /// All nodes fail, two of them while they doubt an end. These two return, and cannot read the claim. They abstain, so
 /// no node is elected, and no inquiry opens.
 fn restart_two_voters_in_a_doubt(store: &Store, council: &mut Council) {
-    const DOUBT_AT: usize = 713;
     lose_all(store, council);
     for agent in [1, 2] {
-        council.edit_slots(agent, |slot| slot[DOUBT_AT] = 1);
+        store_doubt(council, agent);
         council.remove_founding_options(agent);
     }
     council.restart(&[1, 2]);
@@ -429,6 +433,25 @@ fn voters_that_abstain_forget_their_cluster_when_a_member_reads_another_claim() 
     store.put_claim(OTHER_FOUNDER);
     council.restart(&[0]);
     council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+}
+
+#[test]
+fn single_voter_that_returns_in_a_doubt_leaves_the_removed_claim_to_a_new_node() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    lose_all(&store, &mut council);
+    store_doubt(&council, 0);
+    let has_checked = store.trace_of("bootstrap_check", &council.agents[0]);
+    let _ = fs::remove_file(&has_checked);
+    council.restart(&[0]);
+    eventually("the voter reads the claim", || {
+        fs::metadata(&has_checked).map_err(|e| e.to_string())
+    });
+    assert_eq!(store.claim(), "");
+    council.join(new_node(&store, council.agents[0].addr()));
+    council.leader_after(token);
+    join_next_cluster(&council, &[0]);
 }
 
 /// Only one of three voters returns, so its cluster cannot go on. It joins the cluster of a new node.

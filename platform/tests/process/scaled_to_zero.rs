@@ -86,13 +86,17 @@ fi"#;
             if claim.get(8..10) == Some("ff") { Ok(claim[..16].to_string()) } else { Err(claim) }
         });
         for agent in agents {
-            let has_read =
-                self.directory.path(&format!("store.bootstrap_restore.{}", agent.addr()));
+            let has_read = self.trace_of("bootstrap_restore", agent);
             eventually("the agent reads the claim", || {
                 fs::metadata(&has_read).map_err(|e| e.to_string())
             });
             agent.wait_for_log(&[&format!("bootstrap_claim={marked}")]);
         }
+    }
+
+    /// This file exists when [`REPLACING_COMMAND`] has run for this agent and this kind of event.
+    pub(crate) fn trace_of(&self, kind: &str, agent: &Agent) -> PathBuf {
+        self.directory.path(&format!("store.{kind}.{}", agent.addr()))
     }
 
     pub(crate) fn put_claim(&self, claim: &str) {

@@ -267,6 +267,15 @@ fn member_checks_the_end_for_voters_that_abstain_only_if_most_voters_are_live() 
     }
 }
 
+/// The store does not answer while the voters are up.
+#[test]
+fn member_stops_checking_the_end_when_the_voters_that_abstain_are_gone() {
+    let mut cluster = abstaining_beside_a_reader(2);
+    cluster.hosts.retain(|host| host.address == address(4));
+    cluster.run(3_000);
+    assert_eq!(cluster.hosts[0].node.end_check_since(), None);
+}
+
 #[test]
 fn voters_that_abstain_forget_their_council_if_the_end_check_of_a_member_does_not_find_it() {
     let mut cluster = abstaining_beside_a_reader(2);

@@ -206,7 +206,8 @@ impl FoundingClaim {
                     || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
             {
                 // Without a claim, a new node that reaches nobody would found a second cluster.
-                Due::Now(match self.known.restoration(node) {
+                let restoration = self.known.restoration(node);
+                Due::Now(match restoration.filter(|_| !node.doubts_without_majority(now)) {
                     Some((entry, replaces)) => {
                         Run { kind: RESTORE, new_entry: Some(entry), replaces }
                     }
@@ -361,6 +362,7 @@ impl FoundingClaim {
             self.known.give_up_leaderless(now, node);
         }
         let is_done = match self.known.standing {
+            _ if entry == NO_ENTRY && node.doubts_without_majority(now) => false,
             Standing::Fitting | Standing::Unrepaired => true,
             // Any new node could take this claim, so an elected node waits until it has replaced it.
             Standing::Outdated => false,
