@@ -23,7 +23,7 @@ const MOST_BATCHES: u32 = 4;
 /// Any other node asks this many. All members may do so at once, and for long.
 const SLOW_BATCH: u32 = 2;
 
-/// A member stays asked for this long after a question.
+/// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -42,6 +42,8 @@ pub(super) struct ClaimChecks {
     answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
+    /// Until when this node believes another voter that a majority of the voters is live.
+    majority_until: Instant,
     is_asking: bool,
     /// When the next batch is due.
     next_at: Instant,
@@ -61,6 +63,7 @@ impl ClaimChecks {
         denied: 0,
         answers: Vec::new(),
         asked_until: Instant::ZERO,
+        majority_until: Instant::ZERO,
         is_asking: false,
         next_at: Instant::ZERO,
         next_slot: 0,
@@ -161,14 +164,19 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether this voter doubts the end of its council, and most voters are not live. The council may be lost, and an
-    /// operator may have removed its claim. So the driver only reads the claim, and a missing one completes no
+    /// operator may have removed its claim. So the driver only reads the claim. If that run finds none, it completes no
     /// [check](Self::end_check_since).
     #[must_use]
     pub fn doubts_without_majority(&self, now: Instant) -> bool {
         let council = &self.protocols.council;
         council.doubts_until().is_some()
             && council.has_vote()
-            && self.voter_counts(now).iter().any(|set| set.live < set.majority())
+            && now >= self.claim_checks.majority_until
+            && !self.sees_majority(now)
+    }
+
+    fn sees_majority(&self, now: Instant) -> bool {
+        self.voter_counts(now).iter().all(|set| set.live >= set.majority())
     }
 
     pub(super) fn claim_question(&self, now: Instant) -> ClaimStep {
@@ -203,6 +211,10 @@ impl<const N: usize> Node<N> {
                 }
                 None
             }
+            ClaimStep::Majority => {
+                self.claim_checks.majority_until = now + QUESTION_TIME;
+                None
+            }
             ClaimStep::Denial => {
                 council.note_denied_claim(now, at);
                 None
@@ -212,11 +224,24 @@ impl<const N: usize> Node<N> {
                 None
             }
         };
-        if let Some((slot, (age_ms, step))) = self.protocols.swim.slot_of(from).zip(answer) {
+        let majority =
+            self.tells_of_majority(now, from, &check).then_some((0, ClaimStep::Majority));
+        let Some(slot) = self.protocols.swim.slot_of(from) else { return };
+        for (age_ms, step) in majority.into_iter().chain(answer) {
             // If the list is full, the member asks again.
             let _ =
                 self.claim_checks.answers.push((slot as u16, ClaimCheck { cluster, age_ms, step }));
         }
+    }
+
+    /// Whether this node answers with [`ClaimStep::Majority`], too.
+    fn tells_of_majority(&self, now: Instant, from: Address, check: &ClaimCheck) -> bool {
+        let council = &self.protocols.council;
+        matches!(check.step, ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. })
+            && check.cluster == council.record().cluster
+            && council.has_vote()
+            && council.peers().any(|peer| peer.voter.address == from)
+            && self.sees_majority(now)
     }
 
     /// The age and the step of the answer to a member of this council, which needs a reading that began after `since`.

@@ -424,6 +424,22 @@ fn member_makes_the_claim_again_for_voters_that_abstain() {
     council.check_claims();
 }
 
+/// The voter finds the other two while its first run of the command only reads the claim.
+#[test]
+fn voter_that_returns_in_a_doubt_does_not_take_a_missing_claim_for_the_end() {
+    let store = store_that_delays_answers();
+    let mut council = store.found();
+    let (token, claim) = (council.leader_after(0).token, store.claim());
+    restart_two_voters_in_a_doubt(&store, &mut council);
+    store_doubt(&council, 0);
+    fs::write(store.hanging_marker(), "").unwrap();
+    council.restart(&[0]);
+    council.wait_for_three_live_voters();
+    fs::remove_file(store.hanging_marker()).unwrap();
+    council.leader_after(token);
+    assert_eq!(store.claim()[..8], claim[..8]);
+}
+
 /// Otherwise the member would take the claim as soon as an operator removes it for the other cluster.
 #[test]
 fn voters_that_abstain_forget_their_cluster_when_a_member_reads_another_claim() {

@@ -267,6 +267,31 @@ fn member_checks_the_end_for_voters_that_abstain_only_if_most_voters_are_live() 
     }
 }
 
+/// Of five voters, host 2 misses that host 6 replaces host 5. Only hosts 2, 3 and 6 return.
+#[test]
+fn voter_that_abstains_learns_of_a_majority_with_a_voter_that_it_does_not_know() {
+    let mut cluster = Cluster::founded_with(Constants { voters: 5, ..Constants::DEFAULT }, 4);
+    cluster.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
+    cluster.start(6, None);
+    cluster.run(20_000);
+    let outdated = cluster.hosts[1].node.council().record().clone();
+    let at = cluster.position(5);
+    cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run_until("host 6 votes", |it| it.voters(it.position(6)) == [1, 2, 3, 4, 6]);
+    cluster.hosts.retain(|host| [3, 6].map(address).contains(&host.address));
+    [3, 6].into_iter().for_each(|host| cluster.restart_host(host));
+    let at = cluster.start(2, Some(&outdated));
+    cluster.tell_of_end(at);
+    cluster.restart_host(2);
+    cluster.run_without_leader(15_000);
+    let node = &cluster.hosts[cluster.position(2)].node;
+    assert!(node.council().past().doubts_end && node.voter_counts(cluster.now)[0].live == 2);
+    assert!(!node.doubts_without_majority(cluster.now));
+    cluster.remove(cluster.position(6));
+    cluster.run(30_000);
+    assert!(cluster.hosts[cluster.position(2)].node.doubts_without_majority(cluster.now));
+}
+
 /// The store does not answer while the voters are up.
 #[test]
 fn member_stops_checking_the_end_when_the_voters_that_abstain_are_gone() {

@@ -266,7 +266,9 @@ impl FoundingClaim {
                 (self.failures, self.has_begun) = (0, false);
                 let occasion = self.occasion(kind, council_since);
                 self.note_run(now, *started_at);
-                self.note_claim(now, node, answer.entry, council_since, occasion);
+                // A program that started before this node learned of its council may have read an older claim.
+                let occasion = (self.read_at >= council_since).then_some(occasion);
+                self.note_claim(now, node, answer.entry, kind, occasion);
             }
             Some(_) => {
                 self.failures = self.failures.saturating_add(1);
@@ -342,17 +344,15 @@ impl FoundingClaim {
         }
     }
 
-    /// Handles the `entry` that the program has read.
+    /// Handles the `entry` that the program has read in a run of this `kind`.
     fn note_claim<const N: usize>(
         &mut self,
         now: Instant,
         node: &mut Node<N>,
         entry: Entry,
-        council_since: Instant,
-        occasion: Occasion,
+        kind: &str,
+        occasion: Option<Occasion>,
     ) {
-        // A program that started before this node learned of its council may have read an older claim.
-        let occasion = (self.read_at >= council_since).then_some(occasion);
         node.note_claim_read_at(self.read_at);
         self.known.handle_entry(now, node, entry, occasion);
         if occasion.is_some() {
@@ -362,7 +362,10 @@ impl FoundingClaim {
             self.known.give_up_leaderless(now, node);
         }
         let is_done = match self.known.standing {
-            _ if entry == NO_ENTRY && node.doubts_without_majority(now) => false,
+            // The node has not tried to make the claim again, so its absence shows no end.
+            _ if entry == NO_ENTRY && kind != RESTORE && node.council().claimant().is_some() => {
+                false
+            }
             Standing::Fitting | Standing::Unrepaired => true,
             // Any new node could take this claim, so an elected node waits until it has replaced it.
             Standing::Outdated => false,
