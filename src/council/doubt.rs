@@ -26,7 +26,7 @@ pub struct ClaimCheck {
     pub cluster: u64,
     /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
     /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none. In a denial:
-    /// how many milliseconds ago that reading began. Otherwise: 0.
+    /// how many milliseconds ago that reading began. In a refutation: 0.
     pub age_ms: u32,
     /// Whether this is a question or an answer.
     pub step: ClaimStep,
@@ -56,9 +56,6 @@ pub enum ClaimStep {
         /// The id of that news.
         news: u32,
     },
-    /// The sender is a voter, and tells another one that has asked that a majority of the voters is live. The receiver
-    /// may have missed a change of the voters.
-    Majority,
 }
 
 /// An end of this node's council that another node has told of.
@@ -189,11 +186,15 @@ impl Council {
         }
     }
 
-    /// The step with which this node asks for a reading. `has_majority` = most voters are live.
-    pub(crate) fn claim_question(&self, now: Instant, has_majority: bool) -> ClaimStep {
+    /// The step with which this node asks for a reading. `has_majority` says whether most voters are live.
+    pub(crate) fn claim_question(
+        &self,
+        now: Instant,
+        has_majority: impl FnOnce() -> bool,
+    ) -> ClaimStep {
         if self.has_resumed_doubt() {
             let delays_election =
-                has_majority && now.since(self.doubt.rumour.sign_at) >= ABSTAINING_TIME;
+                now.since(self.doubt.rumour.sign_at) >= ABSTAINING_TIME && has_majority();
             ClaimStep::QuestionAfterRestart {
                 term: self.record.term,
                 news: self.doubt.news,

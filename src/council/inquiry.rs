@@ -221,22 +221,10 @@ impl Council {
         self.participation.checks_end
     }
 
-    /// Asks the driver for the founding claim outside an inquiry, if it can read that. The request lasts `until` then.
-    pub(crate) fn check_end_until(&mut self, now: Instant, until: Instant) {
+    /// Asks the driver for the founding claim outside an inquiry, if it can read that.
+    pub(crate) const fn begin_end_check(&mut self, now: Instant) {
         if self.participation.checks_end {
-            self.inquiry.ask_for_claim_until(now, until);
-        }
-    }
-
-    /// When [that request](Self::check_end_until) ends.
-    pub(crate) fn end_check_until(&self) -> Option<Instant> {
-        self.inquiry.claim_until()
-    }
-
-    /// Ends that request if it is time.
-    pub(crate) fn expire_end_check(&mut self, now: Instant) {
-        if self.end_check_until().is_some_and(|until| until <= now) {
-            self.inquiry.note_claim();
+            self.inquiry.ask_for_claim(now);
         }
     }
 

@@ -23,8 +23,11 @@ const MOST_BATCHES: u32 = 4;
 /// Any other node asks this many. All members may do so at once, and for long.
 const SLOW_BATCH: u32 = 2;
 
-/// A member stays asked for this long after a question, and news of a majority counts as long.
+/// A member stays asked for this long after a question.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
+
+/// A request for a vote shows a live majority for this long. The driver reads the claim at least once in that time.
+const VOTE_REQUEST_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
@@ -42,7 +45,7 @@ pub(super) struct ClaimChecks {
     answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
-    /// Until when this node believes another voter that a majority of the voters is live.
+    /// Until when this node believes another one that a majority of the voters is live.
     majority_until: Instant,
     is_asking: bool,
     /// When the next batch is due.
@@ -80,6 +83,11 @@ impl ClaimChecks {
 
     pub(super) const fn note_founder(&mut self, founder: u64) {
         self.founder = founder;
+    }
+
+    /// A candidate asks for a vote only after a majority has given it pre-votes.
+    pub(super) fn note_vote_request(&mut self, now: Instant) {
+        self.majority_until = now + VOTE_REQUEST_TIME;
     }
 
     /// The last reading has completed an end check of this `council`.
@@ -163,24 +171,21 @@ impl<const N: usize> Node<N> {
         now < self.claim_checks.asked_until || self.protocols.council.doubts_until().is_some()
     }
 
-    /// Whether this voter doubts the end of its council, and most voters are not live. The council may be lost, and an
-    /// operator may have removed its claim. So the driver only reads the claim. If that run finds none, it completes no
-    /// [check](Self::end_check_since).
+    /// Whether the driver may make a missing or outdated claim again for this node's council. If not, the council may
+    /// be lost, and an operator may have removed its claim for another one. So the driver only reads the claim. If that
+    /// run finds none, it completes no [check](Self::end_check_since).
     #[must_use]
-    pub fn doubts_without_majority(&self, now: Instant) -> bool {
-        let council = &self.protocols.council;
-        council.doubts_until().is_some()
-            && council.has_vote()
-            && now >= self.claim_checks.majority_until
-            && !self.sees_majority(now)
+    pub fn may_restore_claim(&self, now: Instant) -> bool {
+        self.inquires_since().is_some() || self.may_have_leader(now) || self.has_live_majority(now)
     }
 
-    fn sees_majority(&self, now: Instant) -> bool {
-        self.voter_counts(now).iter().all(|set| set.live >= set.majority())
+    fn has_live_majority(&self, now: Instant) -> bool {
+        now < self.claim_checks.majority_until
+            || self.voter_counts(now).iter().all(|set| set.live >= set.majority())
     }
 
     pub(super) fn claim_question(&self, now: Instant) -> ClaimStep {
-        self.protocols.council.claim_question(now, !self.doubts_without_majority(now))
+        self.protocols.council.claim_question(now, || self.has_live_majority(now))
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
@@ -211,10 +216,6 @@ impl<const N: usize> Node<N> {
                 }
                 None
             }
-            ClaimStep::Majority => {
-                self.claim_checks.majority_until = now + QUESTION_TIME;
-                None
-            }
             ClaimStep::Denial => {
                 council.note_denied_claim(now, at);
                 None
@@ -224,24 +225,11 @@ impl<const N: usize> Node<N> {
                 None
             }
         };
-        let majority =
-            self.tells_of_majority(now, from, &check).then_some((0, ClaimStep::Majority));
-        let Some(slot) = self.protocols.swim.slot_of(from) else { return };
-        for (age_ms, step) in majority.into_iter().chain(answer) {
+        if let Some((slot, (age_ms, step))) = self.protocols.swim.slot_of(from).zip(answer) {
             // If the list is full, the member asks again.
             let _ =
                 self.claim_checks.answers.push((slot as u16, ClaimCheck { cluster, age_ms, step }));
         }
-    }
-
-    /// Whether this node answers with [`ClaimStep::Majority`], too.
-    fn tells_of_majority(&self, now: Instant, from: Address, check: &ClaimCheck) -> bool {
-        let council = &self.protocols.council;
-        matches!(check.step, ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. })
-            && check.cluster == council.record().cluster
-            && council.has_vote()
-            && council.peers().any(|peer| peer.voter.address == from)
-            && self.sees_majority(now)
     }
 
     /// The age and the step of the answer to a member of this council, which needs a reading that began after `since`.
@@ -269,8 +257,8 @@ impl<const N: usize> Node<N> {
             if checks.denied == cluster && checks.denied_at > since {
                 return Some((age_ms(now, checks.denied_at), ClaimStep::Denial));
             }
-            // When the questions stop, the voters may be gone, and an operator may remove their claim.
-            self.protocols.council.check_end_until(now, now + QUESTION_TIME);
+            self.protocols.council.begin_end_check(now);
+            self.claim_checks.majority_until = checks.majority_until.max(now + QUESTION_TIME);
         }
         self.answer_as_member(now, since)
     }

@@ -240,7 +240,6 @@ impl<const N: usize> Node<N> {
         if self.protocols.council.doubts_until().is_some_and(|until| until <= now) {
             self.believe_doubted_end(now);
         }
-        self.protocols.council.expire_end_check(now);
         self.handle_council_timeout(now);
         if self.tasks.poll_timeout() <= now {
             self.run_tasks(now);
@@ -312,9 +311,7 @@ impl<const N: usize> Node<N> {
         let parts = parts.min(self.inquiry_rounds.poll_timeout(&self.protocols));
         let parts =
             parts.min(self.removal_news.poll_timeout()).min(self.claim_checks.poll_timeout());
-        let ends =
-            [self.protocols.council.doubts_until(), self.protocols.council.end_check_until()];
-        let parts = ends.into_iter().flatten().fold(parts, Instant::min);
+        let parts = parts.min(self.protocols.council.doubts_until().unwrap_or(Instant::FAR_FUTURE));
         Some(membership.min(council).min(parts))
     }
 

@@ -216,6 +216,9 @@ impl<const N: usize> Node<N> {
         }
         let handled = self.protocols.council.handle_message(&clocks, &message);
         match handled {
+            Ok(()) if matches!(message.body, Body::Vote { .. }) => {
+                self.claim_checks.note_vote_request(now)
+            }
             Err(Refused::OtherFounders) => {
                 self.reports.report(now, Event::OtherFounders { from });
             }

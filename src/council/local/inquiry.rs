@@ -35,8 +35,6 @@ pub(crate) struct OpenInquiry {
     /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
-    /// When that need ends without a reading; zero = never.
-    claim_until: Instant,
 }
 
 impl OpenInquiry {
@@ -49,7 +47,6 @@ impl OpenInquiry {
         waited_at: Instant::ZERO,
         needs_claim: false,
         claim_since: Instant::ZERO,
-        claim_until: Instant::ZERO,
     };
 
     pub(crate) const fn new(now: Instant) -> Self {
@@ -149,30 +146,16 @@ impl OpenInquiry {
         if !self.needs_claim {
             self.ask_anew_for_claim(now);
         }
-        self.claim_until = Instant::ZERO;
-    }
-
-    /// Like [`ask_for_claim`](Self::ask_for_claim), but only `until` then, unless something else needs the claim, too.
-    pub(crate) fn ask_for_claim_until(&mut self, now: Instant, until: Instant) {
-        if !self.needs_claim || self.claim_until().is_some() {
-            self.ask_for_claim(now);
-            self.claim_until = until;
-        }
-    }
-
-    /// When the need for the claim ends without a reading.
-    pub(crate) fn claim_until(&self) -> Option<Instant> {
-        (self.needs_claim && self.claim_until != Instant::ZERO).then_some(self.claim_until)
     }
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but a reading that is under way does not count.
     pub(crate) const fn ask_anew_for_claim(&mut self, now: Instant) {
-        (self.needs_claim, self.claim_since, self.claim_until) = (true, now, Instant::ZERO);
+        (self.needs_claim, self.claim_since) = (true, now);
     }
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but only in an open inquiry, and only once.
     pub(crate) fn ask_once_for_claim(&mut self, now: Instant) {
-        if self.is_open && (self.claim_since == Instant::ZERO || self.claim_until().is_some()) {
+        if self.is_open && self.claim_since == Instant::ZERO {
             self.ask_for_claim(now);
         }
     }

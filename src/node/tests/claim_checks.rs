@@ -286,19 +286,39 @@ fn voter_that_abstains_learns_of_a_majority_with_a_voter_that_it_does_not_know()
     cluster.run_without_leader(15_000);
     let node = &cluster.hosts[cluster.position(2)].node;
     assert!(node.council().past().doubts_end && node.voter_counts(cluster.now)[0].live == 2);
-    assert!(!node.doubts_without_majority(cluster.now));
+    assert!(node.may_restore_claim(cluster.now));
     cluster.remove(cluster.position(6));
     cluster.run(30_000);
-    assert!(cluster.hosts[cluster.position(2)].node.doubts_without_majority(cluster.now));
+    assert!(!cluster.hosts[cluster.position(2)].node.may_restore_claim(cluster.now));
 }
 
 /// The store does not answer while the voters are up.
 #[test]
-fn member_stops_checking_the_end_when_the_voters_that_abstain_are_gone() {
+fn member_restores_no_claim_when_the_voters_that_abstain_are_gone() {
     let mut cluster = abstaining_beside_a_reader(2);
     cluster.hosts.retain(|host| host.address == address(4));
+    assert!(cluster.hosts[0].node.may_restore_claim(cluster.now));
     cluster.run(3_000);
-    assert_eq!(cluster.hosts[0].node.end_check_since(), None);
+    assert!(!cluster.hosts[0].node.may_restore_claim(cluster.now));
+}
+
+/// The voters return while the store does not answer, and fail again during their inquiry.
+#[test]
+fn node_that_still_needs_the_claim_restores_none_when_most_voters_are_gone() {
+    for host in [1, 4] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.start(4, None);
+        cluster.run(10_000);
+        (1..=4).for_each(|host| cluster.restart_host(host));
+        cluster.hosts.iter_mut().for_each(|it| it.node.set_checks_end(true));
+        let at = cluster.position(host);
+        cluster.run_until("a check", |it| it.hosts[at].node.end_check_since().is_some());
+        assert!(cluster.hosts[at].node.may_restore_claim(cluster.now));
+        cluster.hosts.retain(|it| it.address == address(host));
+        cluster.run(30_000);
+        let node = &cluster.hosts[0].node;
+        assert!(node.end_check_since().is_some() && !node.may_restore_claim(cluster.now));
+    }
 }
 
 #[test]

@@ -206,8 +206,8 @@ impl FoundingClaim {
                     || (self.is_unread || self.is_unconfirmed) && !node.is_shutting_down() =>
             {
                 // Without a claim, a new node that reaches nobody would found a second cluster.
-                let restoration = self.known.restoration(node);
-                Due::Now(match restoration.filter(|_| !node.doubts_without_majority(now)) {
+                let may_restore = self.is_giving || node.may_restore_claim(now);
+                Due::Now(match self.known.restoration(node).filter(|_| may_restore) {
                     Some((entry, replaces)) => {
                         Run { kind: RESTORE, new_entry: Some(entry), replaces }
                     }
