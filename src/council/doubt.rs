@@ -26,7 +26,7 @@ pub struct ClaimCheck {
     pub cluster: u64,
     /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
     /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none. In a denial:
-    /// how many milliseconds ago that reading began. In a refutation: 0.
+    /// how many milliseconds ago that reading began. Otherwise: 0.
     pub age_ms: u32,
     /// Whether this is a question or an answer.
     pub step: ClaimStep,
@@ -56,6 +56,9 @@ pub enum ClaimStep {
         /// The id of that news.
         news: u32,
     },
+    /// The sender is a voter, and tells another one that has asked that a majority of the voters is live. The receiver
+    /// may have missed a change of the voters.
+    Majority,
 }
 
 /// An end of this node's council that another node has told of.

@@ -86,9 +86,6 @@ impl Council {
         if version < self.record.state.id {
             self.stop_giving_way(now);
         }
-        if self.needs_count_by(now, message, version) {
-            return self.reply(message, message.term, Answer::PreVote(true));
-        }
         let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
         let would_vote = self.would_vote(now, message, version, false) && can_store_vote;
         let granted = would_vote
@@ -108,15 +105,6 @@ impl Council {
         }
         let term = if granted { message.term } else { own_term };
         self.reply(message, term, Answer::PreVote(granted));
-    }
-
-    /// Whether this voter abstains in a doubt, and may have missed a change of the voters. Then it gives a pre-vote,
-    /// although it will not vote: only the request for its vote can show it that a majority is live.
-    fn needs_count_by(&self, now: &Now, message: &Message, version: Version) -> bool {
-        self.has_resumed_doubt()
-            && version > self.record.state.id
-            && message.term > self.record.term
-            && !self.hears_another_leader(now, message.from.id)
     }
 
     fn has_heard_leader_of_term(&self) -> bool {

@@ -23,11 +23,8 @@ const MOST_BATCHES: u32 = 4;
 /// Any other node asks this many. All members may do so at once, and for long.
 const SLOW_BATCH: u32 = 2;
 
-/// A member stays asked for this long after a question.
+/// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
-
-/// A request for a vote shows a live majority for this long. The driver reads the claim at least once in that time.
-const VOTE_REQUEST_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
@@ -83,11 +80,6 @@ impl ClaimChecks {
 
     pub(super) const fn note_founder(&mut self, founder: u64) {
         self.founder = founder;
-    }
-
-    /// A candidate asks for a vote only after a majority has given it pre-votes.
-    pub(super) fn note_vote_request(&mut self, now: Instant) {
-        self.majority_until = now + VOTE_REQUEST_TIME;
     }
 
     /// The last reading has completed an end check of this `council`.
@@ -180,8 +172,11 @@ impl<const N: usize> Node<N> {
     }
 
     fn has_live_majority(&self, now: Instant) -> bool {
-        now < self.claim_checks.majority_until
-            || self.voter_counts(now).iter().all(|set| set.live >= set.majority())
+        now < self.claim_checks.majority_until || self.sees_majority(now)
+    }
+
+    fn sees_majority(&self, now: Instant) -> bool {
+        self.voter_counts(now).iter().all(|set| set.live >= set.majority())
     }
 
     pub(super) fn claim_question(&self, now: Instant) -> ClaimStep {
@@ -216,6 +211,10 @@ impl<const N: usize> Node<N> {
                 }
                 None
             }
+            ClaimStep::Majority => {
+                self.claim_checks.majority_until = now + QUESTION_TIME;
+                None
+            }
             ClaimStep::Denial => {
                 council.note_denied_claim(now, at);
                 None
@@ -225,11 +224,24 @@ impl<const N: usize> Node<N> {
                 None
             }
         };
-        if let Some((slot, (age_ms, step))) = self.protocols.swim.slot_of(from).zip(answer) {
+        let majority =
+            self.tells_of_majority(now, from, &check).then_some((0, ClaimStep::Majority));
+        let Some(slot) = self.protocols.swim.slot_of(from) else { return };
+        for (age_ms, step) in majority.into_iter().chain(answer) {
             // If the list is full, the member asks again.
             let _ =
                 self.claim_checks.answers.push((slot as u16, ClaimCheck { cluster, age_ms, step }));
         }
+    }
+
+    /// Whether this node answers with [`ClaimStep::Majority`], too.
+    fn tells_of_majority(&self, now: Instant, from: Address, check: &ClaimCheck) -> bool {
+        let council = &self.protocols.council;
+        matches!(check.step, ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. })
+            && check.cluster == council.record().cluster
+            && council.has_vote()
+            && council.peers().any(|peer| peer.voter.address == from)
+            && self.sees_majority(now)
     }
 
     /// The age and the step of the answer to a member of this council, which needs a reading that began after `since`.
@@ -258,7 +270,7 @@ impl<const N: usize> Node<N> {
                 return Some((age_ms(now, checks.denied_at), ClaimStep::Denial));
             }
             self.protocols.council.begin_end_check(now);
-            self.claim_checks.majority_until = checks.majority_until.max(now + QUESTION_TIME);
+            self.claim_checks.majority_until = now + QUESTION_TIME;
         }
         self.answer_as_member(now, since)
     }

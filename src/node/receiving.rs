@@ -214,11 +214,11 @@ impl<const N: usize> Node<N> {
         if is_heartbeat {
             self.protocols.council.repeat_doubted_end();
         }
+        if self.protocols.swim.runs_first_release(from) {
+            self.protocols.council.inquire_for_old_candidate(&clocks, &message);
+        }
         let handled = self.protocols.council.handle_message(&clocks, &message);
         match handled {
-            Ok(()) if matches!(message.body, Body::Vote { .. }) => {
-                self.claim_checks.note_vote_request(now)
-            }
             Err(Refused::OtherFounders) => {
                 self.reports.report(now, Event::OtherFounders { from });
             }

@@ -179,7 +179,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..6_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..7_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
@@ -187,6 +187,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::QuestionAfterRestart { term, news, delays_election: false },
                     ClaimStep::QuestionAfterRestart { term, news, delays_election: true },
                     ClaimStep::Denial,
+                    ClaimStep::Majority,
                     ClaimStep::Refutation { news },
                 ][step];
                 OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })

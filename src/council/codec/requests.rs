@@ -34,6 +34,7 @@ const QUESTION_AFTER_RESTART: u8 = 2;
 const DENIAL: u8 = 3;
 const REFUTATION: u8 = 4;
 const QUESTION_FOR_ELECTION: u8 = 5;
+const MAJORITY: u8 = 6;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -173,6 +174,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             }
         }
         DENIAL => ClaimStep::Denial,
+        MAJORITY => ClaimStep::Majority,
         step => {
             r.check(step == REFUTATION);
             ClaimStep::Refutation { news: r.varint() }
@@ -286,6 +288,7 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 b.put_varint(news);
             }
             ClaimStep::Denial => b.put(&[DENIAL]),
+            ClaimStep::Majority => b.put(&[MAJORITY]),
             ClaimStep::Refutation { news } => {
                 b.put(&[REFUTATION]);
                 b.put_varint(news);

@@ -58,6 +58,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 ("question_after_restart", Some(news))
             }
             ClaimStep::Denial => ("denial", None),
+            ClaimStep::Majority => ("majority", None),
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
         };
         output.display("step", &step);
