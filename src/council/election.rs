@@ -60,6 +60,7 @@ impl Council {
             && (version >= own.state.id || !self.follows(Rule::VoteForCurrent))
             && !self.has_other_founders(version)
             && (is_transfer || !self.hears_another_leader(now, candidate))
+            && !self.delays_old_candidate(now.mono, candidate)
             && self.may_vote(now)
     }
 

@@ -2,7 +2,7 @@
 //! term after term, and never has a vote on disk in time. So after a few terms without a leader, a voter of a later
 //! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
-use super::local::{LONGEST_WAIT, Peer};
+use super::local::Peer;
 use super::{Council, LONGEST_WRITE, NOBODY, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
@@ -90,9 +90,7 @@ impl Council {
 
     /// Whether this node refuses a pre-vote because the `candidate` runs the first release.
     pub(super) fn holds_back(&mut self, now: Instant, candidate: u64, version: Version) -> bool {
-        // This node may have missed the version in which the candidate has got its vote.
-        let is_old = self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release);
-        if !is_old && self.inquiry.old_candidate() != Some(candidate) {
+        if !self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release) {
             return false;
         }
         // The candidate would take no late vote of this node.
@@ -105,15 +103,10 @@ impl Council {
     }
 
     /// Whether the council may have ended or been replaced. A voter of the first release would lead without an
-    /// [inquiry](super::inquiry), so the other voters get the first chance. If it has a newer version, it waits
-    /// for the inquiry of this node.
+    /// [inquiry](super::inquiry), so the other voters get the first chance.
     fn prefers_inquiry(&mut self, now: Instant, is_newer: bool) -> bool {
-        let is_inquiring = self.awaits_claim(now) || self.awaits_news(now);
-        let time = match (is_newer, is_inquiring) {
-            (false, _) => self.record.state.constants.lease() + TIME_FOR_OTHERS,
-            (true, false) => TIME_FOR_OTHERS,
-            (true, true) => LONGEST_WAIT,
-        };
+        let timeout = if is_newer { Duration::ZERO } else { self.record.state.constants.lease() };
+        let time = timeout + TIME_FOR_OTHERS;
         self.doubts_until().is_some()
             || self.has_returned(now) && now < self.attendance.note_old_candidate(now) + time
     }

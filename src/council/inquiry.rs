@@ -5,7 +5,7 @@
 //! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::local::{EndCheck, OpenInquiry};
-use super::{Body, Council, Message, Now, Role, Term, Voter};
+use super::{Council, Now, Role, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -63,28 +63,13 @@ impl Council {
         }
     }
 
-    /// Call this before this node handles a `message` from a node of the first release. Such a node opens no inquiry.
-    /// If it has a newer version, this voter cannot be elected instead, so it holds the inquiry for that candidate.
-    pub(crate) fn inquire_for_old_candidate(&mut self, now: &Now, message: &Message) {
-        let is_newer = matches!(message.body, Body::PreVote { id } if id > self.record.state.id);
-        if !is_newer || message.cluster != self.record.cluster || !self.has_vote() {
-            return;
-        }
-        self.update_inquiry(now);
-        if self.has_returned(now.mono) {
-            self.join_inquiry(now.mono);
-            self.inquiry.note_old_candidate(message.from.id);
-            self.note_touch(now.mono, message.from.id);
-        }
-    }
-
     /// Whether this node needs an inquiry if it is elected now.
     pub(super) fn has_returned(&self, now: Instant) -> bool {
         self.inquiry.is_open()
             || self.attendance.may_have_missed_a_recovery(now, &self.record.state.constants)
     }
 
-    fn join_inquiry(&mut self, now: Instant) {
+    pub(super) fn join_inquiry(&mut self, now: Instant) {
         if !self.inquiry.is_open() {
             self.begin_inquiry(now);
         }
@@ -221,7 +206,7 @@ impl Council {
 
     /// This node or another member is still asking its seeds.
     pub(crate) fn wait_for_seeds(&mut self, now: &Now) {
-        let decides = self.role == Role::Leader || self.inquiry.old_candidate().is_some();
+        let decides = self.role == Role::Leader || self.old_election_since(now.mono).is_some();
         if decides && self.may_wait_for_seeds(now.mono) {
             self.wait_for_news(now);
         }

@@ -55,6 +55,7 @@ mod inquiry;
 mod leader;
 mod mark;
 mod membership;
+mod old_election;
 mod reconfigure;
 mod recovery;
 mod replication;

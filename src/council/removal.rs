@@ -83,17 +83,22 @@ impl Council {
         let waits = self.awaits_news(now.mono)
             || self.is_checking_end()
             || now.mono < self.awaits_clocks_until();
-        if self.removal.stage != RemovalStage::Known || waits {
-            return;
+        if !waits && let Some(first) = self.take_term_after_removal(now) {
+            self.start_election_from(now, first);
+            self.removal.risen_in = self.record.term;
         }
-        self.removal.stage = RemovalStage::Risen;
+    }
+
+    /// The term that this node has to enter now because of a removal, if any. It returns that once.
+    pub(super) fn take_term_after_removal(&mut self, now: &Now) -> Option<Term> {
+        if self.removal.stage != RemovalStage::Known {
+            return None;
+        }
+        (self.removal.stage, self.removal.risen_in) = (RemovalStage::Risen, self.record.term);
         // The generation of this council may be ahead of the clocks, and a founder may have taken it from the mark.
         let present = self.removal.median_term(now.mono, self.least_term);
         let first = present.max(self.record.term.with_number_at_least(present));
-        if self.record.term < first && self.follows(Rule::RiseAfterRemoval) {
-            self.start_election_from(now, first);
-        }
-        self.removal.risen_in = self.record.term;
+        (self.record.term < first && self.follows(Rule::RiseAfterRemoval)).then_some(first)
     }
 
     /// This node leads.

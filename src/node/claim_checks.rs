@@ -5,10 +5,10 @@
 use heapless::Vec;
 
 use super::Node;
-use super::protocols::Protocols;
+use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil};
-use crate::limits::COUNCIL_PEERS;
+use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Voter};
+use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::Member;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -44,6 +44,8 @@ pub(super) struct ClaimChecks {
     asked_until: Instant,
     /// Until when this node believes another one that a majority of the voters is live.
     majority_until: Instant,
+    /// Candidates of the first release that have asked during a doubt, and have a newer version than this voter.
+    newer_voters: Vec<Voter, VOTERS>,
     is_asking: bool,
     /// When the next batch is due.
     next_at: Instant,
@@ -64,6 +66,7 @@ impl ClaimChecks {
         answers: Vec::new(),
         asked_until: Instant::ZERO,
         majority_until: Instant::ZERO,
+        newer_voters: Vec::new(),
         is_asking: false,
         next_at: Instant::ZERO,
         next_slot: 0,
@@ -80,6 +83,18 @@ impl ClaimChecks {
 
     pub(super) const fn note_founder(&mut self, founder: u64) {
         self.founder = founder;
+    }
+
+    /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts
+    /// has to count it, even if it has missed the version in which that node has got its vote.
+    pub(super) fn note_old_sender(&mut self, council: &Council, message: &Message) {
+        if council.doubts_until().is_none() {
+            self.newer_voters.clear();
+        } else if council.is_from_newer_candidate(message) {
+            self.newer_voters.retain(|it| it.address != message.from.address);
+            // No council has more voters than this list has room for.
+            let _ = self.newer_voters.push(message.from);
+        }
     }
 
     /// The last reading has completed an end check of this `council`.
@@ -176,7 +191,14 @@ impl<const N: usize> Node<N> {
     }
 
     fn sees_majority(&self, now: Instant) -> bool {
-        self.voter_counts(now).iter().all(|set| set.live >= set.majority())
+        let Protocols { council, swim, .. } = &self.protocols;
+        let is_unknown = |voter: &&Voter| {
+            council.doubts_until().is_some()
+                && is_live(swim, voter)
+                && !self.voters(now).iter().any(|it| it.id == voter.id)
+        };
+        let unknown = self.claim_checks.newer_voters.iter().filter(is_unknown).count();
+        self.voter_counts(now).iter().all(|set| set.live + unknown >= set.majority())
     }
 
     pub(super) fn claim_question(&self, now: Instant) -> ClaimStep {

@@ -216,6 +216,7 @@ impl<const N: usize> Node<N> {
         }
         if self.protocols.swim.runs_first_release(from) {
             self.protocols.council.inquire_for_old_candidate(&clocks, &message);
+            self.claim_checks.note_old_sender(&self.protocols.council, &message);
         }
         let handled = self.protocols.council.handle_message(&clocks, &message);
         match handled {

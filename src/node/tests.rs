@@ -35,6 +35,7 @@ mod messages;
 mod moved_voters;
 mod new_part;
 mod node_ids;
+mod old_elections;
 mod recovered_councils;
 mod recovery;
 mod recovery_advice;

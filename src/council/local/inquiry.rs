@@ -1,7 +1,6 @@
 //! What a node knows of the present inquiry. `council/inquiry.rs` has the rules.
 
 use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
-use crate::council::NOBODY;
 use crate::council::replicated::Constants;
 use crate::time::{Duration, Instant};
 
@@ -36,8 +35,6 @@ pub(crate) struct OpenInquiry {
     /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
-    /// The voter of the first release for whose election this node holds the inquiry; [`NOBODY`] = none.
-    old_candidate: u64,
 }
 
 impl OpenInquiry {
@@ -50,7 +47,6 @@ impl OpenInquiry {
         waited_at: Instant::ZERO,
         needs_claim: false,
         claim_since: Instant::ZERO,
-        old_candidate: NOBODY,
     };
 
     pub(crate) const fn new(now: Instant) -> Self {
@@ -94,14 +90,6 @@ impl OpenInquiry {
             self.waited_at = Instant::ZERO;
         }
         self.in_touch_at = now;
-    }
-
-    pub(crate) const fn note_old_candidate(&mut self, id: u64) {
-        self.old_candidate = id;
-    }
-
-    pub(crate) fn old_candidate(&self) -> Option<u64> {
-        (self.is_open && self.old_candidate != NOBODY).then_some(self.old_candidate)
     }
 
     pub(crate) const fn note_advance(&mut self, now: Instant) {

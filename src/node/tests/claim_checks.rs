@@ -334,28 +334,3 @@ fn voters_that_abstain_forget_their_council_if_the_end_check_of_a_member_does_no
         assert!(cluster.hosts[cluster.position(host)].node.council().ended().is_some());
     }
 }
-
-/// Host 1 has missed a version, so only host 2 can be elected. The first release would lead without the claim.
-#[test]
-fn voter_reads_the_claim_before_it_elects_one_of_the_first_release_with_a_newer_version() {
-    for store_answers in [true, false] {
-        let mut cluster =
-            Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
-        let off = cluster.remove(0);
-        cluster.run(5_000);
-        cluster.remove(cluster.position(3));
-        cluster.hosts.push(off);
-        [2, 1].into_iter().for_each(|host| cluster.restart_host(host));
-        cluster.hosts[1].node.set_checks_end(true);
-        let term = |it: &Cluster| it.hosts[0].node.council().record().term;
-        let before = term(&cluster);
-        cluster.run(9_000);
-        assert!(cluster.hosts[1].node.end_check_since().is_some());
-        assert_eq!(term(&cluster), before, "host 2 has no pre-vote yet");
-        if store_answers {
-            cluster.hosts[1].node.pass_end_check(cluster.now);
-        }
-        let ms = cluster.run_until("an election", |it| term(it) > before);
-        assert!(ms < if store_answers { 2_500 } else { 10_000 }, "{ms}");
-    }
-}
