@@ -92,6 +92,9 @@ impl Council {
         let granted = would_vote
             && !self.defers(now, message.from.id)
             && !self.holds_back(now.mono, message.from.id, version);
+        if self.votes_in_advance(now, message, version, granted) {
+            return;
+        }
         if granted {
             self.avoid_split_vote(now, message.from.id);
         }
@@ -106,6 +109,36 @@ impl Council {
         }
         let term = if granted { message.term } else { own_term };
         self.reply(message, term, Answer::PreVote(granted));
+    }
+
+    /// A candidate of the first release takes no late vote. If its version is newer, this node cannot win instead. So
+    /// with a slow disk, it stores its vote before it gives the pre-vote that it has `granted`. Meanwhile it does not
+    /// answer, because a refusal would raise the candidate's term. Returns whether it has handled the request.
+    fn votes_in_advance(
+        &mut self,
+        now: &Now,
+        message: &Message,
+        version: Version,
+        granted: bool,
+    ) -> bool {
+        let candidate = message.from.id;
+        if !self.is_old_candidate(candidate) || version <= self.record.state.id {
+            return false;
+        }
+        if (self.record.term, self.record.voted_for) == (message.term, candidate) {
+            if self.is_durable() && self.would_vote(now, message, version, false) {
+                self.reply(message, message.term, Answer::PreVote(true));
+            }
+            return true;
+        }
+        let stores_vote = granted && self.election.own_vote.patient_until().is_some();
+        if stores_vote {
+            if message.term > self.record.term {
+                self.enter_term(now, message.term);
+            }
+            self.vote_for(now, candidate, message.cluster);
+        }
+        stores_vote
     }
 
     fn has_heard_leader_of_term(&self) -> bool {
@@ -205,7 +238,9 @@ impl Council {
         let candidate = message.from.id;
         let granted = self.would_vote(now, message, version, is_transfer);
         let disturbs_leader = !is_transfer && self.hears_another_leader(now, candidate);
-        if message.term > self.record.term && (granted || !disturbs_leader) {
+        // The disk need not store a term in which this node has refused for its inquiry.
+        let ignores_term = disturbs_leader || self.delays_old_candidate(now.mono, candidate);
+        if message.term > self.record.term && (granted || !ignores_term) {
             self.enter_term(now, message.term);
         }
         if granted {

@@ -79,8 +79,9 @@ impl Council {
     /// waits only if it has voted itself, and not for such a voter, which soon gives its election up.
     pub(super) fn awaits_first_release_until(&self) -> Instant {
         let candidate = self.record.voted_for;
-        let is_old = self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release);
-        let waits = candidate != NOBODY && !is_old && !self.leaderless_terms.is_contested;
+        let waits = candidate != NOBODY
+            && !self.is_old_candidate(candidate)
+            && !self.leaderless_terms.is_contested;
         if waits && self.terms_in_vain() >= TERMS_IN_VAIN {
             self.leaderless_terms.last_at + HOLD
         } else {
@@ -88,9 +89,15 @@ impl Council {
         }
     }
 
+    /// Whether this node knows that the `candidate` runs the first release.
+    pub(super) fn is_old_candidate(&self, candidate: u64) -> bool {
+        self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release)
+            || self.inquiry.old_candidate() == Some(candidate)
+    }
+
     /// Whether this node refuses a pre-vote because the `candidate` runs the first release.
     pub(super) fn holds_back(&mut self, now: Instant, candidate: u64, version: Version) -> bool {
-        if !self.peers.get(candidate).is_some_and(|peer| peer.runs_first_release) {
+        if !self.is_old_candidate(candidate) {
             return false;
         }
         // The candidate would take no late vote of this node.

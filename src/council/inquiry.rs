@@ -115,7 +115,7 @@ impl Council {
 
     /// Whether this node has no part in elections. In an inquiry, it only answers the nodes that have one.
     pub(crate) fn only_answers(&self) -> bool {
-        !self.has_vote() && self.role == Role::Follower
+        !self.has_vote() && self.role == Role::Follower && !self.inquires_for_old_candidate()
     }
 
     /// Notes that this node has heard from the node `id` during an inquiry.
@@ -206,7 +206,7 @@ impl Council {
 
     /// This node or another member is still asking its seeds.
     pub(crate) fn wait_for_seeds(&mut self, now: &Now) {
-        let decides = self.role == Role::Leader || self.old_election_since(now.mono).is_some();
+        let decides = self.role == Role::Leader || self.inquires_for_old_candidate();
         if decides && self.may_wait_for_seeds(now.mono) {
             self.wait_for_news(now);
         }

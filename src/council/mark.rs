@@ -207,7 +207,7 @@ impl Council {
                 && (needs_claim || is_of_other_council && has_missed_it)
         } else if self.has_vote() {
             // A candidate of the first release would lead as soon as this node has elected it.
-            let is_last_chance = is_of_other_council && self.old_election_since(now.mono).is_some();
+            let is_last_chance = is_of_other_council && self.inquires_for_old_candidate();
             needs_claim && (self.follows_elected_node(now) || is_last_chance)
         } else {
             needs_claim && is_of_other_council

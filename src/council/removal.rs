@@ -24,7 +24,9 @@ impl Council {
     /// The member `from` knows of a removal, and its clock shows the term `told`. Returns whether this node has to send
     /// its own [`removal_news`](Self::removal_news): a leader asks the voters for their clocks, and they answer it.
     pub(crate) fn handle_removal(&mut self, now: Instant, from: u64, told: Term) -> bool {
-        if !self.has_vote() && self.role != Role::Leader || !self.follows(Rule::ShareRemoval) {
+        let decides =
+            self.has_vote() || self.role == Role::Leader || self.inquires_for_old_candidate();
+        if !decides || !self.follows(Rule::ShareRemoval) {
             return false;
         }
         let is_news = self.note_removed_claim(now);

@@ -90,7 +90,7 @@ impl ClaimChecks {
     pub(super) fn note_old_sender(&mut self, council: &Council, message: &Message) {
         if council.doubts_until().is_none() {
             self.newer_voters.clear();
-        } else if council.is_from_newer_candidate(message) {
+        } else if council.version_of_candidate(message) > Some(council.record().state.id) {
             self.newer_voters.retain(|it| it.address != message.from.address);
             // No council has more voters than this list has room for.
             let _ = self.newer_voters.push(message.from);

@@ -52,10 +52,6 @@ pub(crate) struct Attendance {
     written_at: Instant,
     /// When a voter of the first release has first asked for a pre-vote, after this node has last known a leader.
     asked_at: Option<Instant>,
-    /// When this node has begun an inquiry for such a voter with a newer version, in the same time; zero = never.
-    old_election_at: Instant,
-    /// The last of these voters that has asked; 0 = none.
-    newer_candidate: u64,
 }
 
 impl Attendance {
@@ -66,8 +62,6 @@ impl Attendance {
         news_until: Instant::ZERO,
         written_at: Instant::ZERO,
         asked_at: None,
-        old_election_at: Instant::ZERO,
-        newer_candidate: 0,
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
@@ -88,29 +82,12 @@ impl Attendance {
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
             (self.present_at, self.has_known_leader, self.asked_at) = (Some(now), true, None);
-            self.old_election_at = Instant::ZERO;
         }
     }
 
     /// A voter of the first release asks for a pre-vote. Returns when the first one has done so in this absence.
     pub(crate) fn note_old_candidate(&mut self, now: Instant) -> Instant {
         *self.asked_at.get_or_insert(now)
-    }
-
-    pub(crate) const fn note_old_election(&mut self, now: Instant) {
-        self.old_election_at = now;
-    }
-
-    pub(crate) fn old_election_at(&self) -> Option<Instant> {
-        (self.old_election_at != Instant::ZERO).then_some(self.old_election_at)
-    }
-
-    pub(crate) const fn note_newer_candidate(&mut self, id: u64) {
-        self.newer_candidate = id;
-    }
-
-    pub(crate) const fn newer_candidate(&self) -> u64 {
-        self.newer_candidate
     }
 
     pub(crate) const fn note_write(&mut self, now: Instant) {

@@ -1,11 +1,12 @@
 //! What a node knows of the present inquiry. `council/inquiry.rs` has the rules.
 
 use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
+use crate::council::NOBODY;
 use crate::council::replicated::Constants;
 use crate::time::{Duration, Instant};
 
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
-pub(crate) const LONGEST_WAIT: Duration = Duration::from_secs(15);
+const LONGEST_WAIT: Duration = Duration::from_secs(15);
 
 /// An elected node waits at most this long for one reading of the founding claim. The store may hang.
 pub(crate) const CLAIM_TIME: Duration = Duration::from_secs(10);
@@ -35,6 +36,8 @@ pub(crate) struct OpenInquiry {
     /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
+    /// The last candidate of the first release for which this node holds the inquiry; [`NOBODY`] = none.
+    old_candidate: u64,
 }
 
 impl OpenInquiry {
@@ -47,6 +50,7 @@ impl OpenInquiry {
         waited_at: Instant::ZERO,
         needs_claim: false,
         claim_since: Instant::ZERO,
+        old_candidate: NOBODY,
     };
 
     pub(crate) const fn new(now: Instant) -> Self {
@@ -90,6 +94,14 @@ impl OpenInquiry {
             self.waited_at = Instant::ZERO;
         }
         self.in_touch_at = now;
+    }
+
+    pub(crate) const fn note_old_candidate(&mut self, id: u64) {
+        self.old_candidate = id;
+    }
+
+    pub(crate) fn old_candidate(&self) -> Option<u64> {
+        (self.is_open && self.old_candidate != NOBODY).then_some(self.old_candidate)
     }
 
     pub(crate) const fn note_advance(&mut self, now: Instant) {

@@ -1,4 +1,4 @@
-//! A voter holds the inquiry for a candidate of the first release that has a newer version.
+//! A voter holds the inquiry for a candidate of the first release.
 
 use super::*;
 use crate::council::ClaimMark;
@@ -36,6 +36,38 @@ fn voter_elects_the_old_candidate_only_after_its_reading_or_the_time_for_that() 
     }
 }
 
+/// An operator may have replaced the council during the break.
+#[test]
+fn voter_reads_the_claim_again_if_the_old_candidate_has_been_away() {
+    let mut cluster = returning_with_an_old_candidate();
+    cluster.hosts[1].node.pass_end_check(cluster.now);
+    cluster.walls = [[1, 2]].into();
+    cluster.run(16_000);
+    cluster.walls.clear();
+    cluster.run_until("a new inquiry", |it| it.hosts[1].node.end_check_since().is_some());
+    assert!(!is_elected(&cluster));
+}
+
+/// Host 4 has the record that it had before it got the vote of host 3.
+#[test]
+fn node_that_does_not_know_of_its_vote_holds_the_inquiry_too() {
+    let mut cluster =
+        Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let at = cluster.start(4, None);
+    cluster.run(10_000);
+    let outdated = cluster.hosts[at].disk.clone();
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run_until("host 4 votes", |it| it.voters(1) == [1, 2, 4]);
+    cluster.hosts.retain(|host| host.address == address(2));
+    cluster.restart_host(2);
+    let at = cluster.start(4, outdated.as_ref());
+    cluster.hosts[at].node.set_checks_end(true);
+    cluster.run(9_000);
+    assert!(!is_elected(&cluster) && cluster.hosts[at].node.end_check_since().is_some());
+    cluster.hosts[at].node.pass_end_check(cluster.now);
+    cluster.run_until("an election", is_elected);
+}
+
 #[test]
 fn voter_forgets_a_recovered_council_before_it_elects_the_old_candidate() {
     let mut cluster = returning_with_an_old_candidate();
@@ -49,9 +81,13 @@ fn voter_forgets_a_recovered_council_before_it_elects_the_old_candidate() {
 #[test]
 fn old_candidate_is_elected_in_a_term_of_the_present_time_after_a_removal() {
     let mut cluster = returning_with_an_old_candidate();
+    let unix_secs = 1_800_000_000;
+    cluster
+        .hosts
+        .iter_mut()
+        .for_each(|it| it.node.handle_unix_time(cluster.now, unix_secs * 1_000));
+    cluster.run(1_000);
     let node = &mut cluster.hosts[1].node;
-    let unix_secs = cluster.now.as_micros() / 1_000_000 + 86_400;
-    node.handle_unix_time(cluster.now, unix_secs * 1_000);
     let present = Term::at_unix_secs(unix_secs);
     let council = node.council();
     assert!(council.record().term < present);
@@ -59,5 +95,25 @@ fn old_candidate_is_elected_in_a_term_of_the_present_time_after_a_removal() {
     node.handle_own_claim(cluster.now, claim);
     node.pass_end_check(cluster.now);
     cluster.run_until("an election", is_elected);
-    assert!(cluster.hosts[0].node.council().record().term > present);
+    let term = cluster.hosts[0].node.council().record().term;
+    assert!(term > present, "{term:?} {present:?}");
+}
+
+/// The first release gives a term up after one election timeout, and takes no vote that comes later.
+#[test]
+fn slow_voter_stores_its_vote_before_it_gives_the_old_candidate_a_pre_vote() {
+    let mut cluster = returning_with_an_old_candidate();
+    cluster.hosts[1].write_time = Duration::from_secs(2);
+    cluster.hosts[1].node.pass_end_check(cluster.now);
+    let term = |it: &Cluster, at: usize| it.hosts[at].node.council().record().term;
+    let candidate = cluster.hosts[0].node.council().me().id;
+    cluster.run_until("a vote", |it| it.hosts[1].node.council().record().voted_for == candidate);
+    // Here a restart makes the candidate give the term up.
+    cluster.restart_host(2);
+    cluster.hosts.swap(0, 1);
+    let first = term(&cluster, 0);
+    cluster.run_until("a vote in advance", |it| term(it, 1) > first);
+    assert_eq!(term(&cluster, 0), first);
+    cluster.run_until("a candidate", |it| term(it, 0) > first);
+    assert!(cluster.run_until("an election", is_elected) < 500);
 }
