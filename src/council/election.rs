@@ -11,7 +11,7 @@ use super::local::{Answer, LastLeader, OwnVote};
 use super::promise::Promise;
 use super::reconfigure::ROUND_TRIPS_A_LEASE;
 use super::{
-    Append, Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version,
+    Append, Constants, Council, Message, NOBODY, Now, Record, Report, Role, Rule, Term, Version,
     VoterChange,
 };
 use crate::time::{Duration, Instant};
@@ -92,7 +92,9 @@ impl Council {
         let granted = would_vote
             && !self.defers(now, message.from.id)
             && !self.holds_back(now.mono, message.from.id, version);
-        if self.votes_in_advance(now, message, version, granted) {
+        if self.votes_in_advance(now, message, version, granted)
+            || self.hides_term(now.mono, message, version)
+        {
             return;
         }
         if granted {
@@ -139,6 +141,18 @@ impl Council {
             self.vote_for(now, candidate, message.cluster);
         }
         stores_vote
+    }
+
+    /// Whether this node does not answer another voter after a [vote in advance](Self::votes_in_advance). That voter
+    /// would enter the term, and pass it on to the candidate. One with a newer version may be needed to win.
+    fn hides_term(&self, now: Instant, message: &Message, version: Version) -> bool {
+        let Record { term, voted_for, ref state, .. } = *self.record.get();
+        self.is_old_candidate(voted_for)
+            && self.is_slow_to_elect(now)
+            && !self.has_heard_leader_of_term()
+            && message.from.id != voted_for
+            && message.term <= term
+            && version <= state.id
     }
 
     fn has_heard_leader_of_term(&self) -> bool {

@@ -2,9 +2,15 @@
 //! would need an inquiry holds it for such a candidate, and votes only afterwards. The section "The inquiry" of
 //! `docs/council.md` has the rules.
 
-use super::local::NEWS_TIME;
+use super::local::{NEWS_TIME, OwnVote};
 use super::{Body, Council, Message, Now, Role, Version};
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
+
+/// While the candidate asks, this node reads the founding claim this often.
+const READING_INTERVAL: Duration = Duration::from_secs(3);
+
+/// After a slow vote, this node may refuse pre-votes for this long, so that other voters get their turn.
+const TIME_AFTER_SLOW_VOTE: Duration = Duration::from_secs(15);
 
 impl Council {
     /// Call this before this node handles a `message` from a node of the first release.
@@ -27,14 +33,23 @@ impl Council {
             if self.participation.checks_end {
                 self.inquiry.ask_once_for_claim(now.mono);
             }
+            // The disks may be from a backup, and the candidate takes no term of the present time.
+            let least = self.next_term();
+            if least > self.record.term.max(message.term).next() {
+                self.enter_term(now, least);
+                // This write already shows whether the disk is too slow for the candidate.
+                self.election.own_vote = OwnVote::cast(now.mono);
+            }
         }
+        // The election may take long, and the candidate will not read the claim after it.
+        self.inquiry.renew_claim(now.mono, READING_INTERVAL);
         self.inquiry.note_old_candidate(message.from.id);
         let is_delayed = self.delays_old_candidate(now.mono, message.from.id);
         // The candidate may have to wait for the inquiry of another voter, too.
         self.inquiry.note_advance(now.mono);
         self.note_touch(now.mono, message.from.id);
         // A candidate that gets no pre-vote cannot show its majority again.
-        if shows_majority || is_delayed {
+        if shows_majority || is_delayed || self.is_slow_to_elect(now.mono) {
             self.inquiry.note_touch(now.mono, &self.record.state.constants);
         }
         if !is_delayed && let Some(first) = self.take_term_after_removal(now) {
@@ -42,6 +57,13 @@ impl Council {
             self.enter_term(now, first);
             self.removal.risen_in = first;
         }
+    }
+
+    /// Whether a candidate has to wait because of this node's slow disk.
+    pub(super) fn is_slow_to_elect(&self, now: Instant) -> bool {
+        let has_just_written = self.election.own_vote.patient_until().is_some()
+            && now.since(self.attendance.written_at()) < TIME_AFTER_SLOW_VOTE;
+        !self.is_durable() || has_just_written
     }
 
     /// The version of the sender, if it belongs to this council, and asks for a pre-vote or a vote.

@@ -39,8 +39,8 @@ impl Council {
         if self.role != Role::Leader {
             return self.last_leader().is_some_and(|(leader, ..)| leader.id == from);
         }
-        if self.participation.checks_end {
-            // The sender leaves the claim to this leader.
+        // The sender leaves the claim to this leader. But until the leader rises, the voters only answer its own news.
+        if self.participation.checks_end && (is_news || self.removal.stage != RemovalStage::Known) {
             self.inquiry.ask_for_claim(now);
         }
         is_news

@@ -172,6 +172,13 @@ impl OpenInquiry {
         }
     }
 
+    /// Asks for the claim again if the driver has read it, and this node has asked for that `interval` ago or earlier.
+    pub(crate) fn renew_claim(&mut self, now: Instant, interval: Duration) {
+        if self.claim_since != Instant::ZERO && now.since(self.claim_since) >= interval {
+            self.ask_for_claim(now);
+        }
+    }
+
     /// Whether the driver should have read the founding claim by now. Its program may fail on this machine only.
     pub(crate) fn is_claim_late(&self, now: Instant) -> bool {
         self.needs_claim && now.since(self.claim_since) >= PROMPT_CLAIM

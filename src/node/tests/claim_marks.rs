@@ -307,3 +307,17 @@ fn rules_of_the_mark_are_needed() {
     );
     assert_needed(Rule::ShareRemoval, elected_node_rises_if_only_another_member_reads_the_zeros);
 }
+
+/// After each reading, the leader asks the voters for their clocks. Their answers must not cause the next reading.
+#[test]
+fn leader_reads_the_claim_once_while_it_waits_for_the_clocks_after_a_removal() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let voter = cluster.hosts[1].node.council().me().id;
+    let leader = &mut cluster.hosts[0].node;
+    leader.set_checks_end(true);
+    for reads in [true, false] {
+        leader.protocols.council.handle_removal(cluster.now, voter, Term::ZERO);
+        assert_eq!(leader.end_check_since().is_some(), reads);
+        leader.pass_end_check(cluster.now);
+    }
+}

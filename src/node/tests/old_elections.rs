@@ -22,16 +22,30 @@ fn is_elected(cluster: &Cluster) -> bool {
     cluster.hosts[0].node.council().role() == Role::Leader
 }
 
+impl Cluster {
+    /// Runs until the first host is elected. If the `store_answers`, the second one reads the claim whenever it has to.
+    fn ms_until_elected(&mut self, store_answers: bool) -> u64 {
+        let elected = (0..60_000).find(|_| {
+            if store_answers && self.hosts[1].node.end_check_since().is_some() {
+                self.hosts[1].node.pass_end_check(self.now);
+            }
+            self.run(1);
+            is_elected(self)
+        });
+        elected.expect("an election")
+    }
+}
+
 #[test]
 fn voter_elects_the_old_candidate_only_after_its_reading_or_the_time_for_that() {
     for store_answers in [true, false] {
         let mut cluster = returning_with_an_old_candidate();
-        cluster.run(8_000);
+        cluster.run(if store_answers { 2_000 } else { 8_000 });
         assert!(!is_elected(&cluster));
         if store_answers {
             cluster.hosts[1].node.pass_end_check(cluster.now);
         }
-        let ms = cluster.run_until("an election", is_elected);
+        let ms = cluster.ms_until_elected(store_answers);
         assert!(ms < if store_answers { 2_000 } else { 10_000 }, "{ms}");
     }
 }
@@ -65,7 +79,7 @@ fn node_that_does_not_know_of_its_vote_holds_the_inquiry_too() {
     cluster.run(9_000);
     assert!(!is_elected(&cluster) && cluster.hosts[at].node.end_check_since().is_some());
     cluster.hosts[at].node.pass_end_check(cluster.now);
-    cluster.run_until("an election", is_elected);
+    cluster.ms_until_elected(true);
 }
 
 #[test]
@@ -94,7 +108,7 @@ fn old_candidate_is_elected_in_a_term_of_the_present_time_after_a_removal() {
     let claim = council.mark().written_after_removal(council.record().cluster);
     node.handle_own_claim(cluster.now, claim);
     node.pass_end_check(cluster.now);
-    cluster.run_until("an election", is_elected);
+    cluster.ms_until_elected(true);
     let term = cluster.hosts[0].node.council().record().term;
     assert!(term > present, "{term:?} {present:?}");
 }
@@ -115,5 +129,28 @@ fn slow_voter_stores_its_vote_before_it_gives_the_old_candidate_a_pre_vote() {
     cluster.run_until("a vote in advance", |it| term(it, 1) > first);
     assert_eq!(term(&cluster, 0), first);
     cluster.run_until("a candidate", |it| term(it, 0) > first);
-    assert!(cluster.run_until("an election", is_elected) < 500);
+    assert!(cluster.ms_until_elected(true) < 500);
+}
+
+#[test]
+fn voter_goes_on_reading_the_claim_while_its_disk_delays_the_old_candidate() {
+    let mut cluster = returning_with_an_old_candidate();
+    cluster.hosts[1].disk_hangs = true;
+    for _ in 0..8 {
+        cluster.hosts[1].node.pass_end_check(cluster.now);
+        let ms = cluster.run_until("a reading", |it| it.hosts[1].node.end_check_since().is_some());
+        assert!(ms < 5_000, "{ms}");
+    }
+}
+
+/// The disks may be from a backup.
+#[test]
+fn voter_that_has_restarted_takes_the_time_as_the_number_of_its_term_for_the_old_candidate() {
+    let mut cluster = returning_with_an_old_candidate();
+    cluster.walls = [[1, 2]].into();
+    cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.run(16_000);
+    cluster.walls.clear();
+    cluster.ms_until_elected(true);
+    assert!(cluster.hosts[0].node.council().record().term.number() >= 1_800_000_000);
 }
