@@ -11,7 +11,7 @@ use super::local::{Answer, LastLeader, OwnVote};
 use super::promise::Promise;
 use super::reconfigure::ROUND_TRIPS_A_LEASE;
 use super::{
-    Append, Constants, Council, Message, NOBODY, Now, Record, Report, Role, Rule, Term, Version,
+    Append, Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version,
     VoterChange,
 };
 use crate::time::{Duration, Instant};
@@ -45,7 +45,7 @@ const STEPS_A_TURN: u32 = 3;
 impl Council {
     /// Rules 1 and 2: whether this node would vote for a candidate with this version. There is no check that the
     /// candidate is a voter, because this node may not know new voters yet.
-    fn would_vote(
+    pub(super) fn would_vote(
         &self,
         now: &Now,
         message: &Message,
@@ -113,49 +113,7 @@ impl Council {
         self.reply(message, term, Answer::PreVote(granted));
     }
 
-    /// A candidate of the first release takes no late vote. If its version is newer, this node cannot win instead. So
-    /// with a slow disk, it stores its vote before it gives the pre-vote that it has `granted`. Meanwhile it does not
-    /// answer, because a refusal would raise the candidate's term. Returns whether it has handled the request.
-    fn votes_in_advance(
-        &mut self,
-        now: &Now,
-        message: &Message,
-        version: Version,
-        granted: bool,
-    ) -> bool {
-        let candidate = message.from.id;
-        if !self.is_old_candidate(candidate) || version <= self.record.state.id {
-            return false;
-        }
-        if (self.record.term, self.record.voted_for) == (message.term, candidate) {
-            if self.is_durable() && self.would_vote(now, message, version, false) {
-                self.reply(message, message.term, Answer::PreVote(true));
-            }
-            return true;
-        }
-        let stores_vote = granted && self.election.own_vote.patient_until().is_some();
-        if stores_vote {
-            if message.term > self.record.term {
-                self.enter_term(now, message.term);
-            }
-            self.vote_for(now, candidate, message.cluster);
-        }
-        stores_vote
-    }
-
-    /// Whether this node does not answer another voter after a [vote in advance](Self::votes_in_advance). That voter
-    /// would enter the term, and pass it on to the candidate. One with a newer version may be needed to win.
-    fn hides_term(&self, now: Instant, message: &Message, version: Version) -> bool {
-        let Record { term, voted_for, ref state, .. } = *self.record.get();
-        self.is_old_candidate(voted_for)
-            && self.is_slow_to_elect(now)
-            && !self.has_heard_leader_of_term()
-            && message.from.id != voted_for
-            && message.term <= term
-            && version <= state.id
-    }
-
-    fn has_heard_leader_of_term(&self) -> bool {
+    pub(super) fn has_heard_leader_of_term(&self) -> bool {
         self.election.last_leader().is_some_and(|leader| leader.term >= self.record.term)
     }
 
@@ -297,7 +255,7 @@ impl Council {
     }
 
     /// Stores the vote. A node without a council also stores the candidate's cluster id.
-    fn vote_for(&mut self, now: &Now, candidate: u64, cluster: u64) {
+    pub(super) fn vote_for(&mut self, now: &Now, candidate: u64, cluster: u64) {
         let cluster = if self.has_council() { self.record.cluster } else { cluster };
         if (self.record.voted_for, self.record.cluster) != (candidate, cluster) {
             self.record.change(|record| {

@@ -1,9 +1,9 @@
 //! A voter of the first release opens no [inquiry](super::inquiry), and leads as soon as it is elected. So a node that
-//! would need an inquiry holds it for such a candidate, and votes only afterwards. The section "The inquiry" of
-//! `docs/council.md` has the rules.
+//! would need an inquiry holds it for such a candidate, and votes only afterwards. With a slow disk, it stores its
+//! vote in advance. The sections "The inquiry" and "Slow disks" of `docs/council.md` have the rules.
 
-use super::local::{NEWS_TIME, OwnVote};
-use super::{Body, Council, Message, Now, Role, Version};
+use super::local::{Answer, NEWS_TIME, OwnVote};
+use super::{Body, Council, Message, Now, Record, Role, Version};
 use crate::time::{Duration, Instant};
 
 /// While the candidate asks, this node reads the founding claim this often.
@@ -60,7 +60,7 @@ impl Council {
     }
 
     /// Whether a candidate has to wait because of this node's slow disk.
-    pub(super) fn is_slow_to_elect(&self, now: Instant) -> bool {
+    fn is_slow_to_elect(&self, now: Instant) -> bool {
         let has_just_written = self.election.own_vote.patient_until().is_some()
             && now.since(self.attendance.written_at()) < TIME_AFTER_SLOW_VOTE;
         !self.is_durable() || has_just_written
@@ -82,5 +82,47 @@ impl Council {
     pub(super) fn delays_old_candidate(&self, now: Instant, candidate: u64) -> bool {
         self.inquiry.old_candidate() == Some(candidate)
             && (self.awaits_claim(now) || self.awaits_news(now) || now < self.awaits_clocks_until())
+    }
+
+    /// A candidate of the first release takes no late vote. If its version is newer, this node cannot win instead. So
+    /// with a slow disk, it stores its vote before it gives the pre-vote that it has `granted`. Meanwhile it does not
+    /// answer, because a refusal would raise the candidate's term. Returns whether it has handled the request.
+    pub(super) fn votes_in_advance(
+        &mut self,
+        now: &Now,
+        message: &Message,
+        version: Version,
+        granted: bool,
+    ) -> bool {
+        let candidate = message.from.id;
+        if !self.is_old_candidate(candidate) || version <= self.record.state.id {
+            return false;
+        }
+        if (self.record.term, self.record.voted_for) == (message.term, candidate) {
+            if self.is_durable() && self.would_vote(now, message, version, false) {
+                self.reply(message, message.term, Answer::PreVote(true));
+            }
+            return true;
+        }
+        let stores_vote = granted && self.election.own_vote.patient_until().is_some();
+        if stores_vote {
+            if message.term > self.record.term {
+                self.enter_term(now, message.term);
+            }
+            self.vote_for(now, candidate, message.cluster);
+        }
+        stores_vote
+    }
+
+    /// Whether this node does not answer another voter after a [vote in advance](Self::votes_in_advance). That voter
+    /// would enter the term, and pass it on to the candidate. One with a newer version may be needed to win.
+    pub(super) fn hides_term(&self, now: Instant, message: &Message, version: Version) -> bool {
+        let Record { term, voted_for, ref state, .. } = *self.record.get();
+        self.is_old_candidate(voted_for)
+            && self.is_slow_to_elect(now)
+            && !self.has_heard_leader_of_term()
+            && message.from.id != voted_for
+            && message.term <= term
+            && version <= state.id
     }
 }

@@ -104,6 +104,11 @@ impl ClaimChecks {
         }
     }
 
+    /// Whether a reading that began after `since` has named the council with this `cluster` id.
+    fn has_confirmed(&self, cluster: u64, since: Instant) -> bool {
+        self.confirmed == cluster && self.confirmed_at > since
+    }
+
     /// When the last reading began; `now` if the driver has not said so.
     pub(super) fn read_at(&self, now: Instant) -> Instant {
         if self.read_at == Instant::ZERO { now } else { self.read_at }
@@ -273,7 +278,7 @@ impl<const N: usize> Node<N> {
             return None;
         }
         let has_read = checks.confirmed == council.record().cluster;
-        if !has_read || checks.confirmed_at <= since {
+        if !checks.has_confirmed(council.record().cluster, since) {
             checks.asked_until = now + QUESTION_TIME;
         }
         Some((
@@ -286,8 +291,7 @@ impl<const N: usize> Node<N> {
     /// checks the claim as it would in an inquiry: its driver repairs a missing or outdated claim.
     fn check_end_for_voter(&mut self, now: Instant, since: Instant) -> Option<(u32, ClaimStep)> {
         let (checks, cluster) = (&self.claim_checks, self.protocols.council.record().cluster);
-        let is_confirmed = checks.confirmed == cluster && checks.confirmed_at > since;
-        if !is_confirmed && !self.may_have_leader(now) {
+        if !checks.has_confirmed(cluster, since) && !self.may_have_leader(now) {
             if checks.denied == cluster && checks.denied_at > since {
                 return Some((age_ms(now, checks.denied_at), ClaimStep::Denial));
             }
