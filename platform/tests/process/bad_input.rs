@@ -4,8 +4,9 @@ use std::fs;
 use std::io::Read;
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::UnixListener;
 use std::process::Stdio;
+
+use nix::sys::stat::{Mode, SFlag, mknod};
 
 use crate::harness::{
     Agent, Directory, Options, cluster, command, eventually, midge, request, stderr, stdout,
@@ -289,7 +290,8 @@ fn only_one_of_two_agents_gets_the_socket_path() {
     for round in 0..50 {
         if round % 2 == 0 {
             let _ = fs::remove_file(&api);
-            drop(UnixListener::bind(&api).unwrap());
+            // A listener would not do: after its end, a process that another test starts could still have a copy of it.
+            mknod(&api, SFlag::S_IFSOCK, Mode::S_IRWXU, 0).unwrap();
         }
         let mut agents = [0, 1].map(|_| {
             let mut command = command(&["agent", "--bind", "127.0.0.1:0", "--api"]);

@@ -1,6 +1,7 @@
 //! Locks that clients take through the APIs of real agents.
 
 use std::io::{BufRead, BufReader, Read, Write};
+use std::net::Shutdown;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::thread;
@@ -262,9 +263,12 @@ fn clients_are_refused_when_too_many_wait() {
     });
     assert!(agent.get("/v1/leader?confirm=1").is_ok(), "other requests are served");
     assert_eq!(try_take(agent, "free").0, 200, "a client that does not wait is served");
-    drop(waiting);
-    // All waiting clients have closed their connections. The agent may notice this only when it answers the next one in
-    // the queue, and then releases the lock. Without this release, the lock would be held for an hour (`ttl=3600`).
+    // A process that another test starts has copies of the sockets for a moment. After a mere `drop`, a client could
+    // thus still get the lock, and hold it for an hour (`ttl=3600`). `shutdown` ends the connection for all copies.
+    for stream in &waiting {
+        stream.shutdown(Shutdown::Both).unwrap();
+    }
+    // The agent may notice that a client has gone only when it answers that client. It then releases the lock.
     let (_, answer) = ask(agent, "DELETE", &format!("a?token={token}"));
     assert_eq!(answer["released"], true, "{answer}");
     eventually("the lock is free", || match try_take(&council.agents[1], "a") {
