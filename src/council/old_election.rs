@@ -3,7 +3,7 @@
 //! vote in advance. The sections "The inquiry" and "Slow disks" of `docs/council.md` have the rules.
 
 use super::local::{Answer, NEWS_TIME, OwnVote};
-use super::{Body, Council, Message, Now, Record, Role, Version};
+use super::{Body, Council, Message, Now, Record, Role, Rule, Version};
 use crate::time::{Duration, Instant};
 
 /// While the candidate asks, this node reads the founding claim this often.
@@ -19,7 +19,9 @@ impl Council {
         // This node need not know of its own vote: it may have missed the version in which it has got that.
         let could_win =
             self.version_of_candidate(message).is_some_and(|it| it >= self.record.state.id);
-        if !could_win || self.role == Role::Leader || !self.has_returned(now.mono) {
+        let needs_inquiry =
+            self.has_returned(now.mono) && self.follows(Rule::InquireForOldCandidate);
+        if !could_win || self.role == Role::Leader || !needs_inquiry {
             return;
         }
         // Only a request for a vote shows that a majority is live.
@@ -95,7 +97,8 @@ impl Council {
         granted: bool,
     ) -> bool {
         let candidate = message.from.id;
-        if !self.is_old_candidate(candidate) || version <= self.record.state.id {
+        let needs_candidate = version > self.record.state.id && self.follows(Rule::VoteInAdvance);
+        if !self.is_old_candidate(candidate) || !needs_candidate {
             return false;
         }
         if (self.record.term, self.record.voted_for) == (message.term, candidate) {
@@ -124,5 +127,6 @@ impl Council {
             && message.from.id != voted_for
             && message.term <= term
             && version <= state.id
+            && self.follows(Rule::HideTerm)
     }
 }

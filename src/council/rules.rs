@@ -119,6 +119,16 @@ pub enum Rule {
     AskForClaim,
     /// A node refuses a message with the id of a voter from another address. The first release does not.
     VoterAtItsAddress,
+    /// A voter holds its inquiry for a candidate of the first release.
+    InquireForOldCandidate,
+    /// A voter with a slow disk stores its vote before it gives such a candidate a pre-vote.
+    VoteInAdvance,
+    /// It keeps the term of that vote from the other voters.
+    HideTerm,
+    /// A voter tells one that doubts an end that most voters are live. The first release does not.
+    TellOfMajority,
+    /// A voter that doubts an end counts the candidates of the first release that it does not know as voters.
+    CountNewerVoters,
 }
 
 impl From<Rule> for u32 {

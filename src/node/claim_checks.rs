@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Node;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Voter};
+use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::Member;
 use crate::time::{Duration, Instant};
@@ -199,6 +199,7 @@ impl<const N: usize> Node<N> {
         let Protocols { council, swim, .. } = &self.protocols;
         let is_unknown = |voter: &&Voter| {
             council.doubts_until().is_some()
+                && council.follows(Rule::CountNewerVoters)
                 && is_live(swim, voter)
                 && !self.voters(now).iter().any(|it| it.id == voter.id)
         };
@@ -266,6 +267,7 @@ impl<const N: usize> Node<N> {
         let council = &self.protocols.council;
         matches!(check.step, ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. })
             && check.cluster == council.record().cluster
+            && council.follows(Rule::TellOfMajority)
             && council.has_vote()
             && council.peers().any(|peer| peer.voter.address == from)
             && self.sees_majority(now)

@@ -292,6 +292,42 @@ fn voter_that_abstains_learns_of_a_majority_with_a_voter_that_it_does_not_know()
     assert!(!cluster.hosts[cluster.position(2)].node.may_restore_claim(cluster.now));
 }
 
+/// Host 1 misses that host 4, which runs the first release, replaces host 3. Only hosts 1 and 4 return.
+#[test]
+fn voter_that_abstains_counts_an_old_candidate_that_it_does_not_know_as_a_voter() {
+    let mut cluster =
+        Cluster { first_release: [4].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.start(4, None);
+    cluster.run(10_000);
+    let outdated = cluster.hosts[0].disk.clone();
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run_until("host 4 votes", |it| it.voters(it.position(4)) == [1, 2, 4]);
+    cluster.hosts.retain(|host| host.address == address(4));
+    cluster.restart_host(4);
+    let at = cluster.start(1, outdated.as_ref());
+    cluster.tell_of_end(at);
+    cluster.restart_host(1);
+    cluster.run_without_leader(15_000);
+    let node = &cluster.hosts[cluster.position(1)].node;
+    assert!(node.council().past().doubts_end && node.voter_counts(cluster.now)[0].live == 1);
+    assert!(node.may_restore_claim(cluster.now));
+    cluster.remove(cluster.position(4));
+    cluster.run(30_000);
+    assert!(!cluster.hosts[0].node.may_restore_claim(cluster.now));
+}
+
+#[test]
+fn rules_for_unknown_voters_are_needed() {
+    assert_needed(
+        Rule::TellOfMajority,
+        voter_that_abstains_learns_of_a_majority_with_a_voter_that_it_does_not_know,
+    );
+    assert_needed(
+        Rule::CountNewerVoters,
+        voter_that_abstains_counts_an_old_candidate_that_it_does_not_know_as_a_voter,
+    );
+}
+
 /// The store does not answer while the voters are up.
 #[test]
 fn member_restores_no_claim_when_the_voters_that_abstain_are_gone() {

@@ -6,8 +6,14 @@ use crate::council::ClaimMark;
 /// Host 2 runs the first release. Host 1 can read the claim, and has missed a version. Both return, and host 3 is lost.
 /// Afterwards, host 2 has the position 0, and host 1 has begun its inquiry.
 fn returning_with_an_old_candidate() -> Cluster {
-    let mut cluster =
-        Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    return_with_an_old_candidate(with_an_old_voter())
+}
+
+fn with_an_old_voter() -> Cluster {
+    Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000)
+}
+
+fn return_with_an_old_candidate(mut cluster: Cluster) -> Cluster {
     let off = cluster.remove(0);
     cluster.run(5_000);
     cluster.remove(cluster.position(3));
@@ -50,6 +56,14 @@ fn voter_elects_the_old_candidate_only_after_its_reading_or_the_time_for_that() 
     }
 }
 
+#[test]
+fn rule_of_the_inquiry_is_needed() {
+    assert_needed(
+        Rule::InquireForOldCandidate,
+        voter_elects_the_old_candidate_only_after_its_reading_or_the_time_for_that,
+    );
+}
+
 /// An operator may have replaced the council during the break.
 #[test]
 fn voter_reads_the_claim_again_if_the_old_candidate_has_been_away() {
@@ -65,8 +79,7 @@ fn voter_reads_the_claim_again_if_the_old_candidate_has_been_away() {
 /// Host 4 has the record that it had before it got the vote of host 3.
 #[test]
 fn node_that_does_not_know_of_its_vote_holds_the_inquiry_too() {
-    let mut cluster =
-        Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let mut cluster = with_an_old_voter();
     let at = cluster.start(4, None);
     cluster.run(10_000);
     let outdated = cluster.hosts[at].disk.clone();
@@ -113,23 +126,57 @@ fn old_candidate_is_elected_in_a_term_of_the_present_time_after_a_removal() {
     assert!(term > present, "{term:?} {present:?}");
 }
 
-/// The first release gives a term up after one election timeout, and takes no vote that comes later.
-#[test]
-fn slow_voter_stores_its_vote_before_it_gives_the_old_candidate_a_pre_vote() {
-    let mut cluster = returning_with_an_old_candidate();
+fn term(cluster: &Cluster, at: usize) -> Term {
+    cluster.hosts[at].node.council().record().term
+}
+
+/// Host 1 gets a slow disk, and its first vote comes too late. Runs until it enters a further term. Returns the term
+/// that the candidate has given up.
+fn run_until_the_second_vote(cluster: &mut Cluster) -> Term {
     cluster.hosts[1].write_time = Duration::from_secs(2);
     cluster.hosts[1].node.pass_end_check(cluster.now);
-    let term = |it: &Cluster, at: usize| it.hosts[at].node.council().record().term;
     let candidate = cluster.hosts[0].node.council().me().id;
     cluster.run_until("a vote", |it| it.hosts[1].node.council().record().voted_for == candidate);
     // Here a restart makes the candidate give the term up.
     cluster.restart_host(2);
     cluster.hosts.swap(0, 1);
-    let first = term(&cluster, 0);
-    cluster.run_until("a vote in advance", |it| term(it, 1) > first);
+    let first = term(cluster, 0);
+    cluster.run_until("a second vote", |it| term(it, 1) > first);
+    first
+}
+
+/// The first release gives a term up after one election timeout, and takes no vote that comes later.
+#[test]
+fn slow_voter_stores_its_vote_before_it_gives_the_old_candidate_a_pre_vote() {
+    let mut cluster = returning_with_an_old_candidate();
+    let first = run_until_the_second_vote(&mut cluster);
     assert_eq!(term(&cluster, 0), first);
     cluster.run_until("a candidate", |it| term(it, 0) > first);
     assert!(cluster.ms_until_elected(true) < 500);
+}
+
+/// Host 3 returns with an older version, and reaches only host 1, whose write does not end.
+#[test]
+fn slow_voter_keeps_the_term_of_its_early_vote_from_another_voter() {
+    let cluster = with_an_old_voter();
+    let outdated = cluster.hosts[2].disk.clone();
+    let mut cluster = return_with_an_old_candidate(cluster);
+    run_until_the_second_vote(&mut cluster);
+    cluster.hosts[1].disk_hangs = true;
+    cluster.walls = [[2, 3]].into();
+    let at = cluster.start(3, outdated.as_ref());
+    cluster.run_until("a request", |it| it.hosts[at].node.council().role() == Role::PreCandidate);
+    cluster.run(3_000);
+    assert!(term(&cluster, at) < term(&cluster, 1));
+}
+
+#[test]
+fn rules_of_the_early_vote_are_needed() {
+    assert_needed(
+        Rule::VoteInAdvance,
+        slow_voter_stores_its_vote_before_it_gives_the_old_candidate_a_pre_vote,
+    );
+    assert_needed(Rule::HideTerm, slow_voter_keeps_the_term_of_its_early_vote_from_another_voter);
 }
 
 #[test]
