@@ -10,7 +10,7 @@ use core::marker::PhantomData;
 pub struct RuleSet<R> {
     /// A bit for each rule that is turned off.
     #[cfg(any(test, feature = "mutants"))]
-    off: u64,
+    off: u128,
     rules: PhantomData<R>,
 }
 

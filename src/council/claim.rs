@@ -26,8 +26,7 @@ impl Council {
         }
         let has_to_wait =
             self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        let awaits_claim = self.is_checking_end() || self.doubt.is_open();
-        if has_to_wait || self.awaits_news(now.mono) || awaits_claim || self.has_to_rise() {
+        if has_to_wait || self.may_be_replaced(now.mono) {
             return Err(NoClaim::Waiting);
         }
         let end = self.lease_end();

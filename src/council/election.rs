@@ -87,10 +87,12 @@ impl Council {
         if version < self.record.state.id {
             self.stop_giving_way(now);
         }
+        self.update_reach(now.mono, message.from.id);
+        self.raise_old_founder(now, message, version);
         let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
         let would_vote = self.would_vote(now, message, version, false) && can_store_vote;
         let granted = would_vote
-            && !self.defers(now, message.from.id)
+            && !self.defers(now, message.from.id, version)
             && !self.holds_back(now.mono, message.from.id, version);
         if self.votes_in_advance(now, message, version, granted)
             || self.hides_term(now.mono, message, version)
@@ -141,8 +143,11 @@ impl Council {
     /// Whether this node refuses a pre-vote because its disk is slow. A node that has had its vote has to wait until
     /// the other voters have had a turn. That node may fail again and again, and yet be the first to ask, because its
     /// disk is fast.
-    fn defers(&self, now: &Now, candidate: u64) -> bool {
-        let mut until = self.awaits_votes_until();
+    fn defers(&self, now: &Now, candidate: u64, version: Version) -> bool {
+        // A candidate of the first release takes no late votes, so nothing is gained by waiting for them.
+        let is_term_over = self.needs_old_candidate(candidate, version)
+            && [NOBODY, candidate].contains(&self.record.voted_for);
+        let mut until = if is_term_over { Instant::ZERO } else { self.awaits_votes_until() };
         let is_slow = self.election.own_vote.patient_until().is_some();
         let turns = self.peers.get(candidate).map_or(0, |peer| u32::from(peer.turns));
         if is_slow && turns > 0 && self.follows(Rule::TakeTurns) {
@@ -181,6 +186,7 @@ impl Council {
             return;
         }
         self.peers.receive_pre_vote(now.mono, voter, accepted);
+        self.update_reach(now.mono, voter);
         if granted && message.term == self.record.term.next() {
             self.election.add_pre_vote(voter);
             self.count_votes(now);
@@ -316,17 +322,19 @@ impl Council {
     }
 
     /// Whether this node leaves the election to a founder with a lesser id. A founding needs all votes, so a second
-    /// candidate would spoil it. But the lesser founder may not reach all others, so each has one turn only.
+    /// candidate would spoil it. But the lesser founder may not reach all others, so each has one turn only. A founder
+    /// of the first release has none.
     fn awaits_lesser_founder(&self, now: &Now) -> bool {
         let state = &self.record.state;
-        let lesser = state.configuration.voters().filter(|it| it.id < self.settings.me.id).count();
+        let goes_first = |id| id < self.settings.me.id && !self.is_old_candidate(id);
+        let lesser = state.configuration.voters().filter(|it| goes_first(it.id)).count();
         let turns = state.constants.change_timeout().times(STEPS_A_TURN * lesser as u32);
         self.is_founding() && now.mono.since(self.election.asking_since()) < turns
     }
 
     /// Whether this node and the voters that agree are a quorum. During the founding of a council, all founders have to
     /// agree.
-    fn is_elected_by(&self, agrees: &dyn Fn(u64) -> bool) -> bool {
+    pub(super) fn is_elected_by(&self, agrees: &dyn Fn(u64) -> bool) -> bool {
         let agrees = |id| id == self.settings.me.id || agrees(id);
         if self.is_founding() {
             return self.record.state.configuration.voters().all(|voter| agrees(voter.id));

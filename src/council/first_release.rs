@@ -104,9 +104,10 @@ impl Council {
         let is_slow = self.election.own_vote.patient_until().is_some();
         let holds_term = self.terms_in_vain() >= if is_slow { 1 } else { TERMS_IN_VAIN }
             && now < self.leaderless_terms.last_at + HOLD + HEAD_START;
-        // If the candidate has a newer version, no other node may be able to win.
-        let is_newer = version > self.record.state.id;
-        holds_term && !is_newer || self.prefers_inquiry(now, is_newer)
+        // A founder of the first release would begin its tokens at 1.
+        let prefers_others = holds_term || self.is_founding();
+        prefers_others && !self.needs_old_candidate(candidate, version)
+            || self.prefers_inquiry(now, version > self.record.state.id)
     }
 
     /// Whether the council may have ended or been replaced. A voter of the first release would lead without an

@@ -1,6 +1,7 @@
 //! The mark in the founding claim. The founder's id names all councils of one origin, and the mark says which of them
 //! holds the claim. The section "Ending" of `docs/council.md` has the rules.
 
+use super::local::Participation;
 use super::relation::is_recovered;
 use super::{Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant};
 
@@ -146,9 +147,24 @@ impl Council {
     }
 
     /// The claim shows that a council has had fencing tokens in this generation.
-    pub(crate) fn note_generation_in_claim(&mut self, generation: u16) {
-        let greatest = &mut self.participation.marked_generation;
-        *greatest = generation.max(*greatest);
+    fn note_generation_in_claim(&mut self, generation: u16) {
+        if generation >= self.participation.marked_generation {
+            self.participation.marked_generation = generation;
+            self.participation.is_end_latest = false;
+        }
+    }
+
+    /// The claim shows this end, and this `founder` of the next council.
+    pub(crate) fn note_end_in_claim(&mut self, ended: &EndedCouncil, founder: u64) {
+        let generation = ended.term.generation();
+        if ended.is_inferred() {
+            self.note_generation_in_claim(generation);
+        } else if ended.term > self.participation.ended_term {
+            self.note_generation_in_claim(generation);
+            self.participation.ended_term = ended.term;
+            self.participation.is_end_latest |= generation == self.participation.marked_generation;
+            self.note_mark(founder);
+        }
     }
 
     /// See [`Node::is_marked`](crate::Node::is_marked). One in 128 ids of the first release looks like a mark, but
@@ -222,10 +238,18 @@ impl Council {
         })
     }
 
-    /// Takes a later generation than all marks that this node has read. The tokens of locks depend on the number of the
-    /// term, and a recovery takes the time as its number. So the new number is at least the present time.
+    /// Takes a later generation than all marks that this node has read. An end has the last term, so its own generation
+    /// is enough. The next one would be ahead of the clock, from which a later founder takes its tokens.
+    ///
+    /// The tokens of locks depend on the number of the term, and a recovery takes the time as its number. So the new
+    /// number is at least the present time.
     fn overtake_marks(&mut self, now: &Now) -> MarkOutcome {
-        let first = Term::of_generation(self.participation.marked_generation + 1);
+        let Participation { marked_generation, ended_term, is_end_latest, .. } = self.participation;
+        let first = if is_end_latest {
+            Some(ended_term)
+        } else {
+            Term::of_generation(marked_generation + 1)
+        };
         let Some(first) = first.filter(|_| self.follows(Rule::RiseAboveMark)) else {
             return MarkOutcome::None;
         };

@@ -1,9 +1,10 @@
 //! A voter of the first release opens no [inquiry](super::inquiry), and leads as soon as it is elected. So a node that
 //! would need an inquiry holds it for such a candidate, and votes only afterwards. With a slow disk, it stores its
-//! vote in advance. The sections "The inquiry" and "Slow disks" of `docs/council.md` have the rules.
+//! vote in advance. A founder raises the term of such a candidate. The sections "The inquiry", "Slow disks" and "With a
+//! list" of `docs/council.md` have the rules.
 
-use super::local::{Answer, NEWS_TIME, OwnVote};
-use super::{Body, Council, Message, Now, Record, Role, Rule, Version};
+use super::local::{Answer, NEWS_TIME, OwnVote, Peer};
+use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version};
 use crate::time::{Duration, Instant};
 
 /// While the candidate asks, this node reads the founding claim this often.
@@ -12,13 +13,18 @@ const READING_INTERVAL: Duration = Duration::from_secs(3);
 /// After a slow vote, this node may refuse pre-votes for this long, so that other voters get their turn.
 const TIME_AFTER_SLOW_VOTE: Duration = Duration::from_secs(15);
 
+/// A node finds that it reaches too few voters when they have not answered for two leases, and for this time.
+const SHORTEST_ASKING_TIME: Duration = Duration::from_secs(2);
+
 impl Council {
     /// Call this before this node handles a `message` from a node of the first release.
     pub(crate) fn inquire_for_old_candidate(&mut self, now: &Now, message: &Message) {
         self.update_inquiry(now);
         // This node need not know of its own vote: it may have missed the version in which it has got that.
-        let could_win =
-            self.version_of_candidate(message).is_some_and(|it| it >= self.record.state.id);
+        // A founding, whose version has the term 0, needs no inquiry.
+        let could_win = self
+            .version_of_candidate(message)
+            .is_some_and(|it| it >= self.record.state.id && it.term != Term::ZERO);
         let needs_inquiry =
             self.has_returned(now.mono) && self.follows(Rule::InquireForOldCandidate);
         if !could_win || self.role == Role::Leader || !needs_inquiry {
@@ -61,6 +67,42 @@ impl Council {
         }
     }
 
+    /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
+    pub(super) fn update_reach(&mut self, now: Instant, heard: u64) {
+        let has_old_voter = self.peers.iter().any(|peer| peer.runs_first_release);
+        if !has_old_voter || self.role != Role::PreCandidate {
+            return;
+        }
+        let time = self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME);
+        let has_answered = |it: &Peer| it.heard_at > Instant::ZERO && now.since(it.heard_at) < time;
+        if self.is_elected_by(&|id| id == heard || self.peers.get(id).is_some_and(has_answered)) {
+            self.election.lacks_quorum = false;
+        } else if now.since(self.election.asking_since()) >= time {
+            self.election.lacks_quorum = self.follows(Rule::HelpOldCandidate);
+        }
+    }
+
+    /// Whether the `candidate` runs the first release, and this node cannot win instead: its own version is older, or
+    /// it reaches too few voters.
+    pub(super) fn needs_old_candidate(&self, candidate: u64, version: Version) -> bool {
+        self.is_old_candidate(candidate)
+            && (version > self.record.state.id || self.election.lacks_quorum)
+    }
+
+    /// A founder of the first release would begin its fencing tokens at 1. But it needs the pre-vote of each founder,
+    /// and enters the term of a refusal. `message` asks for that pre-vote.
+    pub(super) fn raise_old_founder(&mut self, now: &Now, message: &Message, version: Version) {
+        if self.is_founding()
+            && self.needs_old_candidate(message.from.id, version)
+            && message.term.max(self.record.term).is_counted_from_1(self.least_term)
+            && self.follows(Rule::RaiseOldFounder)
+        {
+            self.enter_term(now, self.next_term());
+            // This write already shows whether the disk is too slow for the candidate.
+            self.election.own_vote = OwnVote::cast(now.mono);
+        }
+    }
+
     /// Whether a candidate has to wait because of this node's slow disk.
     fn is_slow_to_elect(&self, now: Instant) -> bool {
         let has_just_written = self.election.own_vote.patient_until().is_some()
@@ -86,8 +128,8 @@ impl Council {
             && (self.awaits_claim(now) || self.awaits_news(now) || now < self.awaits_clocks_until())
     }
 
-    /// A candidate of the first release takes no late vote. If its version is newer, this node cannot win instead. So
-    /// with a slow disk, it stores its vote before it gives the pre-vote that it has `granted`. Meanwhile it does not
+    /// A candidate of the first release takes no late vote. So if this node [needs it](Self::needs_old_candidate), and
+    /// has a slow disk, it stores its vote before it gives the pre-vote that it has `granted`. Meanwhile it does not
     /// answer, because a refusal would raise the candidate's term. Returns whether it has handled the request.
     pub(super) fn votes_in_advance(
         &mut self,
@@ -97,8 +139,7 @@ impl Council {
         granted: bool,
     ) -> bool {
         let candidate = message.from.id;
-        let needs_candidate = version > self.record.state.id && self.follows(Rule::VoteInAdvance);
-        if !self.is_old_candidate(candidate) || !needs_candidate {
+        if !self.needs_old_candidate(candidate, version) || !self.follows(Rule::VoteInAdvance) {
             return false;
         }
         if (self.record.term, self.record.voted_for) == (message.term, candidate) {

@@ -41,13 +41,9 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn change_voters(&mut self, now: &Now, target: &Voters) -> Result<(), ChangeError> {
-        self.check_may_propose(now)?;
+        self.check_may_hand_over(now)?;
+        // A change that still waits for its learners is replaced by the new change.
         let configuration = &self.record.state.configuration;
-        // While the configuration is joint, no other change can begin. A change that still waits for its learners is
-        // replaced by the new change.
-        if configuration.is_joint() {
-            return Err(ChangeError::Busy);
-        }
         if self.awaits_learners() && are_same_voters(self.change.target(), target) {
             return Ok(());
         }
@@ -252,6 +248,15 @@ impl Council {
         } else {
             Err(ChangeError::Busy)
         }
+    }
+
+    /// Whether this leader may begin a transfer or a change of voters.
+    pub(super) fn check_may_hand_over(&self, now: &Now) -> Result<(), ChangeError> {
+        self.check_may_propose(now)?;
+        if self.record.state.configuration.is_joint() || self.delays_handover(now.mono) {
+            return Err(ChangeError::Busy);
+        }
+        Ok(())
     }
 
     /// Takes the next step of a change of voters, or gives it up.
@@ -528,7 +533,7 @@ impl Council {
     /// have begun the change.
     pub(super) fn advance_joint_configuration(&mut self, now: &Now) {
         let configuration = &self.record.state.configuration;
-        if configuration.is_joint() {
+        if configuration.is_joint() && self.has_committed_all() && !self.delays_handover(now.mono) {
             let target = configuration.new_set().clone();
             self.propose_new_configuration(now, target);
         }

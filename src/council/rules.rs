@@ -119,6 +119,12 @@ pub enum Rule {
     AskForClaim,
     /// A node refuses a message with the id of a voter from another address. The first release does not.
     VoterAtItsAddress,
+    /// An elected node neither transfers its leadership nor changes the voters while its inquiry keeps it from leading.
+    InquireBeforeHandover,
+    /// A founder on a list makes one of the first release take a term of the present time.
+    RaiseOldFounder,
+    /// A voter that reaches no quorum does not hold a candidate of the first release back.
+    HelpOldCandidate,
     /// A voter holds its inquiry for a candidate of the first release.
     InquireForOldCandidate,
     /// A voter with a slow disk stores its vote before it gives such a candidate a pre-vote.

@@ -53,10 +53,7 @@ impl Council {
 
     /// Returns the successor if a transfer is possible now.
     pub(super) fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
-        self.check_may_propose(now)?;
-        if self.record.state.configuration.is_joint() {
-            return Err(ChangeError::Busy);
-        }
+        self.check_may_hand_over(now)?;
         self.choose_successor(now, to).ok_or(ChangeError::NotReady)
     }
 

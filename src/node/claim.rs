@@ -89,7 +89,7 @@ impl<const N: usize> Node<N> {
         }
         let first_term = self.earliest_known_term();
         let Self { protocols, announcements, .. } = self;
-        protocols.council.note_generation_in_claim(ended.term.generation());
+        protocols.council.note_end_in_claim(&ended, founder);
         let council = &protocols.council;
         let cluster = council.record().cluster;
         let is_other = cluster != 0 && !council.has_ended_with(&ended, founder, first_term);

@@ -4,6 +4,7 @@ use heapless::Vec;
 
 use super::founding::{self, Founders};
 use super::leadership::{find_leader, find_voters};
+use super::protocols::may_be_live;
 use super::recovery;
 use super::requests::{Changes, LeaderRequest, Reply, Request};
 use super::shutdown::Shutdown;
@@ -11,8 +12,9 @@ use super::{
     FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
 };
 use crate::address::Address;
-use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Role, Round};
+use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Role, Round, Voter};
 use crate::limits::BEACON_ADDRESSES;
+use crate::member::State;
 use crate::time::{Instant, TimeWindow};
 use crate::wire::Token;
 
@@ -43,6 +45,16 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn voters(&self, now: Instant) -> Vec<VoterStatus, BEACON_ADDRESSES> {
         find_voters(&self.protocols, &self.announcements, now)
+    }
+
+    /// Whether a live member with another node id has the address of this voter. The id of a member stays unknown while
+    /// this node reaches it only through others, and then the result is `false`.
+    #[must_use]
+    pub fn has_lost_vote(&self, voter: &VoterStatus) -> bool {
+        let VoterStatus { id, address, state, is_live, .. } = *voter;
+        state.is_some_and(State::is_live)
+            && !is_live
+            && !may_be_live(&self.protocols.swim, &Voter { id, address })
     }
 
     /// How many voters there are, how many of them are live, and how many answer. While the voters change, the old set

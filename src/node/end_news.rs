@@ -54,6 +54,9 @@ pub(super) struct EndNews {
     hears_since: Instant,
     /// The nodes that still have to be told.
     to: Vec<Address, COUNCIL_PEERS>,
+    /// All live members have to be told, too, from [`next_slot`](Self::next_slot) of the member table on.
+    tells_all: bool,
+    next_slot: usize,
 }
 
 impl EndNews {
@@ -71,6 +74,8 @@ impl EndNews {
         hears_until: Instant::ZERO,
         hears_since: Instant::ZERO,
         to: Vec::new(),
+        tells_all: false,
+        next_slot: 0,
     };
 
     /// A node may restart before it meets the next council, and still has to tell the leader there of its last term.
@@ -124,6 +129,23 @@ impl EndNews {
         self.is_of_other_council = !claimed.is_founded_by(own.cluster);
         self.last_term.set(own, None);
         nodes.for_each(|node| self.tell(node));
+    }
+
+    /// This node has `ended` its council as the last voter, and tells all live members.
+    pub(super) fn tell_all(&mut self, now: Instant, ended: EndedCouncil) {
+        self.note_sign(now, true);
+        self.confirm(now, ended);
+        (self.is_of_other_council, self.tells_all, self.next_slot) = (false, true, 0);
+    }
+
+    /// The next member for [`tell_all`](Self::tell_all).
+    fn next_member<const N: usize>(&mut self, protocols: &Protocols<N>) -> Option<Address> {
+        if !core::mem::take(&mut self.tells_all) {
+            return None;
+        }
+        let (slot, member) = protocols.swim.members(self.next_slot).find(|(_, it)| it.is_live())?;
+        (self.tells_all, self.next_slot) = (true, slot + 1);
+        Some(member.address)
     }
 
     /// The claim has just shown this end.
@@ -329,7 +351,7 @@ impl EndNews {
         // Final news with a last term would say that the claim has named this very end.
         let is_unnamed = self.is_of_other_council && self.is_final();
         let ended = EndedCouncil { cluster, ..self.ended };
-        let told = first_other(own, || self.to.pop())
+        let told = first_other(own, || self.to.pop().or_else(|| self.next_member(protocols)))
             .map(|to| (to, if is_unnamed { ended.inferred() } else { ended }));
         let last = self.last_term.get();
         let told =

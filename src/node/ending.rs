@@ -8,7 +8,9 @@ use super::announcements::Announcements;
 use super::founding::{Founders, knows_council};
 use super::protocols::Protocols;
 use super::shutdown::Shutdown;
+use super::voters::must_not_vote;
 use crate::council::{EndedCouncil, NOBODY};
+use crate::member::Member;
 use crate::time::{Duration, Instant};
 
 /// Whether the last node of a cluster waits for the end of its council before it leaves.
@@ -73,8 +75,9 @@ impl<const N: usize> Node<N> {
     /// Returns the council of this node if the node can end it. There are three conditions:
     ///
     /// - The driver can give the founding claim back: see [`set_ends_council`](Self::set_ends_council).
-    /// - The node is about to leave, and all other members have left or failed. A member that stays would not know of
-    ///   the end, so an operator could recover the ended council there, beside the next one.
+    /// - The node is about to leave, and all other members have left or failed, or have the tag `voter=never`. A member
+    ///   of the first release must not stay in any case. It would not learn of the end, so an operator could recover
+    ///   the ended council there, beside the next one.
     /// - The node leads as the only voter, and has committed its newest version.
     #[must_use]
     pub fn last_of_council(&self, now: Instant) -> Option<EndedCouncil> {
@@ -83,9 +86,11 @@ impl<const N: usize> Node<N> {
         if !is_leaving || tasks.ending != Ending::IfLast {
             return None;
         }
-        let status = protocols.swim.status();
-        let is_last = status.alive + status.suspect == 1;
-        protocols.council.council_to_end(&protocols.clocks(now)).filter(|_| is_last)
+        let Protocols { council, swim, .. } = protocols;
+        let may_stay = |(_, it): (usize, Member<'_>)| {
+            it.own || !it.is_live() || must_not_vote(&it) && !swim.runs_first_release(it.address)
+        };
+        council.council_to_end(&protocols.clocks(now)).filter(|_| swim.members(0).all(may_stay))
     }
 
     /// Whether other members may run where this node cannot reach them: a member has failed, or this node has seeds,
@@ -122,6 +127,14 @@ impl<const N: usize> Node<N> {
             && !council.has_client_lease(&self.protocols.clocks(now))
             && !self.end_news.has_leases(now);
         council.ended().filter(|_| is_over)
+    }
+
+    /// Tells the members that stay of the [ended council](Self::ended_council). They may be unable to read the founding
+    /// claim. Call this once after [`end_council`](Self::end_council), when the claim may be changed.
+    pub fn tell_members_of_end(&mut self, now: Instant) {
+        if let Some(ended) = self.ended_council(now) {
+            self.end_news.tell_all(now, ended);
+        }
     }
 
     /// Sets whether the founding claim may name this node, although it has joined a council instead of founding one.

@@ -117,7 +117,8 @@ impl<const N: usize> Node<N> {
     /// council, or have lost their disks. Unlike silence, this shows that they elect no leader elsewhere.
     fn has_lost_most_voters(&self, now: Instant) -> bool {
         let voters = self.voters(now);
-        let lost = voters.iter().filter(|it| it.state == Some(State::Alive) && !it.is_live);
+        let lost =
+            voters.iter().filter(|it| it.state == Some(State::Alive) && self.has_lost_vote(it));
         lost.count() > voters.len() / 2
     }
 

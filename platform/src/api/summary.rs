@@ -308,12 +308,12 @@ impl<const N: usize> Summary<'_, N> {
         let me = self.node.council().me().id;
         let is_unready = |it: &VoterStatus| it.id != me && self.node.is_member_unready(it.address);
         for voter in voters.iter().filter(|voter| !voter.answers || is_unready(voter)) {
-            let VoterStatus { address, state, since, is_live, .. } = voter;
+            let VoterStatus { address, state, since, .. } = voter;
             f.write_str("; ")?;
             self.write_names(f, &mut [*address].into_iter())?;
             match state {
                 None => f.write_str(" unreachable")?,
-                Some(state) if state.is_live() && !is_live => {
+                _ if self.node.has_lost_vote(voter) => {
                     f.write_str(" started with a new node id, so it has no vote")?;
                 }
                 _ if voter.answers || *state == Some(State::Alive) && is_unready(voter) => {

@@ -196,7 +196,7 @@ impl<const N: usize> Api<'_, N> {
             _ if voter.leads => b"leader",
             // The live node at this address does not have the voter's id. So it is another node, or the voter has
             // restarted with a new id. Neither has a vote.
-            Some(state) if state.is_live() && !voter.is_live => b"no vote",
+            _ if self.node.has_lost_vote(voter) => b"no vote",
             _ => b"voter",
         });
         match ago_ms {

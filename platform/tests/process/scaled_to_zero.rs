@@ -221,21 +221,38 @@ fn returning_nodes_form_one_cluster_with_either_claim_command() {
     }
 }
 
-/// All nodes are told to leave, but a member that never votes is told last.
+/// The voters are replaced all at once, while a worker without `--bootstrap-cmd` goes on running.
 #[test]
-fn last_voter_gives_the_claim_back_when_a_member_that_never_votes_has_left() {
+fn last_voter_gives_the_claim_back_beside_a_member_that_never_votes() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = Council::start(store.options(&hosts(1)));
+    let token = council.leader_after(0).token;
+    let join = vec![council.agents[0].addr().to_string()];
+    let more = vec!["--voter=never".into()];
+    let member = Agent::start(&Options { join, more, ..Options::default() });
+    member.wait_for_log(&["event=leader"]);
+    leave(&mut council, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+    member.wait_for_log(&["former_cluster=ended"]);
+    fs::remove_dir_all(council.state(0)).unwrap();
+    council.restart(&[0]);
+    let next = council.leader_after(token).token;
+    member.wait_for_log(&["event=leader", &format!("token={next}")]);
+}
+
+#[test]
+fn voter_without_the_command_warns_that_it_cannot_give_the_claim_back() {
     let store = Store::new(REPLACING_COMMAND);
     let mut council = Council::start(store.options(&hosts(1)));
     council.leader_after(0);
     let join = vec![council.agents[0].addr().to_string()];
-    let more = vec!["--voter=never".into()];
-    let member = Agent::start(&Options { join, more, ..Options::default() });
-    council.agents[0].wait_for_log(&["event=member_joined"]);
-    council.agents[0].signal(Signal::SIGTERM);
-    council.agents[0].wait_for_log(&["signal=SIGTERM"]);
+    let mut member = Agent::start(&Options { join, ..Options::default() });
+    member.wait_for_log(&["event=leader"]);
+    leave(&mut council, &[0]);
+    member.wait_for_log(&["warn bootstrap_claim=unreadable", "--voter never"]);
     run(&member, &["leave"]);
-    assert_eq!(council.agents[0].wait_for_end().code(), Some(0));
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+    member.wait_for_end();
+    member.wait_for_log(&["bootstrap_claim=kept", "this node has no --bootstrap-cmd"]);
 }
 
 /// One of the machines stays off for a day, and a whole cluster begins and ends in that time.

@@ -39,6 +39,9 @@ pub(crate) struct Election {
     /// When the node last voted for another one; `None` if it has not since its start.
     voted_at: Option<Instant>,
     pub(crate) own_vote: OwnVote,
+    /// Too few voters have answered the last requests for pre-votes. Only a node beside a voter of the first release
+    /// notes this.
+    pub(crate) lacks_quorum: bool,
     /// The ids of the voters that have granted the pre-vote.
     pre_votes: Vec<u64, COUNCIL_PEERS>,
     /// When the node became a candidate in its present term. `None` if it did not, or if that election is over. With
@@ -65,6 +68,7 @@ impl Election {
         asking_since: Instant::ZERO,
         voted_at: None,
         own_vote: OwnVote::NONE,
+        lacks_quorum: false,
         pre_votes: Vec::new(),
         candidate_since: None,
         is_transfer: false,
@@ -84,6 +88,7 @@ impl Election {
     pub(crate) const fn follow(&mut self, leader: LastLeader, is_in_doubt: bool) {
         self.last_leader = Some(leader);
         self.doubts_leader = is_in_doubt;
+        self.lacks_quorum = false;
     }
 
     pub(crate) const fn doubts_leader(&self) -> bool {

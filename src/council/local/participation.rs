@@ -1,7 +1,7 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
-use crate::council::{ClaimMark, FORMER_COUNCILS, FormerCouncil, Past};
+use crate::council::{ClaimMark, FORMER_COUNCILS, FormerCouncil, Past, Term};
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -30,8 +30,12 @@ pub(crate) struct Participation {
     pub(crate) has_new_recovery: bool,
     /// The mark of this node's council when the node last read a claim that did not replace that council.
     pub(crate) unreplaced_mark: Option<ClaimMark>,
-    /// The latest generation in the marks that the node has read.
+    /// The latest generation in the marks and ends that the node has read.
     pub(crate) marked_generation: u16,
+    /// The greatest last term in the ends that it has read.
+    pub(crate) ended_term: Term,
+    /// That end has shown the latest generation, and no mark has done so since.
+    pub(crate) is_end_latest: bool,
     /// See [`Past::councils`].
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
@@ -56,6 +60,8 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
+        ended_term: Term::ZERO,
+        is_end_latest: false,
         former: Past::NONE.councils,
         has_past: false,
         has_seen_lease: false,

@@ -346,7 +346,30 @@ fn council_of_the_first_release_takes_the_place_of_an_ended_one_with_greater_tok
     let claimant = cluster.hosts[3].node.council().claimant().unwrap();
     cluster.hosts[3].node.handle_own_claim(cluster.now, claimant | 1);
     cluster.run(10_000);
-    assert!(cluster.token(cluster.leader().unwrap()) > ended.term.token());
+    let term = cluster.hosts[cluster.leader().unwrap()].node.council().record().term;
+    assert!(term > ended.term);
+    assert_eq!(term.generation(), ended.term.generation(), "the next one is ahead of the clock");
+}
+
+/// The claim has shown a council that began after the end. Its last term is unknown, and an operator removes its mark.
+#[test]
+fn council_takes_the_next_generation_if_a_mark_has_followed_the_end() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run(40_000);
+    let ended =
+        EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(1_800_000_000) };
+    cluster.hosts[3].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.run(1_000);
+    let node = &mut cluster.hosts[3].node;
+    let next = 1 << 63 | 8 << 32;
+    node.note_ended_council(cluster.now, ended, 0);
+    node.note_founder_in_claim(crate::council::ClaimMark::of(next, ended.term).written_into(next));
+    let claimant = node.council().claimant().unwrap();
+    node.note_ended_council(cluster.now, ended, claimant | 1);
+    node.handle_own_claim(cluster.now, claimant | 1);
+    cluster.run(10_000);
+    let term = cluster.hosts[cluster.leader().unwrap()].node.council().record().term;
+    assert_eq!(term.generation(), ended.term.generation() + 1);
 }
 
 /// The first leader of a later release begins at the present time, in the same generation.

@@ -251,11 +251,46 @@ fn last_node_tells_its_driver_that_it_may_be_cut_off() {
     }
 }
 
-/// The other member has the tag `voter=never`, so it cannot take over. It leaves later than the voter, or stays.
+/// The members have the tag `voter=never`, and cannot read the claim.
 #[test]
-fn last_voter_waits_for_a_member_that_never_votes_and_ends_the_council_only_if_it_leaves() {
+fn last_voter_ends_the_council_beside_members_that_never_vote_and_tells_them() {
+    let mut cluster = Cluster::founded_by_claimant();
+    for host in 2..=15 {
+        let at = cluster.start(host, None);
+        cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
+    }
+    cluster.run(20_000);
+    cluster.hosts[0].node.set_ends_council(true);
+    cluster.hosts[0].node.leave(cluster.now);
+    assert!(cluster.run_until("the last node", |it| it.last().is_some()) < 1_000);
+    let (_, ended) = cluster.last().unwrap();
+    let knowing = |it: &Cluster| {
+        it.hosts.iter().filter(|it| it.node.council().ended() == Some(ended)).count()
+    };
+    // Until the disk has the end, a power cut would bring the council back.
+    cluster.hosts[0].disk_hangs = true;
+    cluster.end_council(0);
+    cluster.hosts[0].node.tell_members_of_end(cluster.now);
+    cluster.run(1_000);
+    assert_eq!(knowing(&cluster), 1);
+    cluster.hosts[0].disk_hangs = false;
+    cluster.run(1_000);
+    cluster.hosts[0].node.tell_members_of_end(cluster.now);
+    cluster.run(1);
+    assert_eq!(knowing(&cluster), 15);
+    cluster.remove(0);
+    let founder = cluster.start(1, None);
+    cluster.found_after(founder, ended);
+    cluster.run(20_000);
+    let next = cluster.hosts[founder].node.council().record().cluster;
+    assert!(cluster.hosts.iter().all(|it| it.node.announcement().cluster == next));
+}
+
+/// The other member runs the first release, and cannot take over. It leaves later than the voter, or stays.
+#[test]
+fn last_voter_waits_for_an_old_member_that_never_votes_and_ends_the_council_only_if_it_leaves() {
     for leaves in [true, false] {
-        let mut cluster = Cluster::founded_by_claimant();
+        let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
         cluster.start(2, None);
         cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
         cluster.run(10_000);

@@ -1,4 +1,4 @@
-//! A voter holds the inquiry for a candidate of the first release.
+//! A node of the first release leads only after an inquiry, and in a term of the present time.
 
 use super::*;
 use crate::council::ClaimMark;
@@ -39,6 +39,14 @@ impl Cluster {
             is_elected(self)
         });
         elected.expect("an election")
+    }
+
+    /// The seed program of the host at this position runs for 10 s.
+    fn run_while_seeking(&mut self, at: usize) {
+        for _ in 0..100 {
+            self.hosts[at].node.wait_for_seeds(self.now);
+            self.run(100);
+        }
     }
 }
 
@@ -200,4 +208,166 @@ fn voter_that_has_restarted_takes_the_time_as_the_number_of_its_term_for_the_old
     cluster.walls.clear();
     cluster.ms_until_elected(true);
     assert!(cluster.hosts[0].node.council().record().term.number() >= 1_800_000_000);
+}
+
+/// Host 1 is the only voter, and returns while its seed program still runs. Host 2 runs the first release.
+#[test]
+fn elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry() {
+    for leaves in [true, false] {
+        let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
+        cluster.start(2, None);
+        cluster.run(20_000);
+        cluster.restart_host(1);
+        let (old, at) = (cluster.position(2), cluster.position(1));
+        let node = &mut cluster.hosts[at].node;
+        if leaves {
+            node.leave(cluster.now);
+        } else {
+            node.set_tags(cluster.now, "voter=never").unwrap();
+        }
+        cluster.run_while_seeking(at);
+        assert_eq!(cluster.voters(at), [1]);
+        cluster.run_until("the old member leads", |it| it.leader() == Some(old));
+    }
+}
+
+/// Host 1 has restarted with the old voter 2, and is elected.
+#[test]
+fn elected_node_transfers_its_leadership_to_an_old_voter_only_after_its_inquiry() {
+    let mut cluster = with_an_old_voter();
+    cluster.remove(2);
+    [2, 1].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(1);
+    assert!(!is_elected(&cluster));
+    cluster.run_until("the old voter leads", |it| it.leader() == Some(0));
+}
+
+/// The power has failed after the only voter had stored a joint configuration with an old member.
+#[test]
+fn elected_node_completes_a_change_of_voters_only_after_its_inquiry() {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(10));
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    let is_joint = |it: &Host| it.disk.as_ref().is_some_and(|it| it.state.configuration.is_joint());
+    while !is_joint(&cluster.hosts[0]) {
+        cluster.run(1);
+    }
+    [2, 1].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
+    cluster.run_while_seeking(1);
+    assert!(is_joint(&cluster.hosts[1]));
+    cluster.run_until("the old member leads", |it| it.leader() == Some(0));
+}
+
+#[test]
+fn rule_of_the_handover_is_needed() {
+    for test in [
+        elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry,
+        elected_node_transfers_its_leadership_to_an_old_voter_only_after_its_inquiry,
+        elected_node_completes_a_change_of_voters_only_after_its_inquiry,
+    ] {
+        assert_needed(Rule::InquireBeforeHandover, test);
+    }
+}
+
+/// Three founders on a list. Host 1 runs the first release, has the least id and a fast disk, and does not know the time.
+fn founding_with_an_old_node(write_ms: u64) -> Cluster {
+    let mut cluster = Cluster { first_release: [1].into(), ..Cluster::new() };
+    for host in 1..=3 {
+        cluster.id = Some(u64::from(host) << 40);
+        let at = cluster.start(host, None);
+        let Host { node, write_time, .. } = &mut cluster.hosts[at];
+        if host != 1 {
+            node.handle_unix_time(cluster.now, 1_800_000_000_000);
+            *write_time = Duration::from_millis(write_ms);
+        }
+        node.found_with(cluster.now, &[1, 2, 3].map(address), Constants::DEFAULT).unwrap();
+    }
+    cluster
+}
+
+#[test]
+fn other_founder_on_a_list_is_elected_instead_of_the_old_one() {
+    for write_ms in [0, 200, 2_000] {
+        let mut cluster = founding_with_an_old_node(write_ms);
+        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(
+            ms < 5_000 + 5 * write_ms && cluster.leader() == Some(1),
+            "{write_ms} ms a write: {ms} ms"
+        );
+        assert!(term(&cluster, 1) >= Term::at_unix_secs(1_800_000_000));
+    }
+}
+
+#[test]
+fn old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time() {
+    for write_ms in [0, 2_000] {
+        let mut cluster = founding_with_an_old_node(write_ms);
+        cluster.run(500);
+        cluster.walls = [[2, 3]].into();
+        let ms = cluster.run_until("a leader", |it| it.leader() == Some(0));
+        assert!(ms < 15_000 + 5 * write_ms, "{write_ms} ms a write: {ms} ms");
+        assert!(term(&cluster, 0) > Term::at_unix_secs(1_800_000_000));
+    }
+}
+
+/// Of five voters, host 2 runs the first release. It reaches hosts 3 and 4, which have slow disks, and do not reach each
+/// other. The other two are lost, and the three restart.
+fn returning_around_an_old_voter() -> Cluster {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
+    cluster.start(1, None);
+    let constants = Constants { voters: 5, ..Constants::DEFAULT };
+    cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+    (2..=5).for_each(|host| _ = cluster.start(host, None));
+    cluster.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
+    cluster.run(5_000);
+    cluster.hosts.retain(|host| [2, 3, 4].map(address).contains(&host.address));
+    cluster.walls = [[3, 4]].into();
+    (2..=4).for_each(|host| cluster.restart_host(host));
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    cluster
+}
+
+#[test]
+fn voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate() {
+    let mut cluster = returning_around_an_old_voter();
+    let has_stored = |it: &Cluster, at: usize| {
+        let candidate = it.hosts[0].node.council().me().id;
+        it.hosts[at].disk.as_ref().is_some_and(|disk| disk.voted_for == candidate)
+    };
+    cluster.run_until("two votes", |it| has_stored(it, 1) && has_stored(it, 2));
+    // The first release has given the term up by now. Here a restart does that.
+    cluster.restart_host(2);
+    cluster.hosts.rotate_right(1);
+    let first = term(&cluster, 0);
+    let ms = cluster.run_until("a candidate", |it| term(it, 0) > first);
+    assert!(ms < 15_000, "a hold would last for 22.5 s: {ms} ms");
+    assert!(cluster.ms_until_elected(true) < 500);
+}
+
+#[test]
+fn rules_for_an_old_node_that_alone_can_win_are_needed() {
+    assert_needed(
+        Rule::RaiseOldFounder,
+        old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time,
+    );
+    assert_needed(
+        Rule::HelpOldCandidate,
+        voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate,
+    );
+}
+
+#[test]
+fn voter_that_is_reached_only_through_others_has_not_lost_its_vote() {
+    let mut cluster = returning_around_an_old_voter();
+    cluster.run(5_000);
+    let node = &cluster.hosts[1].node;
+    let voters = node.voters(cluster.now);
+    let other = voters.iter().find(|it| it.address == address(4)).unwrap();
+    assert!(other.state.is_some_and(crate::State::is_live) && !other.is_live);
+    assert!(!node.has_lost_vote(other));
 }

@@ -467,11 +467,14 @@ fn leader_that_leaves_does_not_repeat_a_failed_transfer_again_and_again() {
             host.write_time = Duration::from_secs(write_s);
         }
         cluster.hosts[0].node.leave(cluster.now);
-        let (mut led_at, mut longest) = (cluster.now, Duration::ZERO);
+        let (mut led_at, mut lacked_at, mut longest) = (cluster.now, Instant::ZERO, Duration::ZERO);
         while !cluster.hosts[0].node.has_left() {
             cluster.run(100);
             longest = longest.max(cluster.now.since(led_at));
-            if cluster.leader().is_some() {
+            // A leadership counts only if it lasts for 1 s.
+            if cluster.leader().is_none() {
+                lacked_at = cluster.now;
+            } else if cluster.now.since(lacked_at) >= Duration::from_secs(1) {
                 led_at = cluster.now;
             }
         }

@@ -99,8 +99,27 @@ impl FoundingClaim {
                 log_kept("other nodes may still run", WHEN_TO_REMOVE);
                 self.finish(node);
             }
-            (Step::End, _) if node.ended_council(now).is_some() => self.step = Step::Replace,
+            (Step::End, _) if node.ended_council(now).is_some() => {
+                node.tell_members_of_end(now);
+                self.step = Step::Replace;
+            }
             _ => {}
+        }
+    }
+
+    /// A node without `--bootstrap-cmd` cannot give the claim back. So it warns when it gets a vote in a cluster that
+    /// has a claim, and when it leaves as the only voter.
+    pub(super) fn warn_of_missing_command<const N: usize>(&mut self, node: &Node<N>) {
+        if !node.council().has_vote() || !node.has_origin_of_claim() {
+            return;
+        }
+        if !core::mem::replace(&mut self.has_warned, true) {
+            let note = "this node votes, but has no --bootstrap-cmd. If it is the last one to leave, the next nodes found no cluster until you remove the founding claim. Give it that option, or --voter never";
+            say(Level::Warn, format_args!("bootstrap_claim=unreadable note=\"{note}\""));
+        }
+        if node.has_left() && node.council().is_only_voter() && self.step != Step::Done {
+            self.step = Step::Done;
+            log_kept("this node has no --bootstrap-cmd", WHEN_TO_REMOVE);
         }
     }
 

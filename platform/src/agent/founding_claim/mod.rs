@@ -96,6 +96,8 @@ pub(super) struct FoundingClaim {
     asked_at: Instant,
     /// That node may be about to forget the council.
     is_doubted: bool,
+    /// The node has warned that it votes without `--bootstrap-cmd`.
+    has_warned: bool,
 }
 
 /// Why the council of this node may have ended. Then the node reads the claim.
@@ -137,6 +139,7 @@ impl FoundingClaim {
             doubts: Doubts { lacks_leader: false, hears_other: false, is_asked: false },
             asked_at: Instant::ZERO,
             is_doubted: false,
+            has_warned: false,
         }
     }
 
@@ -248,6 +251,7 @@ impl FoundingClaim {
     ) -> bool {
         if !self.is_used {
             self.log_end(now, node);
+            self.warn_of_missing_command(node);
             return false;
         }
         self.known.note_council(node.council());
