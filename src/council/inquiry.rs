@@ -5,7 +5,7 @@
 //! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::local::{EndCheck, OpenInquiry};
-use super::{Council, Now, Role, Rule, Term, Voter};
+use super::{Council, Now, Role, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -70,12 +70,6 @@ impl Council {
             || self.is_checking_end()
             || self.doubt.is_open()
             || self.has_to_rise()
-    }
-
-    /// Whether this elected node keeps its leadership and its voters for that time. A successor of the first release
-    /// would lead without an inquiry.
-    pub(super) fn delays_handover(&self, now: Instant) -> bool {
-        self.may_be_replaced(now) && self.follows(Rule::InquireBeforeHandover)
     }
 
     /// Whether this node needs an inquiry if it is elected now.

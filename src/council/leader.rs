@@ -275,7 +275,6 @@ impl Council {
         if self.leadership.end_check().is_some_and(|check| now.mono >= check.until) {
             self.stop_waiting_for_claim(now);
         }
-        self.advance_joint_configuration(now);
         self.advance_change(now);
         if now.mono >= self.leadership.heartbeat_at() {
             self.send_heartbeat(now);

@@ -3,8 +3,8 @@
 //! vote in advance. A founder raises the term of such a candidate. The sections "The inquiry", "Slow disks" and "With a
 //! list" of `docs/council.md` have the rules.
 
-use super::local::{Answer, NEWS_TIME, OwnVote, Peer};
-use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version};
+use super::local::{Answer, NEWS_TIME, OwnVote, Peer, Reach};
+use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version, Voter, Voters};
 use crate::time::{Duration, Instant};
 
 /// While the candidate asks, this node reads the founding claim this often.
@@ -15,6 +15,9 @@ const TIME_AFTER_SLOW_VOTE: Duration = Duration::from_secs(15);
 
 /// A node finds that it reaches too few voters when they have not answered for two leases, and for this time.
 const SHORTEST_ASKING_TIME: Duration = Duration::from_secs(2);
+
+/// A voter refuses pre-votes during a write, which may take 10 s. One that refuses for longer may have a full disk.
+const REFUSING_TIME: Duration = Duration::from_secs(11);
 
 impl Council {
     /// Call this before this node handles a `message` from a node of the first release.
@@ -67,6 +70,28 @@ impl Council {
         }
     }
 
+    /// Whether this elected node keeps the leadership from nodes of the first release, which would lead without an
+    /// inquiry.
+    pub(super) fn delays_old_successor(&self, now: Instant) -> bool {
+        (self.may_be_replaced(now) || self.is_behind_successor())
+            && self.follows(Rule::InquireBeforeHandover)
+    }
+
+    /// Whether it does not change to these `voters` meanwhile, because the old ones among them could elect a leader
+    /// alone. If they already can, the change goes on, provided that this node stays a voter.
+    pub(crate) fn delays_voters(
+        &self,
+        now: Instant,
+        voters: &Voters,
+        is_old: &dyn Fn(&Voter) -> bool,
+    ) -> bool {
+        let are_most_old =
+            |set: &Voters| set.iter().filter(|it| is_old(it)).count() > set.len() / 2;
+        let is_no_worse = voters.contains(&self.settings.me)
+            && are_most_old(self.record.state.configuration.old_set());
+        self.delays_old_successor(now) && are_most_old(voters) && !is_no_worse
+    }
+
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
     pub(super) fn update_reach(&mut self, now: Instant, heard: u64) {
         let has_old_voter = self.peers.iter().any(|peer| peer.runs_first_release);
@@ -75,18 +100,26 @@ impl Council {
         }
         let time = self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME);
         let has_answered = |it: &Peer| it.heard_at > Instant::ZERO && now.since(it.heard_at) < time;
-        if self.is_elected_by(&|id| id == heard || self.peers.get(id).is_some_and(has_answered)) {
-            self.election.lacks_quorum = false;
-        } else if now.since(self.election.asking_since()) >= time {
-            self.election.lacks_quorum = self.follows(Rule::HelpOldCandidate);
-        }
+        let answers =
+            self.is_elected_by(&|id| id == heard || self.peers.get(id).is_some_and(has_answered));
+        let asked_for = now.since(self.election.asking_since());
+        // A founder may have all pre-votes, and wait for its turn.
+        let is_refused = asked_for >= time.max(REFUSING_TIME) && !self.is_founding();
+        self.election.reach = match self.election.reach {
+            Reach::Refused => Reach::Refused,
+            _ if answers && is_refused => Reach::Refused,
+            _ if answers => Reach::Quorum,
+            _ if asked_for >= time => Reach::TooFew,
+            reach => reach,
+        };
     }
 
     /// Whether the `candidate` runs the first release, and this node cannot win instead: its own version is older, or
-    /// it reaches too few voters.
+    /// too few voters would elect it.
     pub(super) fn needs_old_candidate(&self, candidate: u64, version: Version) -> bool {
         self.is_old_candidate(candidate)
-            && (version > self.record.state.id || self.election.lacks_quorum)
+            && (version > self.record.state.id
+                || self.election.reach != Reach::Quorum && self.follows(Rule::HelpOldCandidate))
     }
 
     /// A founder of the first release would begin its fencing tokens at 1. But it needs the pre-vote of each founder,
@@ -118,14 +151,17 @@ impl Council {
     }
 
     /// Whether this node holds its inquiry for a candidate of the first release.
-    pub(super) fn inquires_for_old_candidate(&self) -> bool {
+    pub(crate) fn inquires_for_old_candidate(&self) -> bool {
         self.inquiry.old_candidate().is_some()
     }
 
     /// Whether this node gives the `candidate` neither its pre-vote nor its vote yet.
     pub(super) fn delays_old_candidate(&self, now: Instant, candidate: u64) -> bool {
         self.inquiry.old_candidate() == Some(candidate)
-            && (self.awaits_claim(now) || self.awaits_news(now) || now < self.awaits_clocks_until())
+            && (self.awaits_claim(now)
+                || self.awaits_news(now)
+                || now < self.awaits_clocks_until()
+                || self.is_behind_successor())
     }
 
     /// A candidate of the first release takes no late vote. So if this node [needs it](Self::needs_old_candidate), and

@@ -41,9 +41,13 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn change_voters(&mut self, now: &Now, target: &Voters) -> Result<(), ChangeError> {
-        self.check_may_hand_over(now)?;
-        // A change that still waits for its learners is replaced by the new change.
+        self.check_may_propose(now)?;
         let configuration = &self.record.state.configuration;
+        // While the configuration is joint, no other change can begin. A change that still waits for its learners is
+        // replaced by the new change.
+        if configuration.is_joint() {
+            return Err(ChangeError::Busy);
+        }
         if self.awaits_learners() && are_same_voters(self.change.target(), target) {
             return Ok(());
         }
@@ -248,15 +252,6 @@ impl Council {
         } else {
             Err(ChangeError::Busy)
         }
-    }
-
-    /// Whether this leader may begin a transfer or a change of voters.
-    pub(super) fn check_may_hand_over(&self, now: &Now) -> Result<(), ChangeError> {
-        self.check_may_propose(now)?;
-        if self.record.state.configuration.is_joint() || self.delays_handover(now.mono) {
-            return Err(ChangeError::Busy);
-        }
-        Ok(())
     }
 
     /// Takes the next step of a change of voters, or gives it up.
@@ -533,7 +528,11 @@ impl Council {
     /// have begun the change.
     pub(super) fn advance_joint_configuration(&mut self, now: &Now) {
         let configuration = &self.record.state.configuration;
-        if configuration.is_joint() && self.has_committed_all() && !self.delays_handover(now.mono) {
+        let is_old = |it: &Voter| self.peers.get(it.id).is_some_and(|it| it.runs_first_release);
+        if configuration.is_joint()
+            && self.has_committed_all()
+            && !self.delays_voters(now.mono, configuration.new_set(), &is_old)
+        {
             let target = configuration.new_set().clone();
             self.propose_new_configuration(now, target);
         }

@@ -123,7 +123,8 @@ impl Council {
     }
 
     /// Another council of the same origin has reached the term `other`. If this node leads, it starts an election in a
-    /// later generation than those of both councils. So its council becomes the successor of the other one.
+    /// later generation than those of both councils. So its council becomes the successor of the other one. A candidate
+    /// of the first release learns that generation from a refusal.
     pub(crate) fn overtake(&mut self, now: &Now, other: Term) {
         let greatest = self.record.term.max(other).greatest_parts(self.greatest_announced);
         let Some(later) = greatest.recovered(self.least_term) else { return };
@@ -133,7 +134,22 @@ impl Council {
         } else if self.is_about_to_lead(now) {
             // Until this node can start that election, its token is lower than those of the other council.
             self.wait_for_longest_promise(now);
+        } else if self.inquires_for_old_candidate() && self.is_behind_successor() {
+            self.enter_term(now, later);
         }
+    }
+
+    /// Sets the term of a successor of this council that members have told of; `None` = this node knows of none.
+    pub(crate) fn set_successor(&mut self, term: Option<Term>) {
+        self.participation.successor_term = term.unwrap_or(Term::ZERO);
+    }
+
+    /// Whether a leader of the present term would have lower fencing tokens than that successor has had.
+    pub(super) fn is_behind_successor(&self) -> bool {
+        let successor = self.participation.successor_term;
+        successor != Term::ZERO
+            && self.record.term.generation() <= successor.generation()
+            && self.follows(Rule::OvertakeBeforeOldLeader)
     }
 
     /// Call this right before a commit. If this leader knows of no earlier commit in its generation, or of none since a

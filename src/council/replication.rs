@@ -193,6 +193,8 @@ impl Council {
         self.peers.note_write(message.from.id, ack.id, is_prompt);
         if self.peers.receive_ack(now.mono, message.from.id, ack, promised) {
             self.advance_commit(now);
+            // The inquiry may have delayed this step.
+            self.advance_joint_configuration(now);
             self.advance_change(now);
         }
     }

@@ -119,12 +119,14 @@ pub enum Rule {
     AskForClaim,
     /// A node refuses a message with the id of a voter from another address. The first release does not.
     VoterAtItsAddress,
-    /// An elected node neither transfers its leadership nor changes the voters while its inquiry keeps it from leading.
+    /// While its inquiry keeps an elected node from leading, it does not hand over to nodes of the first release.
     InquireBeforeHandover,
     /// A founder on a list makes one of the first release take a term of the present time.
     RaiseOldFounder,
     /// A voter that reaches no quorum does not hold a candidate of the first release back.
     HelpOldCandidate,
+    /// A node that knows of a successor lets no node of the first release lead before its council has overtaken that.
+    OvertakeBeforeOldLeader,
     /// A voter holds its inquiry for a candidate of the first release.
     InquireForOldCandidate,
     /// A voter with a slow disk stores its vote before it gives such a candidate a pre-vote.

@@ -53,7 +53,10 @@ impl Council {
 
     /// Returns the successor if a transfer is possible now.
     pub(super) fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
-        self.check_may_hand_over(now)?;
+        self.check_may_propose(now)?;
+        if self.record.state.configuration.is_joint() {
+            return Err(ChangeError::Busy);
+        }
         self.choose_successor(now, to).ok_or(ChangeError::NotReady)
     }
 
@@ -151,6 +154,7 @@ impl Council {
                 && self.has_newest(id)
                 && self.is_answering(now.mono, id)
                 && self.may_try(now, id)
+                && !(self.is_old_candidate(id) && self.delays_old_successor(now.mono))
         };
         let voters = self.record.state.configuration.old_set().iter().map(|v| v.id);
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));

@@ -8,6 +8,7 @@ use super::protocols::may_be_live;
 use super::recovery;
 use super::requests::{Changes, LeaderRequest, Reply, Request};
 use super::shutdown::Shutdown;
+use super::voters::must_not_vote;
 use super::{
     FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
 };
@@ -219,6 +220,19 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn is_fit_to_found(&self, now: Instant, constants: &Constants) -> bool {
         founding::is_fit(&self.protocols, now, constants)
+    }
+
+    /// Whether this node or a live member that stays may have a vote: it lacks the tag `voter=never`. If not, the node
+    /// should not take the [founding claim](Self::found_by_claim) of an ended council. It would be the only voter.
+    #[must_use]
+    pub fn knows_possible_voter(&self) -> bool {
+        let swim = &self.protocols.swim;
+        swim.members(0).any(|(_, it)| {
+            let condition = swim.condition(it.address);
+            let stays = it.own || !condition.is_leaving() && !condition.is_stopping();
+            // Until this node has the details of a member, it does not know the tags.
+            it.is_live() && stays && swim.present_id(it.address).is_some() && !must_not_vote(&it)
+        })
     }
 
     /// Founds a council of this node alone. Call this only if the founding claim names this node. The claim is an entry

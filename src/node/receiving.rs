@@ -216,6 +216,9 @@ impl<const N: usize> Node<N> {
         }
         if self.protocols.swim.runs_first_release(from) {
             self.protocols.council.inquire_for_old_candidate(&clocks, &message);
+            if self.protocols.council.inquires_for_old_candidate() {
+                self.announcements.follow_successor(&mut self.protocols, now);
+            }
             self.claim_checks.note_old_sender(&self.protocols.council, &message);
         }
         let handled = self.protocols.council.handle_message(&clocks, &message);

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use midge::config::short_name;
-use midge::council::{Constants, NoClaim, Now, Role};
+use midge::council::{Constants, NOBODY, NoClaim, Now, Role};
 use midge::limits::VOTERS;
 use midge::node::{FoundError, VoterCounts, VoterStatus};
 use midge::{Address, Instant, Leadership, Node, State, TimeWindow, Validity};
@@ -363,6 +363,12 @@ impl<const N: usize> Summary<'_, N> {
                 "; the log names those that it could not find, or that are no seeds any more"
             })?;
             return self.write_names(f, &mut seeds);
+        }
+        let is_unheard = |at: &Address| self.node.member(*at).is_some_and(|it| it.id == NOBODY);
+        let mut unheard = self.node.founders().iter().copied().filter(is_unheard).peekable();
+        if unheard.peek().is_some() {
+            f.write_str("each founder has to reach all others, and this one does not reach ")?;
+            return self.write_names(f, &mut unheard);
         }
         let status = self.node.status();
         // The holder of the founding claim begins to found the council even if no seed has answered.

@@ -240,6 +240,36 @@ fn last_voter_gives_the_claim_back_beside_a_member_that_never_votes() {
     member.wait_for_log(&["event=leader", &format!("token={next}")]);
 }
 
+/// As the only voter of the next cluster, the worker would keep the claim when it stops.
+#[test]
+fn worker_with_the_command_founds_the_next_cluster_only_beside_a_node_that_may_vote() {
+    let store = Store::new(REPLACING_COMMAND);
+    let hosts = hosts(2);
+    let mut options = store.options(&hosts);
+    options[1].more.push("--voter=never".into());
+    let mut council = Council::start(options);
+    council.wait_for_voters(1);
+    eventually("the first node leads", || {
+        let leader = council.leader_after(0).agent;
+        if leader == 0 { Ok(()) } else { Err(format!("agent {leader} leads")) }
+    });
+    leave(&mut council, &[0]);
+    let (worker, claim) = (&council.agents[1], store.claim());
+    assert!(claim.starts_with("ended-"), "{claim}");
+    worker.wait_for_log(&["bootstrap_claim=ended-"]);
+    let uptime_ms = || worker.get("/v1/status").unwrap()["uptime_ms"].as_u64().unwrap();
+    let until_ms = uptime_ms() + 6_000;
+    eventually("the worker has had time to take the claim", || {
+        if uptime_ms() > until_ms { Ok(()) } else { Err("not yet".into()) }
+    });
+    assert_eq!(store.claim(), claim);
+    let status = run(worker, &["status"]);
+    assert!(status.contains("founded when a node without --voter never starts"), "{status}");
+    let join = vec![worker.addr().to_string()];
+    Agent::start(&Options { join, ..Options::default() })
+        .wait_for_log(&["event=leader", "self=true"]);
+}
+
 #[test]
 fn voter_without_the_command_warns_that_it_cannot_give_the_claim_back() {
     let store = Store::new(REPLACING_COMMAND);

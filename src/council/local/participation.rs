@@ -32,6 +32,8 @@ pub(crate) struct Participation {
     pub(crate) unreplaced_mark: Option<ClaimMark>,
     /// The latest generation in the marks and ends that the node has read.
     pub(crate) marked_generation: u16,
+    /// The term of a successor of this council that members have told of; zero = none.
+    pub(crate) successor_term: Term,
     /// The greatest last term in the ends that it has read.
     pub(crate) ended_term: Term,
     /// That end has shown the latest generation, and no mark has done so since.
@@ -60,6 +62,7 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
+        successor_term: Term::ZERO,
         ended_term: Term::ZERO,
         is_end_latest: false,
         former: Past::NONE.councils,

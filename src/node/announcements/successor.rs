@@ -88,10 +88,11 @@ impl Announcements {
                 successor.leader = Address::NONE;
             }
         }
-        if council.has_vote() {
+        let last_leader = council.last_leader();
+        protocols.council.set_successor(Some(successor.told.term));
+        if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.
-            if let Some((own_leader, ..)) = council.last_leader().filter(|it| it.0.address != from)
-            {
+            if let Some((own_leader, ..)) = last_leader.filter(|it| it.0.address != from) {
                 self.successor.leader_to_tell = Some(own_leader.address);
             }
             self.ask_successor(protocols);
@@ -132,10 +133,10 @@ impl Announcements {
         protocols: &mut Protocols<N>,
         now: Instant,
     ) {
+        let told = self.successor.told_of(&protocols.council);
+        protocols.council.set_successor(told.map(|told| told.term));
+        let Some(Told { cluster, term, promise_ms }) = told else { return };
         let council = &protocols.council;
-        let Some(Told { cluster, term, promise_ms }) = self.successor.told_of(council) else {
-            return;
-        };
         let is_elected = council.role() == Role::Leader;
         let knows_commit = !is_elected && council.committed() != Version::ZERO;
         let has_leader =
@@ -187,6 +188,7 @@ impl Announcements {
             // valid lease.
             return protocols.council.postpone_election(&clocks);
         }
+        protocols.council.set_successor(None);
         protocols.switch_council(&clocks, cluster, term);
         protocols.council.remember_council(&clocks, cluster, term, promise_ms);
         let leader = self.successor.leader;

@@ -37,6 +37,40 @@ fn tokens_do_not_fall_when_voters_that_were_cut_off_meet_a_member_of_the_recover
     assert!(first_token(&mut cluster) > last.token());
 }
 
+/// Host 2 runs the first release, and does not reach the member of the recovered council. Host 1 does, and has missed a
+/// version, so only host 2 can win.
+#[test]
+fn voter_elects_an_old_candidate_only_in_a_generation_after_the_recovered_council() {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    (2..=5).for_each(|host| _ = cluster.start(host, None));
+    cluster.hosts[3..]
+        .iter_mut()
+        .for_each(|it| it.node.set_tags(cluster.now, "voter=never").unwrap());
+    cluster.run(20_000);
+    cluster.hosts[0].cut = true;
+    cluster.run(5_000);
+    cluster.lose_voters();
+    cluster.hosts[3].node.set_tags(cluster.now, "").unwrap();
+    let last = recover_and_lose(&mut cluster, 4);
+    cluster.walls = [[2, 5]].into();
+    cluster.hosts[0].cut = false;
+    cluster.run_until("news of the recovery", |it| has_heard_of_successor(&it.hosts[0]));
+    // The first release would not hear of the recovery from host 1 before its election, and leads when it is elected.
+    cluster.hosts[1].cut = false;
+    cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
+    assert!(cluster.hosts[1].node.council().record().term > last);
+}
+
+#[test]
+fn rule_for_the_old_candidate_is_needed() {
+    assert_needed(
+        Rule::OvertakeBeforeOldLeader,
+        voter_elects_an_old_candidate_only_in_a_generation_after_the_recovered_council,
+    );
+}
+
 /// The only voter is elected at once when it continues, and hears of the recovery only after that.
 #[test]
 fn paused_only_voter_stops_leading_when_it_hears_of_the_recovered_council() {

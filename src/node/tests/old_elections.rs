@@ -263,6 +263,25 @@ fn elected_node_completes_a_change_of_voters_only_after_its_inquiry() {
     cluster.run_until("the old member leads", |it| it.leader() == Some(0));
 }
 
+/// All three voters return and leave, and two members of this release stay.
+#[test]
+fn elected_node_replaces_voters_during_its_inquiry_if_no_old_node_gains_by_that() {
+    for first_release in [&[][..], &[2, 3]] {
+        let first_release = first_release.to_vec();
+        let mut cluster = Cluster { first_release, ..Cluster::new() }.found_with_the_claim(1_000);
+        [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+        cluster.run(10_000);
+        (1..=5).for_each(|host| cluster.restart_host(host));
+        let elected =
+            |it: &Cluster| it.hosts.iter().any(|it| it.node.council().role() == Role::Leader);
+        cluster.run_until("an election", elected);
+        cluster.hosts[..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run_while_seeking(4);
+        assert_eq!(cluster.leader(), None);
+        assert!(cluster.voters(3).iter().all(|host| *host > 3), "{:?}", cluster.voters(3));
+    }
+}
+
 #[test]
 fn rule_of_the_handover_is_needed() {
     for test in [
@@ -316,8 +335,8 @@ fn old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time()
 }
 
 /// Of five voters, host 2 runs the first release. It reaches hosts 3 and 4, which have slow disks, and do not reach each
-/// other. The other two are lost, and the three restart.
-fn returning_around_an_old_voter() -> Cluster {
+/// other. These three and the `others` restart, and the rest is lost.
+fn returning_around_an_old_voter(others: &[u8]) -> Cluster {
     let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
     cluster.start(1, None);
     let constants = Constants { voters: 5, ..Constants::DEFAULT };
@@ -325,16 +344,30 @@ fn returning_around_an_old_voter() -> Cluster {
     (2..=5).for_each(|host| _ = cluster.start(host, None));
     cluster.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
     cluster.run(5_000);
-    cluster.hosts.retain(|host| [2, 3, 4].map(address).contains(&host.address));
+    let returning = [&[2, 3, 4], others].concat();
+    cluster.hosts.retain(|host| returning.iter().any(|it| address(*it) == host.address));
     cluster.walls = [[3, 4]].into();
-    (2..=4).for_each(|host| cluster.restart_host(host));
+    returning.into_iter().for_each(|host| cluster.restart_host(host));
     cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
     cluster
 }
 
 #[test]
 fn voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate() {
-    let mut cluster = returning_around_an_old_voter();
+    assert_votes_in_advance(returning_around_an_old_voter(&[]), 15_000);
+}
+
+/// Host 5 answers hosts 3 and 4, but its disk stores nothing.
+#[test]
+fn voters_that_another_one_always_refuses_do_the_same() {
+    let mut cluster = returning_around_an_old_voter(&[5]);
+    cluster.hosts[3].disk_hangs = true;
+    cluster.walls.push([2, 5]);
+    assert_votes_in_advance(cluster, 20_000);
+}
+
+/// The old voter misses a first election, and wins the next one within this time. A hold would last for 22.5 s.
+fn assert_votes_in_advance(mut cluster: Cluster, most_ms: u64) {
     let has_stored = |it: &Cluster, at: usize| {
         let candidate = it.hosts[0].node.council().me().id;
         it.hosts[at].disk.as_ref().is_some_and(|disk| disk.voted_for == candidate)
@@ -345,7 +378,7 @@ fn voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidat
     cluster.hosts.rotate_right(1);
     let first = term(&cluster, 0);
     let ms = cluster.run_until("a candidate", |it| term(it, 0) > first);
-    assert!(ms < 15_000, "a hold would last for 22.5 s: {ms} ms");
+    assert!(ms < most_ms, "{ms} ms");
     assert!(cluster.ms_until_elected(true) < 500);
 }
 
@@ -355,6 +388,7 @@ fn rules_for_an_old_node_that_alone_can_win_are_needed() {
         Rule::RaiseOldFounder,
         old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time,
     );
+    assert_needed(Rule::HelpOldCandidate, voters_that_another_one_always_refuses_do_the_same);
     assert_needed(
         Rule::HelpOldCandidate,
         voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate,
@@ -363,7 +397,7 @@ fn rules_for_an_old_node_that_alone_can_win_are_needed() {
 
 #[test]
 fn voter_that_is_reached_only_through_others_has_not_lost_its_vote() {
-    let mut cluster = returning_around_an_old_voter();
+    let mut cluster = returning_around_an_old_voter(&[]);
     cluster.run(5_000);
     let node = &cluster.hosts[1].node;
     let voters = node.voters(cluster.now);

@@ -144,7 +144,8 @@ pub(super) fn update_voters<const N: usize>(
     review.plan_for_stops();
     let Some(step) = review.next_step() else { return };
     let is_at_stop = review.is_at_stop;
-    let council = &mut protocols.council;
+    let Protocols { council, swim, .. } = protocols;
+    let is_old = |it: &Voter| swim.runs_first_release(it.address);
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
@@ -158,6 +159,7 @@ pub(super) fn update_voters<const N: usize>(
             waiting => waiting.map(drop),
         },
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
+        Step::Change(voters) if council.delays_voters(now, &voters, &is_old) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::PassOver(learner) => {
             council.pass_over(&clocks, learner);

@@ -228,7 +228,9 @@ impl FoundingClaim {
             Step::None if needs_founder => {
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
-                let may_replace = !is_remembered && self.known.may_be_replaced(ended);
+                let may_replace = !is_remembered
+                    && self.known.may_be_replaced(ended)
+                    && node.knows_possible_voter();
                 let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
                 // No claim names an inferred end. Nodes that return later still need the last one.
                 let told = ended.filter(|ended| !ended.is_inferred()).or(replaces.ended);

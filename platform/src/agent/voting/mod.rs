@@ -189,6 +189,11 @@ impl Voting {
             Bootstrap::Members if self.founders.is_empty() => {
                 "it is founded when all names in --bootstrap-members resolve; the log says which do not"
             }
+            Bootstrap::FoundingClaim
+                if node.council().ended().is_some() && !node.knows_possible_voter() =>
+            {
+                "the last one has ended; the next one is founded when a node without --voter never starts"
+            }
             Bootstrap::FoundingClaim if founding_claim == 0 => {
                 "it is founded when --bootstrap-cmd names a founder; the log says if the command fails"
             }
