@@ -3,7 +3,7 @@
 //! vote in advance. A founder raises the term of such a candidate. The sections "The inquiry", "Slow disks" and "With a
 //! list" of `docs/council.md` have the rules.
 
-use super::local::{Answer, NEWS_TIME, OwnVote, Peer, Reach};
+use super::local::{Answer, NEWS_TIME, OwnVote, Peer};
 use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version, Voter, Voters};
 use crate::time::{Duration, Instant};
 
@@ -15,9 +15,6 @@ const TIME_AFTER_SLOW_VOTE: Duration = Duration::from_secs(15);
 
 /// A node finds that it reaches too few voters when they have not answered for two leases, and for this time.
 const SHORTEST_ASKING_TIME: Duration = Duration::from_secs(2);
-
-/// A voter refuses pre-votes during a write, which may take 10 s. One that refuses for longer may have a full disk.
-const REFUSING_TIME: Duration = Duration::from_secs(11);
 
 impl Council {
     /// Call this before this node handles a `message` from a node of the first release.
@@ -72,13 +69,14 @@ impl Council {
 
     /// Whether this elected node keeps the leadership from nodes of the first release, which would lead without an
     /// inquiry.
-    pub(super) fn delays_old_successor(&self, now: Instant) -> bool {
+    pub(crate) fn delays_old_successor(&self, now: Instant) -> bool {
         (self.may_be_replaced(now) || self.is_behind_successor())
             && self.follows(Rule::InquireBeforeHandover)
     }
 
     /// Whether it does not change to these `voters` meanwhile, because the old ones among them could elect a leader
-    /// alone. If they already can, the change goes on, provided that this node stays a voter.
+    /// alone. If they already can, the change goes on, provided that this node stays a voter. It also
+    /// stays one until it has [risen](Self::rises_before_handover).
     pub(crate) fn delays_voters(
         &self,
         now: Instant,
@@ -90,6 +88,7 @@ impl Council {
         let is_no_worse = voters.contains(&self.settings.me)
             && are_most_old(self.record.state.configuration.old_set());
         self.delays_old_successor(now) && are_most_old(voters) && !is_no_worse
+            || self.rises_before_handover() && !voters.contains(&self.settings.me)
     }
 
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
@@ -100,26 +99,19 @@ impl Council {
         }
         let time = self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME);
         let has_answered = |it: &Peer| it.heard_at > Instant::ZERO && now.since(it.heard_at) < time;
-        let answers =
-            self.is_elected_by(&|id| id == heard || self.peers.get(id).is_some_and(has_answered));
-        let asked_for = now.since(self.election.asking_since());
-        // A founder may have all pre-votes, and wait for its turn.
-        let is_refused = asked_for >= time.max(REFUSING_TIME) && !self.is_founding();
-        self.election.reach = match self.election.reach {
-            Reach::Refused => Reach::Refused,
-            _ if answers && is_refused => Reach::Refused,
-            _ if answers => Reach::Quorum,
-            _ if asked_for >= time => Reach::TooFew,
-            reach => reach,
-        };
+        if self.is_elected_by(&|id| id == heard || self.peers.get(id).is_some_and(has_answered)) {
+            self.election.lacks_quorum = false;
+        } else if now.since(self.election.asking_since()) >= time {
+            self.election.lacks_quorum = true;
+        }
     }
 
     /// Whether the `candidate` runs the first release, and this node cannot win instead: its own version is older, or
-    /// too few voters would elect it.
+    /// it reaches too few voters.
     pub(super) fn needs_old_candidate(&self, candidate: u64, version: Version) -> bool {
         self.is_old_candidate(candidate)
             && (version > self.record.state.id
-                || self.election.reach != Reach::Quorum && self.follows(Rule::HelpOldCandidate))
+                || self.election.lacks_quorum && self.follows(Rule::HelpOldCandidate))
     }
 
     /// A founder of the first release would begin its fencing tokens at 1. But it needs the pre-vote of each founder,

@@ -70,6 +70,11 @@ impl Council {
         self.removal.stage == RemovalStage::Known && self.inquiry.is_open()
     }
 
+    /// Whether this elected node keeps its leadership until then. It may be the only one that can read the claim.
+    pub(super) fn rises_before_handover(&self) -> bool {
+        self.has_to_rise() && self.follows(Rule::RiseBeforeHandover)
+    }
+
     /// Until when this elected node waits for the clocks of the other voters; zero if it does not wait.
     pub(super) fn awaits_clocks_until(&self) -> Instant {
         let mut voters = self.record.state.configuration.voters();

@@ -127,6 +127,10 @@ pub enum Rule {
     HelpOldCandidate,
     /// A node that knows of a successor lets no node of the first release lead before its council has overtaken that.
     OvertakeBeforeOldLeader,
+    /// A node that leaves or stops first asks its seeds for an open inquiry.
+    StayWhileSeeking,
+    /// An elected node that knows of a removal of the claim raises its term before it hands over to any node.
+    RiseBeforeHandover,
     /// A voter holds its inquiry for a candidate of the first release.
     InquireForOldCandidate,
     /// A voter with a slow disk stores its vote before it gives such a candidate a pre-vote.

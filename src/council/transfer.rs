@@ -54,7 +54,7 @@ impl Council {
     /// Returns the successor if a transfer is possible now.
     pub(super) fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
         self.check_may_propose(now)?;
-        if self.record.state.configuration.is_joint() {
+        if self.record.state.configuration.is_joint() || self.rises_before_handover() {
             return Err(ChangeError::Busy);
         }
         self.choose_successor(now, to).ok_or(ChangeError::NotReady)

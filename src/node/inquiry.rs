@@ -197,13 +197,16 @@ impl<const N: usize> Node<N> {
     }
 
     /// Keeps the elected node of an [inquiry](Self::inquires_since) from leading for another 1.5 s, whether that is
-    /// this node or another one. Has no effect 15 s after the start of the inquiry, so that the cluster gets a leader
-    /// even if a driver never finds its seeds.
+    /// this node or another one. A node that leaves or stops stays for that time. Has no effect 15 s after the start of
+    /// the inquiry, so that the cluster gets a leader even if a driver never finds its seeds.
     pub fn wait_for_seeds(&mut self, now: Instant) {
         let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
         council.update_inquiry(&clocks);
         council.wait_for_seeds(&clocks);
         self.inquiry_rounds.has_sought = council.may_wait_for_seeds(now);
+        if self.inquiry_rounds.has_sought {
+            self.tasks.progress.note_seeking(now);
+        }
     }
 }

@@ -8,7 +8,7 @@ use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::{must_not_vote, possible_voter};
-use crate::council::{Council, NOBODY, Role, Term, Version, Voter};
+use crate::council::{Council, NOBODY, Role, Rule, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -45,6 +45,9 @@ const LONGEST_CHECK: Duration = Duration::from_secs(150);
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
 const LEARNER_WINDOW: Duration = Duration::from_secs(1);
 
+/// After it has asked its seeds in an inquiry, a node stays for this long, so that the members learn what it has found.
+const TIME_AFTER_SEEKING: Duration = Duration::from_millis(1_500);
+
 /// The steps of the council: new terms and new versions. With slow disks, each step takes seconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
@@ -56,6 +59,8 @@ pub(super) struct Progress {
     write_time: Duration,
     /// Since when a disk has been busy that the council may need.
     busy_since: Option<Instant>,
+    /// Until when this node stays, because only its seeds may lead to a council that has replaced this one.
+    seeks_until: Instant,
 }
 
 impl Progress {
@@ -65,7 +70,13 @@ impl Progress {
         writing_since: None,
         write_time: Duration::ZERO,
         busy_since: None,
+        seeks_until: Instant::ZERO,
     };
+
+    /// This node is asking its seeds in an inquiry.
+    pub(super) fn note_seeking(&mut self, now: Instant) {
+        self.seeks_until = now + TIME_AFTER_SEEKING;
+    }
 
     fn observe(&mut self, council: &Council, now: Instant) {
         let step = (council.record().term, council.record().state.id);
@@ -183,6 +194,12 @@ impl Shutdown {
                 let clocks = protocols.clocks(now);
                 protocols.council.stop_leading(&clocks);
             }
+            return true;
+        }
+        if now < progress.seeks_until
+            && protocols.swim.has_live_peers()
+            && protocols.council.follows(Rule::StayWhileSeeking)
+        {
             return true;
         }
         if !is_leaving {

@@ -32,7 +32,7 @@ pub(super) struct Tasks {
     pub(super) ending: Ending,
     /// How long a member has to be alive without a break before it can become a voter.
     pub(super) eligible: Eligible,
-    progress: Progress,
+    pub(super) progress: Progress,
     watch: VoterWatch,
     next_run: Instant,
     last_run: Instant,

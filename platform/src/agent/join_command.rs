@@ -72,6 +72,7 @@ impl JoinCommand {
         };
         // A voter that leaves has to find a successor.
         let lacks_successor = node.council().has_vote() && (!self.has_list() || is_alone);
-        (is_needed && (!node.is_shutting_down() || lacks_successor), pause)
+        let inquires = node.inquires_since().is_some();
+        (is_needed && (!node.is_shutting_down() || lacks_successor || inquires), pause)
     }
 }

@@ -20,17 +20,6 @@ pub(crate) struct LastLeader {
     pub(crate) since: Instant,
 }
 
-/// What a node's requests for pre-votes have shown, since it last heard a leader or became a candidate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Reach {
-    /// A quorum answers, as far as the node knows.
-    Quorum,
-    /// Too few voters have answered the last requests.
-    TooFew,
-    /// A quorum has answered, but has not granted the pre-vote for a long time.
-    Refused,
-}
-
 /// The state of a node in elections. The votes for this node are stored elsewhere, in `Peer::has_voted`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Election {
@@ -50,8 +39,9 @@ pub(crate) struct Election {
     /// When the node last voted for another one; `None` if it has not since its start.
     voted_at: Option<Instant>,
     pub(crate) own_vote: OwnVote,
-    /// Only a node beside a voter of the first release notes this.
-    pub(crate) reach: Reach,
+    /// Too few voters have answered the last requests for pre-votes. Only a node beside a voter of the first release
+    /// notes this.
+    pub(crate) lacks_quorum: bool,
     /// The ids of the voters that have granted the pre-vote.
     pre_votes: Vec<u64, COUNCIL_PEERS>,
     /// When the node became a candidate in its present term. `None` if it did not, or if that election is over. With
@@ -78,7 +68,7 @@ impl Election {
         asking_since: Instant::ZERO,
         voted_at: None,
         own_vote: OwnVote::NONE,
-        reach: Reach::Quorum,
+        lacks_quorum: false,
         pre_votes: Vec::new(),
         candidate_since: None,
         is_transfer: false,
@@ -98,7 +88,7 @@ impl Election {
     pub(crate) const fn follow(&mut self, leader: LastLeader, is_in_doubt: bool) {
         self.last_leader = Some(leader);
         self.doubts_leader = is_in_doubt;
-        self.reach = Reach::Quorum;
+        self.lacks_quorum = false;
     }
 
     pub(crate) const fn doubts_leader(&self) -> bool {
@@ -177,7 +167,6 @@ impl Election {
     pub(crate) const fn start(&mut self, now: Instant) {
         self.last_leader = None;
         self.candidate_since = Some(now);
-        self.reach = Reach::Quorum;
         self.own_vote = OwnVote::cast(now);
         self.is_transfer = false;
         self.earlier_leases = Promise::NONE;

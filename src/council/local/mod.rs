@@ -18,7 +18,7 @@ pub(super) use attendance::{
     usual_promise,
 };
 pub(super) use durable::DurableRecord;
-pub(super) use election::{Election, LastLeader, Reach};
+pub(super) use election::{Election, LastLeader};
 pub(super) use inquiry::{CLAIM_TIME, OpenInquiry};
 pub(super) use leadership::{DiskCheck, EndCheck, Leadership, Transfer};
 pub(super) use own_vote::OwnVote;

@@ -282,6 +282,74 @@ fn elected_node_replaces_voters_during_its_inquiry_if_no_old_node_gains_by_that(
     }
 }
 
+/// Host 3 stays off, and the old voter 2 leaves. The other members are old, too.
+#[test]
+fn elected_node_chooses_fewer_voters_during_its_inquiry_instead_of_old_ones() {
+    let first_release = [2, 4, 5].into();
+    let mut cluster = Cluster { first_release, ..Cluster::new() }.found_with_the_claim(1_000);
+    [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.remove(2);
+    [1, 2, 4, 5].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.run_until("an election", is_elected);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(0);
+    assert_eq!(cluster.voters(0), [1]);
+    cluster.run_until("more voters", |it| it.voters(0) == [1, 4, 5]);
+}
+
+/// The only voter returns, and a member of this release can take over at once.
+#[test]
+fn node_that_hands_over_stays_until_it_has_asked_its_seeds() {
+    for leaves in [true, false] {
+        let mut cluster = Cluster::founded_by_claimant();
+        cluster.start(2, None);
+        cluster.run(20_000);
+        cluster.restart_host(1);
+        cluster.run_until("an inquiry", |it| it.hosts[1].node.inquires_since().is_some());
+        let node = &mut cluster.hosts[1].node;
+        node.wait_for_seeds(cluster.now);
+        if leaves {
+            node.leave(cluster.now)
+        } else {
+            node.stop(cluster.now)
+        }
+        cluster.run_while_seeking(1);
+        let is_gone = |it: &Cluster| it.hosts[1].node.has_left() || it.hosts[1].node.may_stop();
+        assert!(cluster.voters(0) == [2] && cluster.leader().is_none() && !is_gone(&cluster));
+        assert!(cluster.run_until("the end of host 1", is_gone) < 4_000);
+    }
+}
+
+/// Only the returning voter can read the claim. It is told to leave before it has read the removal.
+#[test]
+fn elected_node_raises_its_term_after_a_removal_before_it_hands_over() {
+    let mut cluster = Cluster::founded_by_claimant();
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.restart_host(1);
+    cluster.hosts[1].node.set_checks_end(true);
+    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+    cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run(3_000);
+    let node = &mut cluster.hosts[1].node;
+    let claim = node.council().mark().written_after_removal(node.council().record().cluster);
+    node.handle_own_claim(cluster.now, claim);
+    node.pass_end_check(cluster.now);
+    cluster.run_until("host 2 is elected", is_elected);
+    assert!(term(&cluster, 0) > Term::at_unix_secs(1_800_000_000));
+}
+
+#[test]
+fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
+    assert_needed(Rule::StayWhileSeeking, node_that_hands_over_stays_until_it_has_asked_its_seeds);
+    assert_needed(
+        Rule::RiseBeforeHandover,
+        elected_node_raises_its_term_after_a_removal_before_it_hands_over,
+    );
+}
+
 #[test]
 fn rule_of_the_handover_is_needed() {
     for test in [
@@ -293,7 +361,7 @@ fn rule_of_the_handover_is_needed() {
     }
 }
 
-/// Three founders on a list. Host 1 runs the first release, has the least id and a fast disk, and does not know the time.
+/// Three founders on a list. Host 1 runs the first release, has the least id and a fast disk, and knows no time.
 fn founding_with_an_old_node(write_ms: u64) -> Cluster {
     let mut cluster = Cluster { first_release: [1].into(), ..Cluster::new() };
     for host in 1..=3 {
@@ -334,9 +402,9 @@ fn old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time()
     }
 }
 
-/// Of five voters, host 2 runs the first release. It reaches hosts 3 and 4, which have slow disks, and do not reach each
-/// other. These three and the `others` restart, and the rest is lost.
-fn returning_around_an_old_voter(others: &[u8]) -> Cluster {
+/// Of five voters, host 2 runs the first release. It reaches hosts 3 and 4, which have slow disks, and do not reach
+/// each other. The other two are lost, and the three restart.
+fn returning_around_an_old_voter() -> Cluster {
     let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
     cluster.start(1, None);
     let constants = Constants { voters: 5, ..Constants::DEFAULT };
@@ -344,30 +412,16 @@ fn returning_around_an_old_voter(others: &[u8]) -> Cluster {
     (2..=5).for_each(|host| _ = cluster.start(host, None));
     cluster.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
     cluster.run(5_000);
-    let returning = [&[2, 3, 4], others].concat();
-    cluster.hosts.retain(|host| returning.iter().any(|it| address(*it) == host.address));
+    cluster.hosts.retain(|host| [2, 3, 4].map(address).contains(&host.address));
     cluster.walls = [[3, 4]].into();
-    returning.into_iter().for_each(|host| cluster.restart_host(host));
+    (2..=4).for_each(|host| cluster.restart_host(host));
     cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
     cluster
 }
 
 #[test]
 fn voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate() {
-    assert_votes_in_advance(returning_around_an_old_voter(&[]), 15_000);
-}
-
-/// Host 5 answers hosts 3 and 4, but its disk stores nothing.
-#[test]
-fn voters_that_another_one_always_refuses_do_the_same() {
-    let mut cluster = returning_around_an_old_voter(&[5]);
-    cluster.hosts[3].disk_hangs = true;
-    cluster.walls.push([2, 5]);
-    assert_votes_in_advance(cluster, 20_000);
-}
-
-/// The old voter misses a first election, and wins the next one within this time. A hold would last for 22.5 s.
-fn assert_votes_in_advance(mut cluster: Cluster, most_ms: u64) {
+    let mut cluster = returning_around_an_old_voter();
     let has_stored = |it: &Cluster, at: usize| {
         let candidate = it.hosts[0].node.council().me().id;
         it.hosts[at].disk.as_ref().is_some_and(|disk| disk.voted_for == candidate)
@@ -378,8 +432,21 @@ fn assert_votes_in_advance(mut cluster: Cluster, most_ms: u64) {
     cluster.hosts.rotate_right(1);
     let first = term(&cluster, 0);
     let ms = cluster.run_until("a candidate", |it| term(it, 0) > first);
-    assert!(ms < most_ms, "{ms} ms");
+    assert!(ms < 15_000, "a hold would last for 22.5 s: {ms} ms");
     assert!(cluster.ms_until_elected(true) < 500);
+}
+
+/// The leader is lost, and the requests of host 3 do not reach the old voter for 13 s. Host 3 can win after that.
+#[test]
+fn voter_whose_requests_were_lost_holds_the_old_candidate_back_again() {
+    let mut cluster = with_an_old_voter();
+    cluster.remove(0);
+    cluster.walls = [[2, 3]].into();
+    cluster.hosts[1].write_time = Duration::from_secs(2);
+    cluster.run(13_000);
+    cluster.walls.clear();
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert_eq!(cluster.leader(), Some(1));
 }
 
 #[test]
@@ -388,7 +455,6 @@ fn rules_for_an_old_node_that_alone_can_win_are_needed() {
         Rule::RaiseOldFounder,
         old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time,
     );
-    assert_needed(Rule::HelpOldCandidate, voters_that_another_one_always_refuses_do_the_same);
     assert_needed(
         Rule::HelpOldCandidate,
         voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate,
@@ -397,7 +463,7 @@ fn rules_for_an_old_node_that_alone_can_win_are_needed() {
 
 #[test]
 fn voter_that_is_reached_only_through_others_has_not_lost_its_vote() {
-    let mut cluster = returning_around_an_old_voter(&[]);
+    let mut cluster = returning_around_an_old_voter();
     cluster.run(5_000);
     let node = &cluster.hosts[1].node;
     let voters = node.voters(cluster.now);

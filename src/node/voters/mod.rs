@@ -139,13 +139,13 @@ pub(super) fn update_voters<const N: usize>(
         stopping_voter: None,
         has_enough_ready: false,
         adds_old_voters: false,
+        avoids_old_voters: false,
         now,
     };
     review.plan_for_stops();
-    let Some(step) = review.next_step() else { return };
+    let Some(step) = review.next_step_in_inquiry() else { return };
     let is_at_stop = review.is_at_stop;
-    let Protocols { council, swim, .. } = protocols;
-    let is_old = |it: &Voter| swim.runs_first_release(it.address);
+    let council = &mut protocols.council;
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
@@ -159,7 +159,6 @@ pub(super) fn update_voters<const N: usize>(
             waiting => waiting.map(drop),
         },
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
-        Step::Change(voters) if council.delays_voters(now, &voters, &is_old) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::PassOver(learner) => {
             council.pass_over(&clocks, learner);
@@ -218,6 +217,8 @@ struct Review<'a, const N: usize> {
     /// The only voter adds members of the first release, and no others. A successor that returns should get the only
     /// vote, so that it depends on none of them.
     adds_old_voters: bool,
+    /// No member of the first release gets a vote, because an inquiry is open.
+    avoids_old_voters: bool,
     now: Instant,
 }
 
@@ -232,6 +233,25 @@ impl<const N: usize> Review<'_, N> {
         let is_untried =
             |c: PossibleVoter| self.is_ready(&c) && council.learners().all(|it| *it != c.voter);
         self.spares().any(is_untried).then_some(silent.id)
+    }
+
+    /// The [next step](Self::next_step) that an open inquiry allows. A voter that leaves may not wait for its end, so
+    /// the leader rather chooses fewer voters.
+    fn next_step_in_inquiry(&mut self) -> Option<Step> {
+        let (Protocols { council, swim, .. }, now) = (self.protocols, self.now);
+        let clocks = self.protocols.clocks(now);
+        let is_old = |it: &Voter| swim.runs_first_release(it.address);
+        let is_allowed = |step: &Step| match step {
+            Step::Change(voters) => !council.delays_voters(now, voters, &is_old),
+            Step::PassOn => !council.delays_old_successor(now) || council.can_transfer(&clocks),
+            _ => true,
+        };
+        let step = self.next_step()?;
+        if is_allowed(&step) {
+            return Some(step);
+        }
+        self.avoids_old_voters = true;
+        self.next_step().filter(|step| matches!(step, Step::Change(_)) && is_allowed(step))
     }
 
     fn next_step(&self) -> Option<Step> {
@@ -256,7 +276,9 @@ impl<const N: usize> Review<'_, N> {
         let needs_successor =
             self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
         match self.next_voters() {
-            Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
+            Some(next) if self.should_pass_on(&next) && !self.avoids_old_voters => {
+                Some(Step::PassOn)
+            }
             Some(next) => Some(Step::Change(next)),
             None => needs_successor.then_some(Step::RetryLearners),
         }
@@ -350,6 +372,9 @@ impl<const N: usize> Review<'_, N> {
         }
         if self.adds_old_voters && member.voter.id != self.me() {
             member.is_suitable &= protocols.swim.runs_first_release(member.voter.address);
+        }
+        if self.avoids_old_voters && !self.voters().contains(&member.voter) {
+            member.is_suitable &= !protocols.swim.runs_first_release(member.voter.address);
         }
         if let Some(id) = self.stopping_voter {
             member.answers &= member.voter.id != id;
