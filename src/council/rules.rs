@@ -127,7 +127,7 @@ pub enum Rule {
     HelpOldCandidate,
     /// A node that knows of a successor lets no node of the first release lead before its council has overtaken that.
     OvertakeBeforeOldLeader,
-    /// A node that leaves or stops first asks its seeds for an open inquiry.
+    /// A node that leaves or stops first asks its seeds, and reads the claim, for an open inquiry.
     StayWhileSeeking,
     /// An elected node that knows of a removal of the claim raises its term before it hands over to any node.
     RiseBeforeHandover,

@@ -45,7 +45,7 @@ const LONGEST_CHECK: Duration = Duration::from_secs(150);
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
 const LEARNER_WINDOW: Duration = Duration::from_secs(1);
 
-/// After it has asked its seeds in an inquiry, a node stays for this long, so that the members learn what it has found.
+/// After it has done its part in an inquiry, a node stays for this long, so that the members learn what it has found.
 const TIME_AFTER_SEEKING: Duration = Duration::from_millis(1_500);
 
 /// The steps of the council: new terms and new versions. With slow disks, each step takes seconds.
@@ -59,7 +59,7 @@ pub(super) struct Progress {
     write_time: Duration,
     /// Since when a disk has been busy that the council may need.
     busy_since: Option<Instant>,
-    /// Until when this node stays, because only its seeds may lead to a council that has replaced this one.
+    /// Until when this node stays, because only its seeds or its store may show that the council was replaced.
     seeks_until: Instant,
 }
 
@@ -73,7 +73,7 @@ impl Progress {
         seeks_until: Instant::ZERO,
     };
 
-    /// This node is asking its seeds in an inquiry.
+    /// This node is asking its seeds, or reading the founding claim, in an inquiry.
     pub(super) fn note_seeking(&mut self, now: Instant) {
         self.seeks_until = now + TIME_AFTER_SEEKING;
     }
@@ -158,6 +158,9 @@ impl Shutdown {
         };
         let council = &protocols.council;
         progress.observe(council, now);
+        if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
+            progress.note_seeking(now);
+        }
         progress.note_disks(council.awaits_disks(now) || has_busy_disk(protocols, is_leaving), now);
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);

@@ -25,6 +25,7 @@ mod failed_disks;
 mod founders;
 mod inferred_ends;
 mod inquiries;
+mod inquiry_handovers;
 mod known_leader;
 mod last_node;
 mod leases_elsewhere;

@@ -417,21 +417,12 @@ impl<E: Embedder> Driver<'_, E> {
         Ok(())
     }
 
-    /// Whether this node has `--voter never`, but is the only voter of a cluster with a founding claim, and nobody can
-    /// take over. Operators do not keep the disk of such a node. So it leaves at SIGTERM, and gives the claim back.
-    fn is_worker_with_claim(&self) -> bool {
-        self.voting.claim.is_used
-            && self.node.council().is_only_voter()
-            && self.node.has_origin_of_claim()
-            && !self.node.knows_possible_voter()
-    }
-
     fn handle_signals(&mut self) {
         while let Some(request) = self.signals.as_ref().and_then(Signals::next) {
             match request {
                 // The node is leaving or stopping already.
                 Request::Terminate if self.node.is_shutting_down() => {}
-                Request::Terminate if !self.leaves_on_sigterm && !self.is_worker_with_claim() => {
+                Request::Terminate if !self.leaves_on_sigterm => {
                     say(
                         Level::Info,
                         format_args!("signal=SIGTERM note=\"stopping; still a member\""),

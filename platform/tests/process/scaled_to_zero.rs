@@ -270,20 +270,6 @@ fn worker_with_the_command_founds_the_next_cluster_only_beside_a_node_that_may_v
         .wait_for_log(&["event=leader", "self=true"]);
 }
 
-/// The worker starts before all voters, and founds the first cluster.
-#[test]
-fn worker_that_is_the_only_voter_gives_the_claim_back_at_sigterm() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut options = store.options(&hosts(1));
-    options[0].more.retain(|option| option != "--on-term=leave");
-    options[0].more.push("--voter=never".into());
-    let mut council = Council::start(options);
-    council.leader_after(0);
-    council.agents[0].signal(Signal::SIGTERM);
-    assert_eq!(council.agents[0].wait_for_end().code(), Some(0));
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-}
-
 #[test]
 fn voter_without_the_command_warns_that_it_cannot_give_the_claim_back() {
     let store = Store::new(REPLACING_COMMAND);

@@ -235,8 +235,8 @@ impl<const N: usize> Review<'_, N> {
         self.spares().any(is_untried).then_some(silent.id)
     }
 
-    /// The [next step](Self::next_step) that an open inquiry allows. A voter that leaves may not wait for its end, so
-    /// the leader rather chooses fewer voters.
+    /// The [next step](Self::next_step) that an open inquiry allows. A voter of the first release that leaves does not
+    /// wait for its end. So the leader then chooses fewer voters, if the best ones are not allowed.
     fn next_step_in_inquiry(&mut self) -> Option<Step> {
         let (Protocols { council, swim, .. }, now) = (self.protocols, self.now);
         let clocks = self.protocols.clocks(now);
@@ -249,6 +249,9 @@ impl<const N: usize> Review<'_, N> {
         let step = self.next_step()?;
         if is_allowed(&step) {
             return Some(step);
+        }
+        if !council.peers().any(|peer| peer.resigns && is_old(&peer.voter)) {
+            return None;
         }
         self.avoids_old_voters = true;
         self.next_step().filter(|step| matches!(step, Step::Change(_)) && is_allowed(step))

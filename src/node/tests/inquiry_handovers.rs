@@ -1,0 +1,219 @@
+//! Nodes leave, stop or give up their votes during an inquiry.
+
+use super::old_elections::{is_elected, term, with_an_old_voter};
+use super::*;
+
+impl Cluster {
+    /// The seed program of the host at this position runs for 10 s.
+    fn run_while_seeking(&mut self, at: usize) {
+        for _ in 0..100 {
+            self.hosts[at].node.wait_for_seeds(self.now);
+            self.run(100);
+        }
+    }
+}
+
+/// Host 1 is the only voter, and returns while its seed program still runs. Host 2 runs the first release.
+#[test]
+fn elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry() {
+    for leaves in [true, false] {
+        let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
+        cluster.start(2, None);
+        cluster.run(20_000);
+        cluster.restart_host(1);
+        let (old, at) = (cluster.position(2), cluster.position(1));
+        let node = &mut cluster.hosts[at].node;
+        if leaves {
+            node.leave(cluster.now);
+        } else {
+            node.set_tags(cluster.now, "voter=never").unwrap();
+        }
+        cluster.run_while_seeking(at);
+        assert_eq!(cluster.voters(at), [1]);
+        cluster.run_until("the old member leads", |it| it.leader() == Some(old));
+    }
+}
+
+/// Host 1 has restarted with the old voter 2, and is elected.
+#[test]
+fn elected_node_transfers_its_leadership_to_an_old_voter_only_after_its_inquiry() {
+    let mut cluster = with_an_old_voter();
+    cluster.remove(2);
+    [2, 1].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(1);
+    assert!(!is_elected(&cluster));
+    cluster.run_until("the old voter leads", |it| it.leader() == Some(0));
+}
+
+/// The power has failed after the only voter had stored a joint configuration with an old member.
+#[test]
+fn elected_node_completes_a_change_of_voters_only_after_its_inquiry() {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(10));
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    let is_joint = |it: &Host| it.disk.as_ref().is_some_and(|it| it.state.configuration.is_joint());
+    while !is_joint(&cluster.hosts[0]) {
+        cluster.run(1);
+    }
+    [2, 1].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
+    cluster.run_while_seeking(1);
+    assert!(is_joint(&cluster.hosts[1]));
+    cluster.run_until("the old member leads", |it| it.leader() == Some(0));
+}
+
+/// All three voters return and leave, and two members of this release stay.
+#[test]
+fn elected_node_replaces_voters_during_its_inquiry_if_no_old_node_gains_by_that() {
+    for first_release in [&[][..], &[2, 3]] {
+        let first_release = first_release.to_vec();
+        let mut cluster = Cluster { first_release, ..Cluster::new() }.found_with_the_claim(1_000);
+        [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+        cluster.run(10_000);
+        (1..=5).for_each(|host| cluster.restart_host(host));
+        let elected =
+            |it: &Cluster| it.hosts.iter().any(|it| it.node.council().role() == Role::Leader);
+        cluster.run_until("an election", elected);
+        cluster.hosts[..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run_while_seeking(4);
+        assert_eq!(cluster.leader(), None);
+        assert!(cluster.voters(3).iter().all(|host| *host > 3), "{:?}", cluster.voters(3));
+    }
+}
+
+/// Three voters and two more members return, except for the hosts that are `off`. Returns when host 1 is elected.
+fn elected_after_a_power_cut(first_release: &[u8], off: &[u8]) -> Cluster {
+    let first_release = first_release.to_vec();
+    let mut cluster = Cluster { first_release, ..Cluster::new() }.found_with_the_claim(1_000);
+    [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.hosts.retain(|host| !off.iter().any(|it| address(*it) == host.address));
+    (1..=5).filter(|host| !off.contains(host)).for_each(|host| cluster.restart_host(host));
+    for host in &mut cluster.hosts[1..] {
+        let clocks = host.node.protocols.clocks(cluster.now);
+        host.node.protocols.council.stop_leading(&clocks);
+    }
+    cluster.run_until("an election", is_elected);
+    cluster
+}
+
+#[test]
+fn elected_node_chooses_fewer_voters_instead_of_old_ones_if_an_old_voter_leaves() {
+    let mut cluster = elected_after_a_power_cut(&[2, 4, 5], &[3]);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(0);
+    assert_eq!(cluster.voters(0), [1]);
+    cluster.run_until("more voters", |it| it.voters(0) == [1, 4, 5]);
+}
+
+/// An only voter would tolerate no failure.
+#[test]
+fn elected_node_keeps_its_voters_if_the_one_that_leaves_can_wait() {
+    let mut cluster = elected_after_a_power_cut(&[2, 4, 5], &[]);
+    cluster.hosts[2].node.leave(cluster.now);
+    cluster.run_while_seeking(0);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+    cluster.run_until("another voter", |it| !it.voters(0).contains(&3));
+    assert_eq!(cluster.voters(0).len(), 3);
+}
+
+#[test]
+fn elected_node_that_must_not_vote_replaces_an_old_voter_although_its_transfer_has_to_wait() {
+    let mut cluster = elected_after_a_power_cut(&[2, 3], &[]);
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(0);
+    assert!(!cluster.voters(0).contains(&2), "{:?}", cluster.voters(0));
+}
+
+/// The only voter returns, and a member of this release can take over at once.
+#[test]
+fn node_that_hands_over_stays_until_it_has_asked_its_seeds() {
+    for leaves in [true, false] {
+        let mut cluster = Cluster::founded_by_claimant();
+        cluster.start(2, None);
+        cluster.run(20_000);
+        cluster.restart_host(1);
+        cluster.run_until("an inquiry", |it| it.hosts[1].node.inquires_since().is_some());
+        let node = &mut cluster.hosts[1].node;
+        node.wait_for_seeds(cluster.now);
+        if leaves {
+            node.leave(cluster.now)
+        } else {
+            node.stop(cluster.now)
+        }
+        cluster.run_while_seeking(1);
+        let is_gone = |it: &Cluster| it.hosts[1].node.has_left() || it.hosts[1].node.may_stop();
+        assert!(cluster.voters(0) == [2] && cluster.leader().is_none() && !is_gone(&cluster));
+        assert!(cluster.run_until("the end of host 1", is_gone) < 4_000);
+    }
+}
+
+/// Only a member without a vote can read the claim, and its store is slow.
+#[test]
+fn member_that_goes_stays_until_it_has_read_the_claim() {
+    for leaves in [true, false] {
+        let mut cluster = Cluster::founded_by_claimant();
+        cluster.start(2, None);
+        cluster.run(20_000);
+        cluster.hosts[1].node.set_checks_end(true);
+        cluster.restart_host(1);
+        cluster.run_until("a check", |it| it.hosts[0].node.end_check_since().is_some());
+        let node = &mut cluster.hosts[0].node;
+        if leaves {
+            node.leave(cluster.now)
+        } else {
+            node.stop(cluster.now)
+        }
+        cluster.run(8_000);
+        let is_gone = |it: &Cluster| it.hosts[0].node.has_left() || it.hosts[0].node.may_stop();
+        assert!(cluster.leader().is_none() && !is_gone(&cluster));
+        cluster.hosts[0].node.pass_end_check(cluster.now);
+        assert!(cluster.run_until("the end of host 2", is_gone) < 4_000);
+    }
+}
+
+/// Only the returning voter can read the claim. It is told to leave before it has read the removal.
+#[test]
+fn elected_node_raises_its_term_after_a_removal_before_it_hands_over() {
+    let mut cluster = Cluster::founded_by_claimant();
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.restart_host(1);
+    cluster.hosts[1].node.set_checks_end(true);
+    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+    cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run(3_000);
+    let node = &mut cluster.hosts[1].node;
+    let claim = node.council().mark().written_after_removal(node.council().record().cluster);
+    node.handle_own_claim(cluster.now, claim);
+    node.pass_end_check(cluster.now);
+    cluster.run_until("host 2 is elected", is_elected);
+    assert!(term(&cluster, 0) > Term::at_unix_secs(1_800_000_000));
+}
+
+#[test]
+fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
+    assert_needed(Rule::StayWhileSeeking, node_that_hands_over_stays_until_it_has_asked_its_seeds);
+    assert_needed(Rule::StayWhileSeeking, member_that_goes_stays_until_it_has_read_the_claim);
+    assert_needed(
+        Rule::RiseBeforeHandover,
+        elected_node_raises_its_term_after_a_removal_before_it_hands_over,
+    );
+}
+
+#[test]
+fn rule_of_the_handover_is_needed() {
+    for test in [
+        elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry,
+        elected_node_transfers_its_leadership_to_an_old_voter_only_after_its_inquiry,
+        elected_node_completes_a_change_of_voters_only_after_its_inquiry,
+    ] {
+        assert_needed(Rule::InquireBeforeHandover, test);
+    }
+}
