@@ -60,10 +60,14 @@ impl Council {
         self.peers.note_first_release(runs_it);
     }
 
+    /// Whether this node knows that a peer runs the first release.
+    pub(super) fn has_old_peer(&self) -> bool {
+        self.peers.iter().any(|peer| peer.runs_first_release)
+    }
+
     /// Call this when the term of this node has risen.
     pub(super) fn count_leaderless_term(&mut self, now: Instant) {
-        let has_old_voter = self.peers.iter().any(|peer| peer.runs_first_release);
-        let count = if has_old_voter { self.terms_in_vain().saturating_add(1) } else { 0 };
+        let count = if self.has_old_peer() { self.terms_in_vain().saturating_add(1) } else { 0 };
         let has_given_way = count > 1 && self.leaderless_terms.has_given_way;
         let since = self.committed.term;
         self.leaderless_terms =

@@ -80,8 +80,8 @@ pub(crate) use ended::{
 pub use inquiry::Inquiry;
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
-pub(crate) use local::Gossip;
 pub use local::PeerStatus;
+pub(crate) use local::{Gossip, NEWS_TIME};
 pub use mark::ClaimMark;
 pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};

@@ -93,8 +93,7 @@ impl Council {
 
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
     pub(super) fn update_reach(&mut self, now: Instant, heard: u64) {
-        let has_old_voter = self.peers.iter().any(|peer| peer.runs_first_release);
-        if !has_old_voter || self.role != Role::PreCandidate {
+        if !self.has_old_peer() || self.role != Role::PreCandidate {
             return;
         }
         let time = self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME);

@@ -528,7 +528,7 @@ impl Council {
     /// have begun the change.
     pub(super) fn advance_joint_configuration(&mut self, now: &Now) {
         let configuration = &self.record.state.configuration;
-        let is_old = |it: &Voter| self.peers.get(it.id).is_some_and(|it| it.runs_first_release);
+        let is_old = |it: &Voter| self.is_old_candidate(it.id);
         if configuration.is_joint()
             && self.has_committed_all()
             && !self.delays_voters(now.mono, configuration.new_set(), &is_old)

@@ -8,7 +8,7 @@ use super::protocols::{Protocols, RESTART_TIME};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::{must_not_vote, possible_voter};
-use crate::council::{Council, NOBODY, Role, Rule, Term, Version, Voter};
+use crate::council::{Council, NEWS_TIME, NOBODY, Role, Rule, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -45,9 +45,6 @@ const LONGEST_CHECK: Duration = Duration::from_secs(150);
 /// to make it a voter. The time can be short: if the node leaves too early, the leader chooses another member.
 const LEARNER_WINDOW: Duration = Duration::from_secs(1);
 
-/// After it has done its part in an inquiry, a node stays for this long, so that the members learn what it has found.
-const TIME_AFTER_SEEKING: Duration = Duration::from_millis(1_500);
-
 /// The steps of the council: new terms and new versions. With slow disks, each step takes seconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
@@ -73,9 +70,10 @@ impl Progress {
         seeks_until: Instant::ZERO,
     };
 
-    /// This node is asking its seeds, or reading the founding claim, in an inquiry.
+    /// This node is asking its seeds, or reading the founding claim, in an inquiry. Afterwards, the members need time
+    /// to learn what it has found.
     pub(super) fn note_seeking(&mut self, now: Instant) {
-        self.seeks_until = now + TIME_AFTER_SEEKING;
+        self.seeks_until = now + NEWS_TIME;
     }
 
     fn observe(&mut self, council: &Council, now: Instant) {

@@ -13,9 +13,9 @@ mod removal;
 mod replies;
 mod voter_change;
 
+pub(crate) use attendance::NEWS_TIME;
 pub(super) use attendance::{
-    Attendance, FAILURE_TIME, NEWS_MS, NEWS_TIME, shortest_recovery, time_for_old_voters,
-    usual_promise,
+    Attendance, FAILURE_TIME, NEWS_MS, shortest_recovery, time_for_old_voters, usual_promise,
 };
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};

@@ -32,12 +32,12 @@ pub(crate) struct Participation {
     pub(crate) unreplaced_mark: Option<ClaimMark>,
     /// The latest generation in the marks and ends that the node has read.
     pub(crate) marked_generation: u16,
-    /// The term of a successor of this council that members have told of; zero = none.
-    pub(crate) successor_term: Term,
     /// The greatest last term in the ends that it has read.
     pub(crate) ended_term: Term,
     /// That end has shown the latest generation, and no mark has done so since.
     pub(crate) is_end_latest: bool,
+    /// The term of a successor of this council that members have told of; zero = none.
+    pub(crate) successor_term: Term,
     /// See [`Past::councils`].
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
@@ -62,9 +62,9 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
-        successor_term: Term::ZERO,
         ended_term: Term::ZERO,
         is_end_latest: false,
+        successor_term: Term::ZERO,
         former: Past::NONE.councils,
         has_past: false,
         has_seen_lease: false,

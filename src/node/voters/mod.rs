@@ -143,7 +143,7 @@ pub(super) fn update_voters<const N: usize>(
         now,
     };
     review.plan_for_stops();
-    let Some(step) = review.next_step_in_inquiry() else { return };
+    let Some(step) = review.next_allowed_step() else { return };
     let is_at_stop = review.is_at_stop;
     let council = &mut protocols.council;
     // If the council refuses the step, the next call tries again.
@@ -237,7 +237,7 @@ impl<const N: usize> Review<'_, N> {
 
     /// The [next step](Self::next_step) that an open inquiry allows. A voter of the first release that leaves does not
     /// wait for its end. So the leader then chooses fewer voters, if the best ones are not allowed.
-    fn next_step_in_inquiry(&mut self) -> Option<Step> {
+    fn next_allowed_step(&mut self) -> Option<Step> {
         let (Protocols { council, swim, .. }, now) = (self.protocols, self.now);
         let clocks = self.protocols.clocks(now);
         let is_old = |it: &Voter| swim.runs_first_release(it.address);
