@@ -96,6 +96,7 @@ impl Council {
             && !self.holds_back(now.mono, message.from.id, version);
         if self.votes_in_advance(now, message, version, granted)
             || self.hides_term(now.mono, message, version)
+            || !granted && self.acts_as_absent()
         {
             return;
         }
@@ -134,6 +135,11 @@ impl Council {
         until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
     }
 
+    /// Whether the disk of this node was slow to store its last vote.
+    pub(super) fn has_slow_disk(&self) -> bool {
+        self.election.own_vote.patient_until().is_some()
+    }
+
     /// This node was paused until `now`. If it was storing a vote, the pause does not count as a slow write.
     pub(crate) fn note_pause(&mut self, now: Instant) {
         self.election.own_vote.note_pause(now);
@@ -148,7 +154,7 @@ impl Council {
         let is_term_over = self.needs_old_candidate(candidate, version)
             && [NOBODY, candidate].contains(&self.record.voted_for);
         let mut until = if is_term_over { Instant::ZERO } else { self.awaits_votes_until() };
-        let is_slow = self.election.own_vote.patient_until().is_some();
+        let is_slow = self.has_slow_disk();
         let turns = self.peers.get(candidate).map_or(0, |peer| u32::from(peer.turns));
         if is_slow && turns > 0 && self.follows(Rule::TakeTurns) {
             let heard_at = self.election.last_leader().map_or(Instant::ZERO, |it| it.heard_at);

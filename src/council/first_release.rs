@@ -105,7 +105,7 @@ impl Council {
             return false;
         }
         // The candidate would take no late vote of this node.
-        let is_slow = self.election.own_vote.patient_until().is_some();
+        let is_slow = self.has_slow_disk();
         let holds_term = self.terms_in_vain() >= if is_slow { 1 } else { TERMS_IN_VAIN }
             && now < self.leaderless_terms.last_at + HOLD + HEAD_START;
         // A founder of the first release would begin its tokens at 1.

@@ -4,6 +4,7 @@
 //! list" of `docs/council.md` have the rules.
 
 use super::local::{Answer, NEWS_TIME, OwnVote, Peer};
+use super::reconfigure::LONG_DISK_STALL;
 use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version, Voter, Voters};
 use crate::time::{Duration, Instant};
 
@@ -15,6 +16,9 @@ const TIME_AFTER_SLOW_VOTE: Duration = Duration::from_secs(15);
 
 /// A node finds that it reaches too few voters when they have not answered for two leases, and for this time.
 const SHORTEST_ASKING_TIME: Duration = Duration::from_secs(2);
+
+/// If a write takes less time, an only voter can pass its vote on after an inquiry, and still exit within 30 s.
+const SLOW_WRITE: Duration = Duration::from_secs(1);
 
 impl Council {
     /// Call this before this node handles a `message` from a node of the first release.
@@ -91,6 +95,15 @@ impl Council {
             || self.rises_before_handover() && !voters.contains(&self.settings.me)
     }
 
+    /// Whether this only voter, if it leaves, takes all steps of a [delayed](Self::delays_voters) change at once, except
+    /// for the last one. Its disk is so slow that it may be killed before it could take them after the inquiry.
+    pub(crate) fn prepares_old_successor(&self) -> bool {
+        self.is_only_voter()
+            && self.attendance.written_at().since(self.leadership.proposed_at) >= SLOW_WRITE
+            && !self.rises_before_handover()
+            && self.follows(Rule::PrepareOldSuccessor)
+    }
+
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
     pub(super) fn update_reach(&mut self, now: Instant, heard: u64) {
         if !self.has_old_peer() || self.role != Role::PreCandidate {
@@ -105,9 +118,18 @@ impl Council {
         }
     }
 
+    /// Whether this node leaves a request for a pre-vote unanswered instead of refusing it, because its disk seems to
+    /// have failed. So the other voter does not count on this node when it [checks its reach](Self::update_reach).
+    pub(super) fn acts_as_absent(&self) -> bool {
+        self.has_old_peer()
+            && !self.is_durable()
+            && self.participation.unsaved_for >= LONG_DISK_STALL
+            && self.follows(Rule::AbsentWithoutDisk)
+    }
+
     /// Whether the `candidate` runs the first release, and this node cannot win instead: its own version is older, or
     /// it reaches too few voters.
-    pub(super) fn needs_old_candidate(&self, candidate: u64, version: Version) -> bool {
+    pub(crate) fn needs_old_candidate(&self, candidate: u64, version: Version) -> bool {
         self.is_old_candidate(candidate)
             && (version > self.record.state.id
                 || self.election.lacks_quorum && self.follows(Rule::HelpOldCandidate))
@@ -129,8 +151,8 @@ impl Council {
 
     /// Whether a candidate has to wait because of this node's slow disk.
     fn is_slow_to_elect(&self, now: Instant) -> bool {
-        let has_just_written = self.election.own_vote.patient_until().is_some()
-            && now.since(self.attendance.written_at()) < TIME_AFTER_SLOW_VOTE;
+        let has_just_written =
+            self.has_slow_disk() && now.since(self.attendance.written_at()) < TIME_AFTER_SLOW_VOTE;
         !self.is_durable() || has_just_written
     }
 
@@ -175,7 +197,7 @@ impl Council {
             }
             return true;
         }
-        let stores_vote = granted && self.election.own_vote.patient_until().is_some();
+        let stores_vote = granted && self.has_slow_disk();
         if stores_vote {
             if message.term > self.record.term {
                 self.enter_term(now, message.term);

@@ -19,9 +19,11 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 /// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
-/// The leader tries another successor sooner if the disk of this one has stalled for this long, which is more than 10
-/// s.
-const SUCCESSOR_STALL: Duration = Duration::from_millis(10_300);
+/// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
+pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
+
+/// A slow disk stalls for up to 10 s. One that stalls for this long may have failed.
+pub(super) const LONG_DISK_STALL: Duration = Duration::from_millis(10_300);
 
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
@@ -104,7 +106,7 @@ impl Council {
             let peer = self.peers.get(voter.id);
             let sent_at = peer.and_then(|it| self.leadership.lease.sent_at(it.number));
             !self.has_newest(voter.id)
-                && sent_at.is_some_and(|at| at >= self.joint_since + SUCCESSOR_STALL)
+                && sent_at.is_some_and(|at| at >= self.joint_since + LONG_DISK_STALL)
         };
         self.record.state.configuration.new_set().iter().any(is_stalled)
     }
@@ -426,9 +428,10 @@ impl Council {
         self.change.stage() == Stage::Learning
     }
 
-    /// Tells this node whether its disk has stalled. If so, it asks leaders not to make it a voter.
-    pub(crate) const fn set_disk_stalled(&mut self, has_stalled: bool) {
-        self.participation.has_stalled_disk = has_stalled;
+    /// Tells this node for how long its disk has stored nothing, although a record is waiting. After [`DISK_STALL`], it
+    /// asks leaders not to make it a voter.
+    pub(crate) const fn set_unsaved_for(&mut self, time: Duration) {
+        self.participation.unsaved_for = time;
     }
 
     /// Rule 7: whether this leader has lately failed to make that node a voter. Other members should be tried first.

@@ -5,7 +5,8 @@ use super::lease::later;
 use super::local::{Answer, Peer};
 use super::promise::{NO_TRUE_TIME, Promise, ROUNDING};
 use super::{
-    Ack, Append, Body, Council, Message, Now, Refused, RemainingPromise, Role, Rule, State,
+    Ack, Append, Body, Council, DISK_STALL, Message, Now, Refused, RemainingPromise, Role, Rule,
+    State,
 };
 use crate::time::{Duration, Instant};
 
@@ -93,7 +94,7 @@ impl Council {
             self.inquiry.note_waiting(now.mono);
         }
         self.record_promise(now, message, append, is_new);
-        let is_unfit = self.participation.has_stalled_disk || !self.may_vote(now);
+        let is_unfit = self.participation.unsaved_for >= DISK_STALL || !self.may_vote(now);
         if is_unfit && !self.record.state.configuration.contains(self.settings.me.id) {
             self.reply(message, message.term, Answer::Decline);
         }

@@ -121,10 +121,14 @@ pub enum Rule {
     VoterAtItsAddress,
     /// While its inquiry keeps an elected node from leading, it does not hand over to nodes of the first release.
     InquireBeforeHandover,
+    /// An only voter with a slow disk that leaves delays only the last step of that handover.
+    PrepareOldSuccessor,
     /// A founder on a list makes one of the first release take a term of the present time.
     RaiseOldFounder,
     /// A voter that reaches no quorum does not hold a candidate of the first release back.
     HelpOldCandidate,
+    /// Beside a voter of the first release, a voter whose disk has failed does not answer requests for pre-votes.
+    AbsentWithoutDisk,
     /// A node that knows of a successor lets no node of the first release lead before its council has overtaken that.
     OvertakeBeforeOldLeader,
     /// A node that leaves or stops first asks its seeds, and reads the claim, for an open inquiry.

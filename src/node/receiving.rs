@@ -1,6 +1,5 @@
 //! Passes each section of a received datagram to the part of the node that handles it.
 
-use super::voter_watch::DISK_STALL;
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
@@ -209,7 +208,7 @@ impl<const N: usize> Node<N> {
             self.protocols.switch_council(&clocks, message.cluster, message.term);
             return true;
         }
-        self.protocols.council.set_disk_stalled(self.reports.unsaved_for(now) >= DISK_STALL);
+        self.protocols.council.set_unsaved_for(self.reports.unsaved_for(now));
         self.protocols.note_first_release_voters();
         if is_heartbeat {
             self.protocols.council.repeat_doubted_end();

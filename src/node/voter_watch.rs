@@ -7,7 +7,7 @@
 
 use heapless::Vec;
 
-use crate::council::{Council, Now, Record, Term, Version, Voter};
+use crate::council::{Council, DISK_STALL, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 use crate::wire::Condition;
@@ -15,9 +15,6 @@ use crate::wire::Condition;
 /// A voter whose answers are late for this long is useless. So is a voter that lacks the newest version, and stores
 /// nothing for this long: its disk would delay the next election by minutes, or prevent it.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
-pub(super) const DISK_STALL: Duration = Duration::from_secs(5);
 
 /// While a voter stops, this replaces [`TIMEOUT`]. That voter waits longer, and disks that stall for 10 s are ordinary.
 const TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);

@@ -2,7 +2,7 @@
 //! same id.
 
 use crate::council::{ClaimMark, FORMER_COUNCILS, FormerCouncil, Past, Term};
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Participation {
@@ -12,8 +12,8 @@ pub(crate) struct Participation {
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
     pub(crate) shares_id: bool,
-    /// The disk has stored nothing for several seconds, although a record is waiting.
-    pub(crate) has_stalled_disk: bool,
+    /// For how long the disk has stored nothing, although a record is waiting.
+    pub(crate) unsaved_for: Duration,
     /// The node is about to stop, and stays a voter.
     pub(crate) is_stopping: bool,
     /// `Council::stop_leading` was called, because the process is about to end. The node still votes, but does not
@@ -53,7 +53,7 @@ impl Participation {
         is_leaving: false,
         is_replaced: false,
         shares_id: false,
-        has_stalled_disk: false,
+        unsaved_for: Duration::ZERO,
         is_stopping: false,
         has_stopped_leading: false,
         checks_end: false,

@@ -34,6 +34,21 @@ fn elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry() {
     }
 }
 
+/// After the inquiry, two more writes could take longer than the cloud waits for the node.
+#[test]
+fn only_voter_with_a_slow_disk_delays_only_the_last_step_of_its_handover() {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.restart_host(1);
+    cluster.hosts[1].write_time = Duration::from_secs(2);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(1);
+    assert!(cluster.hosts[1].disk.as_ref().unwrap().state.configuration.is_joint());
+    assert!(!is_elected(&cluster));
+    cluster.run_until("the old member leads", |it| it.leader() == Some(0));
+}
+
 /// Host 1 has restarted with the old voter 2, and is elected.
 #[test]
 fn elected_node_transfers_its_leadership_to_an_old_voter_only_after_its_inquiry() {
@@ -216,4 +231,8 @@ fn rule_of_the_handover_is_needed() {
     ] {
         assert_needed(Rule::InquireBeforeHandover, test);
     }
+    assert_needed(
+        Rule::PrepareOldSuccessor,
+        only_voter_with_a_slow_disk_delays_only_the_last_step_of_its_handover,
+    );
 }

@@ -246,6 +246,15 @@ fn old_founder_that_alone_reaches_all_is_elected_in_a_term_of_the_present_time()
 /// Of five voters, host 2 runs the first release. It reaches hosts 3 and 4, which have slow disks, and do not reach
 /// each other. The other two are lost, and the three restart.
 fn returning_around_an_old_voter() -> Cluster {
+    let mut cluster = five_voters_with_an_old_one();
+    cluster.hosts.retain(|host| [2, 3, 4].map(address).contains(&host.address));
+    cluster.walls = [[3, 4]].into();
+    (2..=4).for_each(|host| cluster.restart_host(host));
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    cluster
+}
+
+fn five_voters_with_an_old_one() -> Cluster {
     let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
     cluster.start(1, None);
     let constants = Constants { voters: 5, ..Constants::DEFAULT };
@@ -253,10 +262,6 @@ fn returning_around_an_old_voter() -> Cluster {
     (2..=5).for_each(|host| _ = cluster.start(host, None));
     cluster.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
     cluster.run(5_000);
-    cluster.hosts.retain(|host| [2, 3, 4].map(address).contains(&host.address));
-    cluster.walls = [[3, 4]].into();
-    (2..=4).for_each(|host| cluster.restart_host(host));
-    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
     cluster
 }
 
@@ -275,6 +280,29 @@ fn voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidat
     let ms = cluster.run_until("a candidate", |it| term(it, 0) > first);
     assert!(ms < 15_000, "a hold would last for 22.5 s: {ms} ms");
     assert!(cluster.ms_until_elected(true) < 500);
+}
+
+/// The leader is lost, and hosts 3 and 4 do not reach each other. With host 5, whose disk has failed, each of them
+/// would reach a quorum. The old voter starts no election here, so that host 3 goes on asking.
+#[test]
+fn voter_does_not_count_on_one_whose_disk_has_failed() {
+    let mut cluster = five_voters_with_an_old_one();
+    cluster.remove(0);
+    cluster.walls = [[3, 4]].into();
+    cluster.hosts[3].disk_hangs = true;
+    for at in [0, 2] {
+        let protocols = &mut cluster.hosts[at].node.protocols;
+        protocols.council.stop_leading(&protocols.clocks(cluster.now));
+    }
+    let old = cluster.hosts[0].node.council().me().id;
+    let needs_old = |it: &Cluster| {
+        let council = it.hosts[1].node.council();
+        council.needs_old_candidate(old, council.record().state.id)
+    };
+    let ms = cluster.run_until("host 3 needs the old voter", needs_old);
+    // The stall begins within a lease, and host 3 then misses the answers for two leases.
+    let lease = u64::from(Constants::DEFAULT.lease_ms);
+    assert!((10_000..11_000 + 3 * lease).contains(&ms), "{ms}");
 }
 
 /// The leader is lost, and the requests of host 3 do not reach the old voter for 13 s. Host 3 can win after that.
@@ -300,6 +328,7 @@ fn rules_for_an_old_node_that_alone_can_win_are_needed() {
         Rule::HelpOldCandidate,
         voters_that_reach_no_quorum_store_their_votes_in_advance_for_the_old_candidate,
     );
+    assert_needed(Rule::AbsentWithoutDisk, voter_does_not_count_on_one_whose_disk_has_failed);
 }
 
 #[test]

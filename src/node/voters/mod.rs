@@ -241,8 +241,11 @@ impl<const N: usize> Review<'_, N> {
         let (Protocols { council, swim, .. }, now) = (self.protocols, self.now);
         let clocks = self.protocols.clocks(now);
         let is_old = |it: &Voter| swim.runs_first_release(it.address);
+        let prepares_handover = self.is_leaving && council.prepares_old_successor();
         let is_allowed = |step: &Step| match step {
-            Step::Change(voters) => !council.delays_voters(now, voters, &is_old),
+            Step::Change(voters) => {
+                prepares_handover || !council.delays_voters(now, voters, &is_old)
+            }
             Step::PassOn => !council.delays_old_successor(now) || council.can_transfer(&clocks),
             _ => true,
         };
