@@ -139,9 +139,12 @@ fn keep_majority(
         if staying > current.len().max(chosen.len()) / 2 {
             return;
         }
-        let mut leaver = None;
+        let mut leaver: Option<PossibleVoter> = None;
         members(&mut |c| {
-            if is_old(c) && c.answers && chosen.iter().all(|other| other.voter != c.voter) {
+            // A voter without locks may run the first release, which does not wait long for the next step.
+            let is_no_worse = leaver.is_none_or(|it| c.has_locks >= it.has_locks);
+            let is_free = chosen.iter().all(|other| other.voter != c.voter);
+            if is_old(c) && c.answers && is_free && is_no_worse {
                 leaver = Some(*c);
             }
         });
@@ -365,6 +368,14 @@ mod tests {
         assert_eq!(chosen(&[1, 2, 3], 3, &all), Some([1, 3, 4].to_vec()));
         assert_eq!(chosen(&[1, 3, 4], 3, &all), Some([1, 4, 5].to_vec()));
         assert_eq!(chosen(&[1, 4, 5], 3, &all), None);
+    }
+
+    #[test]
+    fn leaving_voter_that_may_run_the_first_release_goes_first() {
+        let goes =
+            |id, has_locks| PossibleVoter { is_suitable: false, has_locks, ..member(id, 500) };
+        let all = [member(1, 500), goes(2, true), goes(3, false), member(4, 90), member(5, 80)];
+        assert_eq!(chosen(&[1, 2, 3], 3, &all), Some([1, 2, 4].to_vec()));
     }
 
     #[test]

@@ -248,8 +248,12 @@ impl Council {
         {
             return Err(ChangeError::NotLeader);
         }
-        // If the council has ended, it must not take in members that are about to found the next one.
-        if self.has_committed_all() && !self.is_checking_end() {
+        // If the council has ended, it must not take in members that are about to found the next one. But a voter that
+        // leaves may be killed before a late claim arrives.
+        let cannot_wait = self.is_any_voter_leaving()
+            && self.is_claim_late(now.mono)
+            && self.follows(Rule::ChangeBeforeLateClaim);
+        if self.has_committed_all() && (!self.is_checking_end() || cannot_wait) {
             Ok(())
         } else {
             Err(ChangeError::Busy)

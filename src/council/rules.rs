@@ -123,6 +123,8 @@ pub enum Rule {
     InquireBeforeHandover,
     /// An only voter with a slow disk that leaves delays only the last step of that handover.
     PrepareOldSuccessor,
+    /// While a voter leaves, an elected node does not wait for a late claim before it changes the voters.
+    ChangeBeforeLateClaim,
     /// A founder on a list makes one of the first release take a term of the present time.
     RaiseOldFounder,
     /// A voter that reaches no quorum does not hold a candidate of the first release back.
@@ -131,6 +133,8 @@ pub enum Rule {
     AbsentWithoutDisk,
     /// A node that knows of a successor lets no node of the first release lead before its council has overtaken that.
     OvertakeBeforeOldLeader,
+    /// A leader overtakes a rival whose leader runs the first release, even if that rival has the greater cluster id.
+    OvertakeOldRival,
     /// A node that leaves or stops first asks its seeds, and reads the claim, for an open inquiry.
     StayWhileSeeking,
     /// An elected node that knows of a removal of the claim raises its term before it hands over to any node.

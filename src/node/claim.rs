@@ -4,6 +4,7 @@
 use super::Node;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, has_origin_of_claim,
+    is_recovered,
 };
 use crate::time::Instant;
 
@@ -267,6 +268,17 @@ impl<const N: usize> Node<N> {
                 && self.voters(now).iter().any(|voter| voter.id == founder && voter.is_live)
         };
         council.record().state.configuration.contains(founder) || is_announced()
+    }
+
+    /// The mark of a recovered council whose leader runs the first release. This node writes it although it has no vote,
+    /// because no voter may be able to. `None` in all other cases.
+    #[must_use]
+    pub fn mark_for_old_leader(&self) -> Option<ClaimMark> {
+        let council = &self.protocols.council;
+        let is_due = !council.has_vote()
+            && is_recovered(council.record().cluster)
+            && self.announcements.has_old_leader(&self.protocols);
+        self.mark_to_write().filter(|_| is_due)
     }
 
     /// The mark that this node writes into the founding claim; `None` if it knows none. A member without a vote takes

@@ -20,7 +20,7 @@ pub(super) struct KnownClaim {
     pub(super) standing: Standing,
     /// The last council that this node knows to have ended.
     pub(super) predecessor: Option<EndedCouncil>,
-    /// The [settled mark](Council::settled_mark) of this node at its last reading.
+    /// The [mark that was due](due_mark) at the last reading of this node.
     own_mark: Option<ClaimMark>,
     /// The value of [`part_in_removal`](Self::part_in_removal) after that reading.
     part_in_removal: PartInRemoval,
@@ -216,7 +216,7 @@ impl KnownClaim {
     pub(super) fn may_have_new_mark<const N: usize>(&self, node: &Node<N>) -> bool {
         let council = node.council();
         let marked = self.entry.mark().filter(|_| council.has_claimant(self.entry.founder));
-        council.settled_mark().is_some_and(|mark| ![self.own_mark, marked].contains(&Some(mark)))
+        due_mark(node).is_some_and(|mark| ![self.own_mark, marked].contains(&Some(mark)))
             || self.standing == Standing::Fitting && self.has_to_hide_founder(node)
             || self.part_in_removal(council) > self.part_in_removal
     }
@@ -337,7 +337,7 @@ impl KnownClaim {
             self.standing = Standing::Unrepaired;
         }
         let council = node.council();
-        self.own_mark = council.settled_mark();
+        self.own_mark = due_mark(node);
         self.part_in_removal = self.part_in_removal(council);
         if self.first_founder(council) == 0 {
             let own = council.claimant().filter(|_| occasion.is_some());
@@ -495,12 +495,18 @@ impl KnownClaim {
             && (generation < council.mark().generation()
                 || self.has_to_hide_founder(node)
                 || self.part_in_removal(council) == PartInRemoval::Clears)
+            || node.mark_for_old_leader().is_some_and(|mark| generation < mark.generation())
         {
             Standing::Outdated
         } else {
             Standing::Fitting
         }
     }
+}
+
+/// The mark that this node has to write unless the claim has it already.
+fn due_mark<const N: usize>(node: &Node<N>) -> Option<ClaimMark> {
+    node.council().settled_mark().or_else(|| node.mark_for_old_leader())
 }
 
 fn may_mark(council: &Council) -> bool {

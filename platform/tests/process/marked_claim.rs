@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, voters_at};
-use crate::harness::{Agent, eventually, request, run};
+use crate::harness::{Agent, eventually, released, request, run};
 use crate::removed_claim::new_node;
 use crate::scaled_to_zero::{
     REPLACING_COMMAND, Store, claim_of_recovery, join_next_cluster, leave, voter_and_member,
@@ -127,6 +127,28 @@ fn new_voter_writes_the_mark_that_is_missing() {
     council.join(new_node(&store, &recovered));
     council.agents[2].wait_for_log(&["bootstrap_claim="]);
     leave(&mut council, &[1]);
+    store.wait_for_claim(&own_claim(&council.agents[2], &claim, token));
+}
+
+/// The recovered node runs the first release, and is the only voter.
+#[test]
+fn member_without_a_vote_marks_the_recovery_of_an_old_node() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut options = store.options(&hosts(3));
+    options[0].more.extend(["--voters".into(), "1".into()]);
+    options[2].program = released().into();
+    let members = options.split_off(1);
+    let mut council = Council::start(options);
+    store.wait_until_read(&council.agents);
+    council.join(members);
+    for agent in &council.agents {
+        agent.wait_for_log(&["event=leader "]);
+    }
+    let (token, claim) = (council.leader_after(0).token, store.claim());
+    council.agents[0].crash();
+    council.wait_for_possible_recovery(2);
+    run(&council.agents[2], &["recover", "--force"]);
+    let token = council.leader_after(token).token;
     store.wait_for_claim(&own_claim(&council.agents[2], &claim, token));
 }
 

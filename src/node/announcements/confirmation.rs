@@ -313,7 +313,7 @@ impl Announcements {
     }
 
     /// Whether the announced leader runs the first release. Such a leader also announces itself without a lease.
-    pub(super) fn has_old_leader<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+    pub(in crate::node) fn has_old_leader<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
         self.latest.leader().is_some_and(|it| protocols.swim.runs_first_release(it))
     }
 }

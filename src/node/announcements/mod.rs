@@ -316,7 +316,10 @@ impl Announcements {
         announcement: &Announcement,
     ) -> Relation {
         let Announcement { cluster, id, .. } = *announcement;
-        if protocols.council.has_council() {
+        if Self::is_old_rival(protocols, announcement) {
+            protocols.council.overtake(clocks, id.term);
+            Relation::Rival
+        } else if protocols.council.has_council() {
             protocols.handle_announced_council(clocks, cluster, id.term)
         } else if self.latest.is_some() {
             relation((self.latest.cluster, self.latest.id.term), (cluster, id.term))

@@ -3,11 +3,26 @@
 
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
-use crate::council::{Announcement, Relation};
+use crate::council::{Announcement, Relation, Rule};
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
 
 impl Announcements {
+    /// Whether this node has to overtake the announced council, whatever the cluster ids are. That council is a rival,
+    /// and its leader runs the first release, which stops leading beside a rival, and never overtakes one.
+    pub(super) fn is_old_rival<const N: usize>(
+        protocols: &Protocols<N>,
+        announcement: &Announcement,
+    ) -> bool {
+        let Protocols { council, swim, .. } = protocols;
+        let Announcement { cluster, id, .. } = *announcement;
+        council.has_council()
+            && council.relation_to(cluster, id.term) == Relation::Rival
+            && !council.is_replaced_by(cluster, id.term)
+            && announcement.leader().is_some_and(|it| swim.runs_first_release(it))
+            && council.follows(Rule::OvertakeOldRival)
+    }
+
     /// Passes the announcement on if it is that of a rival with a leader. The member `from` has sent it.
     pub(super) fn note_rival<const N: usize>(
         &mut self,

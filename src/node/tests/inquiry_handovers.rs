@@ -4,6 +4,17 @@ use super::old_elections::{is_elected, term, with_an_old_voter};
 use super::*;
 
 impl Cluster {
+    /// All hosts restart, and only the first one may become a candidate.
+    fn elect_first_host_after_a_restart(&mut self) {
+        let hosts: List<u8> = self.hosts.iter().map(|it| it.address.octets()[15]).collect();
+        hosts.into_iter().for_each(|host| self.restart_host(host));
+        for host in &mut self.hosts[1..] {
+            let clocks = host.node.protocols.clocks(self.now);
+            host.node.protocols.council.stop_leading(&clocks);
+        }
+        self.run_until("an election", is_elected);
+    }
+
     /// The seed program of the host at this position runs for 10 s.
     fn run_while_seeking(&mut self, at: usize) {
         for _ in 0..100 {
@@ -107,12 +118,7 @@ fn elected_after_a_power_cut(first_release: &[u8], off: &[u8]) -> Cluster {
     [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
     cluster.run(10_000);
     cluster.hosts.retain(|host| !off.iter().any(|it| address(*it) == host.address));
-    (1..=5).filter(|host| !off.contains(host)).for_each(|host| cluster.restart_host(host));
-    for host in &mut cluster.hosts[1..] {
-        let clocks = host.node.protocols.clocks(cluster.now);
-        host.node.protocols.council.stop_leading(&clocks);
-    }
-    cluster.run_until("an election", is_elected);
+    cluster.elect_first_host_after_a_restart();
     cluster
 }
 
@@ -134,6 +140,37 @@ fn elected_node_keeps_its_voters_if_the_one_that_leaves_can_wait() {
     assert_eq!(cluster.voters(0), [1, 2, 3]);
     cluster.run_until("another voter", |it| !it.voters(0).contains(&3));
     assert_eq!(cluster.voters(0).len(), 3);
+}
+
+/// Of five voters, three leave, and the one that stays beside the elected node runs the first release, like all other
+/// members.
+#[test]
+fn elected_node_chooses_fewer_voters_if_its_quorum_needs_those_that_leave() {
+    let mut cluster =
+        Cluster { first_release: [2, 6, 7, 8].into(), ..Cluster::new() }.found_five_voters();
+    (6..=8).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.elect_first_host_after_a_restart();
+    cluster.hosts[2..5].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run_while_seeking(0);
+    let voters = cluster.voters(0);
+    assert!(voters.len() == 3 && voters.starts_with(&[1, 2]), "{voters:?}");
+    cluster.hosts.drain(2..5);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+}
+
+/// The store does not answer, and the cloud may kill the voter after 10 s.
+#[test]
+fn elected_node_replaces_a_voter_that_leaves_as_soon_as_the_claim_is_late() {
+    let mut cluster = Cluster::founded_by_claimant();
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.restart_host(1);
+    cluster.hosts[1].node.set_checks_end(true);
+    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+    cluster.hosts[1].node.leave(cluster.now);
+    let ms = cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote());
+    assert!((3_000..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
 }
 
 #[test]
@@ -216,6 +253,10 @@ fn elected_node_raises_its_term_after_a_removal_before_it_hands_over() {
 fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
     assert_needed(Rule::StayWhileSeeking, node_that_hands_over_stays_until_it_has_asked_its_seeds);
     assert_needed(Rule::StayWhileSeeking, member_that_goes_stays_until_it_has_read_the_claim);
+    assert_needed(
+        Rule::ChangeBeforeLateClaim,
+        elected_node_replaces_a_voter_that_leaves_as_soon_as_the_claim_is_late,
+    );
     assert_needed(
         Rule::RiseBeforeHandover,
         elected_node_raises_its_term_after_a_removal_before_it_hands_over,

@@ -29,6 +29,16 @@ pub(super) fn is_elected(cluster: &Cluster) -> bool {
 }
 
 impl Cluster {
+    pub(super) fn found_five_voters(mut self) -> Self {
+        self.start(1, None);
+        let constants = Constants { voters: 5, ..Constants::DEFAULT };
+        self.hosts[0].node.found_by_claim(self.now, constants).unwrap();
+        (2..=5).for_each(|host| _ = self.start(host, None));
+        self.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
+        self.run(5_000);
+        self
+    }
+
     /// Runs until the first host is elected. If the `store_answers`, the second one reads the claim whenever it has to.
     fn ms_until_elected(&mut self, store_answers: bool) -> u64 {
         let elected = (0..60_000).find(|_| {
@@ -255,14 +265,7 @@ fn returning_around_an_old_voter() -> Cluster {
 }
 
 fn five_voters_with_an_old_one() -> Cluster {
-    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
-    cluster.start(1, None);
-    let constants = Constants { voters: 5, ..Constants::DEFAULT };
-    cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
-    (2..=5).for_each(|host| _ = cluster.start(host, None));
-    cluster.run_until("five voters", |it| it.voters(1) == [1, 2, 3, 4, 5]);
-    cluster.run(5_000);
-    cluster
+    Cluster { first_release: [2].into(), ..Cluster::new() }.found_five_voters()
 }
 
 #[test]

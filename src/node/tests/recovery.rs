@@ -415,6 +415,37 @@ fn two_rival_councils_become_one() {
     );
 }
 
+/// The leader of the rival would never overtake this council, but goes on announcing itself.
+#[test]
+fn leader_overtakes_an_old_rival_that_has_the_greater_cluster_id() {
+    let mut cluster =
+        Cluster { first_release: [5].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.lose_voters();
+    cluster.hosts[3].node.recover(cluster.now).unwrap();
+    cluster.run_until("a leader", |it| it.leader() == Some(3));
+    let own = cluster.hosts[3].node.announcement().clone();
+    let rival = Announcement {
+        cluster: own.cluster + 1,
+        leader_id: cluster.hosts[4].node.council().me().id,
+        addresses: [address(5)].into_iter().collect(),
+        ..own
+    };
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(5), rival);
+    cluster.run_until("the next leader", |it| it.leader() == Some(3));
+    let term = cluster.hosts[3].node.council().record().term;
+    assert!(term.generation() > own.id.term.generation());
+}
+
+#[test]
+fn rule_for_an_old_rival_is_needed() {
+    assert_needed(
+        Rule::OvertakeOldRival,
+        leader_overtakes_an_old_rival_that_has_the_greater_cluster_id,
+    );
+}
+
 /// Two nodes recover the council at the same time. While the disk of the slow node hangs, no other node learns of its
 /// recovery. So the slow node can still give up, and joins the council of the fast node.
 #[test]

@@ -1,5 +1,6 @@
 //! The leader regularly checks whether to change the voters. `council::choice` chooses the voters.
 
+mod inquiry;
 mod members;
 mod stops;
 mod successors;
@@ -139,7 +140,6 @@ pub(super) fn update_voters<const N: usize>(
         stopping_voter: None,
         has_enough_ready: false,
         adds_old_voters: false,
-        avoids_old_voters: false,
         now,
     };
     review.plan_for_stops();
@@ -217,8 +217,6 @@ struct Review<'a, const N: usize> {
     /// The only voter adds members of the first release, and no others. A successor that returns should get the only
     /// vote, so that it depends on none of them.
     adds_old_voters: bool,
-    /// No member of the first release gets a vote, because an inquiry is open.
-    avoids_old_voters: bool,
     now: Instant,
 }
 
@@ -233,31 +231,6 @@ impl<const N: usize> Review<'_, N> {
         let is_untried =
             |c: PossibleVoter| self.is_ready(&c) && council.learners().all(|it| *it != c.voter);
         self.spares().any(is_untried).then_some(silent.id)
-    }
-
-    /// The [next step](Self::next_step) that an open inquiry allows. A voter of the first release that leaves does not
-    /// wait for its end. So the leader then chooses fewer voters, if the best ones are not allowed.
-    fn next_allowed_step(&mut self) -> Option<Step> {
-        let (Protocols { council, swim, .. }, now) = (self.protocols, self.now);
-        let clocks = self.protocols.clocks(now);
-        let is_old = |it: &Voter| swim.runs_first_release(it.address);
-        let prepares_handover = self.is_leaving && council.prepares_old_successor();
-        let is_allowed = |step: &Step| match step {
-            Step::Change(voters) => {
-                prepares_handover || !council.delays_voters(now, voters, &is_old)
-            }
-            Step::PassOn => !council.delays_old_successor(now) || council.can_transfer(&clocks),
-            _ => true,
-        };
-        let step = self.next_step()?;
-        if is_allowed(&step) {
-            return Some(step);
-        }
-        if !council.peers().any(|peer| peer.resigns && is_old(&peer.voter)) {
-            return None;
-        }
-        self.avoids_old_voters = true;
-        self.next_step().filter(|step| matches!(step, Step::Change(_)) && is_allowed(step))
     }
 
     fn next_step(&self) -> Option<Step> {
@@ -282,9 +255,7 @@ impl<const N: usize> Review<'_, N> {
         let needs_successor =
             self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
         match self.next_voters() {
-            Some(next) if self.should_pass_on(&next) && !self.avoids_old_voters => {
-                Some(Step::PassOn)
-            }
+            Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
             Some(next) => Some(Step::Change(next)),
             None => needs_successor.then_some(Step::RetryLearners),
         }
@@ -378,9 +349,6 @@ impl<const N: usize> Review<'_, N> {
         }
         if self.adds_old_voters && member.voter.id != self.me() {
             member.is_suitable &= protocols.swim.runs_first_release(member.voter.address);
-        }
-        if self.avoids_old_voters && !self.voters().contains(&member.voter) {
-            member.is_suitable &= !protocols.swim.runs_first_release(member.voter.address);
         }
         if let Some(id) = self.stopping_voter {
             member.answers &= member.voter.id != id;

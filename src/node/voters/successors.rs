@@ -51,10 +51,7 @@ impl<const N: usize> Review<'_, N> {
             well.clone().filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
         let must_transfer =
             gives_way || has_failed_disk && electing.count() > self.voters().len() / 2;
-        let has_to_wait = |it: &Voter| {
-            self.protocols.swim.runs_first_release(it.address)
-                && council.delays_old_successor(self.now)
-        };
+        let has_to_wait = |it: &Voter| self.is_old(it) && council.delays_old_successor(self.now);
         // If no transfer has worked, the leader changes the voters itself.
         let untried = well.filter(|it| self.may_succeed(it) && !has_to_wait(it)).map(|it| it.id);
         untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)

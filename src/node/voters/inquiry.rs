@@ -1,0 +1,65 @@
+//! An elected node does not hand over to nodes of the first release during its inquiry, but voters that leave may be
+//! unable to wait. The section "The inquiry" of `docs/council.md` has the rules.
+
+use super::{Review, Step};
+use crate::council::{Voter, Voters};
+
+impl<const N: usize> Review<'_, N> {
+    /// The [next step](Self::next_step) if an open inquiry allows it. Otherwise [fewer voters](Self::fewer_voters), if
+    /// that is urgent: a voter of the first release leaves, or the quorum needs voters that leave.
+    pub(super) fn next_allowed_step(&self) -> Option<Step> {
+        let (council, now) = (&self.protocols.council, self.now);
+        let step = self.next_step()?;
+        let is_allowed = match &step {
+            Step::Change(voters) => {
+                self.is_leaving && council.prepares_old_successor() || self.allows(voters)
+            }
+            Step::PassOn => {
+                !council.delays_old_successor(now)
+                    || council.can_transfer(&self.protocols.clocks(now))
+            }
+            _ => true,
+        };
+        if is_allowed {
+            return Some(step);
+        }
+        let is_urgent = council.peers().any(|peer| peer.resigns && self.is_old(&peer.voter))
+            || self.is_urgent && self.are_too_few_staying(&|it| !self.has_just_answered(it));
+        self.fewer_voters().filter(|_| is_urgent).map(Step::Change)
+    }
+
+    /// The largest allowed set of the present voters in which this node and those that stay are a majority. It may
+    /// contain voters of later releases that leave, because these wait for the next change.
+    fn fewer_voters(&self) -> Option<Voters> {
+        let stays = |it: &Voter| it.id == self.me() || self.is_well(it);
+        let is_useful = |it: &&Voter| self.has_just_answered(it) && (stays(it) || !self.is_old(it));
+        let useful: Voters = self.voters().iter().filter(is_useful).copied().collect();
+        let subset = |bits: u32| -> Voters {
+            let chosen = useful.iter().enumerate().filter(|(at, _)| bits >> at & 1 == 1);
+            chosen.map(|(_, voter)| *voter).collect()
+        };
+        let count_staying = |set: &Voters| set.iter().filter(|it| stays(it)).count();
+        let fits = |set: &Voters| {
+            !set.len().is_multiple_of(2)
+                && set.iter().any(|it| it.id == self.me())
+                && count_staying(set) > set.len() / 2
+                && self.allows(set)
+        };
+        let sets = (0..1 << useful.len()).map(subset).filter(fits);
+        sets.max_by_key(|set| (set.len(), count_staying(set)))
+    }
+
+    fn allows(&self, voters: &Voters) -> bool {
+        !self.protocols.council.delays_voters(self.now, voters, &|it| self.is_old(it))
+    }
+
+    fn has_just_answered(&self, voter: &Voter) -> bool {
+        let council = &self.protocols.council;
+        let lease = council.record().state.constants.lease();
+        voter.id == self.me() || council.has_answered(self.now, voter.id, lease)
+    }
+
+    pub(super) fn is_old(&self, voter: &Voter) -> bool {
+        self.protocols.swim.runs_first_release(voter.address)
+    }
+}
