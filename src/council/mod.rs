@@ -12,7 +12,8 @@
 //! Where to read on:
 //!
 //! - `election`: how a leader is elected; `replication`: how the leader sends the replicated state to the voters
-//! - `first_release`: how voters elect beside a slow voter of the first release
+//! - `slow_disk`: how voters elect with slow disks; `first_release`, `old_election`: how they elect beside a voter of
+//!   the first release
 //! - `leader`: heartbeats, and how long a leadership lasts; `claim`: whether the node leads right now
 //! - `answers`: how a leader carries out requests; `reconfigure`: how voters and constants change
 //! - `transfer`: how a leader transfers its leadership; `transfer_check`: what it checks before that
@@ -60,6 +61,7 @@ mod reconfigure;
 mod recovery;
 mod replication;
 mod reply;
+mod slow_disk;
 mod trace;
 mod transfer;
 mod transfer_check;
