@@ -4,8 +4,9 @@
 //! An inquiry belongs to the council, and not to one election. If an elected node fails, the next one goes on with it,
 //! so the waits do not add up. The section "The inquiry" of `docs/council.md` has the rules.
 
+use super::configuration::is_majority;
 use super::local::{EndCheck, OpenInquiry};
-use super::{Council, Now, Role, Term, Voter};
+use super::{Council, Now, Role, Rule, Term, Voter, Voters};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -87,6 +88,7 @@ impl Council {
     fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
         self.forget_removal();
+        self.peers.clear_readers();
         self.peers.clear_touches();
         if self.participation.checks_end && self.has_vote() {
             self.inquiry.ask_for_claim(now);
@@ -165,6 +167,9 @@ impl Council {
             return;
         }
         self.note_touch(now.mono, told.from);
+        if told.reads_claim {
+            self.peers.note_reader(told.from);
+        }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
             self.inquiry.note_age(now.mono, age);
         }
@@ -264,6 +269,16 @@ impl Council {
         if self.leadership.end_check().is_some_and(|check| check.delays_wait) {
             self.wait_for_longest_promise(now);
         }
+    }
+
+    /// Whether this node waits for the claim before it proposes these `voters`. They could elect a leader without any
+    /// node that reads the claim, and this node may be killed before its reading ends.
+    pub(super) fn awaits_claim_for(&self, voters: &Voters) -> bool {
+        let reads =
+            |id| id == self.settings.me.id || self.peers.get(id).is_some_and(|it| it.reads_claim);
+        self.is_checking_end()
+            && is_majority(voters, &|id| !reads(id))
+            && self.follows(Rule::KeepReaderOfClaim)
     }
 
     /// Whether this node is elected, and waits until its driver knows whether the council has ended.

@@ -17,9 +17,6 @@ const TIME_AFTER_SLOW_VOTE: Duration = Duration::from_secs(15);
 /// A node finds that it reaches too few voters when they have not answered for two leases, and for this time.
 const SHORTEST_ASKING_TIME: Duration = Duration::from_secs(2);
 
-/// If a write takes less time, an only voter can pass its vote on after an inquiry, and still exit within 30 s.
-const SLOW_WRITE: Duration = Duration::from_secs(1);
-
 impl Council {
     /// Call this before this node handles a `message` from a node of the first release.
     pub(crate) fn inquire_for_old_candidate(&mut self, now: &Now, message: &Message) {
@@ -93,15 +90,6 @@ impl Council {
             && are_most_old(self.record.state.configuration.old_set());
         self.delays_old_successor(now) && are_most_old(voters) && !is_no_worse
             || self.rises_before_handover() && !voters.contains(&self.settings.me)
-    }
-
-    /// Whether this only voter, if it leaves, takes all steps of a [delayed](Self::delays_voters) change at once, except
-    /// for the last one. Its disk is so slow that it may be killed before it could take them after the inquiry.
-    pub(crate) fn prepares_old_successor(&self) -> bool {
-        self.is_only_voter()
-            && self.attendance.written_at().since(self.leadership.proposed_at) >= SLOW_WRITE
-            && !self.rises_before_handover()
-            && self.follows(Rule::PrepareOldSuccessor)
     }
 
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.

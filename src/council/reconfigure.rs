@@ -75,13 +75,16 @@ impl Council {
 
     /// Learners have this long if the change is urgent, and no less otherwise.
     fn least_learning_time(&self) -> Duration {
-        let stops = |it: &Voter| self.peers.get(it.id).is_some_and(|peer| peer.gossip.is_stopping);
-        let is_at_stop = self.is_stopping() || self.record.state.configuration.voters().any(stops);
-        if is_at_stop && !self.is_any_voter_leaving() {
+        if self.is_any_voter_stopping() && !self.is_any_voter_leaving() {
             LEARNER_TIMEOUT_AT_STOP
         } else {
             Constants::SHORTEST_CHANGE_TIMEOUT
         }
+    }
+
+    fn is_any_voter_stopping(&self) -> bool {
+        let stops = |it: &Voter| self.peers.get(it.id).is_some_and(|peer| peer.gossip.is_stopping);
+        self.is_stopping() || self.record.state.configuration.voters().any(stops)
     }
 
     /// How long the joint configuration may take while a node that leaves or stops waits for it.
@@ -249,8 +252,8 @@ impl Council {
             return Err(ChangeError::NotLeader);
         }
         // If the council has ended, it must not take in members that are about to found the next one. But a voter that
-        // leaves may be killed before a late claim arrives.
-        let cannot_wait = self.is_any_voter_leaving()
+        // leaves or stops may be killed before a late claim arrives.
+        let cannot_wait = (self.is_any_voter_leaving() || self.is_any_voter_stopping())
             && self.is_claim_late(now.mono)
             && self.follows(Rule::ChangeBeforeLateClaim);
         if self.has_committed_all() && (!self.is_checking_end() || cannot_wait) {
@@ -510,7 +513,7 @@ impl Council {
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
         let new_agree = staying + joining > target.len() / 2;
-        learners().all(is_ready) && old_agree && new_agree
+        learners().all(is_ready) && old_agree && new_agree && !self.awaits_claim_for(target)
     }
 
     /// Rule 7, step 2.

@@ -75,6 +75,7 @@ impl Council {
         if message.term > self.record.term {
             self.enter_term(now, message.term);
         }
+        let had_vote = self.has_vote();
         let is_new = append.state.as_ref().is_some_and(|s| self.accept_state(message.cluster, s));
         if self.record.state.id >= append.committed {
             self.committed = self.committed.max(append.committed);
@@ -91,6 +92,9 @@ impl Council {
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.note_leading(now);
         } else if self.committed.term == message.term {
+            if !had_vote && self.has_vote() && self.follows(Rule::ResumeInquiry) {
+                self.inquiry.resume(now.mono);
+            }
             self.inquiry.note_waiting(now.mono);
         }
         self.record_promise(now, message, append, is_new);

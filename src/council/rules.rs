@@ -121,10 +121,12 @@ pub enum Rule {
     VoterAtItsAddress,
     /// While its inquiry keeps an elected node from leading, it does not hand over to nodes of the first release.
     InquireBeforeHandover,
-    /// An only voter with a slow disk that leaves delays only the last step of that handover.
-    PrepareOldSuccessor,
-    /// While a voter leaves, an elected node does not wait for a late claim before it changes the voters.
+    /// While a voter leaves or stops, an elected node changes the voters without waiting for a late claim.
     ChangeBeforeLateClaim,
+    /// It does so only if each quorum of the new voters has a node that reads the claim.
+    KeepReaderOfClaim,
+    /// A member that gets a vote at the end of an inquiry goes on with that one.
+    ResumeInquiry,
     /// A founder on a list makes one of the first release take a term of the present time.
     RaiseOldFounder,
     /// A voter that reaches no quorum does not hold a candidate of the first release back.

@@ -18,6 +18,10 @@ const PROMPT_CLAIM: Duration = Duration::from_secs(3);
 /// slow disk advances it with each write.
 const LONGEST_STALL: Duration = Duration::from_secs(15);
 
+/// A member can [resume](OpenInquiry::resume) an inquiry for this long before and after its end. Earlier, the former
+/// voters stay long enough to tell it the age.
+const TIME_TO_RESUME: Duration = Duration::from_secs(5);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct OpenInquiry {
     /// An `Option` would have a byte that is not zero in `Node::EMPTY`.
@@ -59,6 +63,15 @@ impl OpenInquiry {
 
     pub(crate) const fn close(&mut self) {
         self.is_open = false;
+    }
+
+    /// A member has got a vote from an elected node that still waits. If its own part is about to end or has just ended, it goes
+    /// on with that inquiry. Otherwise it would open another one as the next elected node, and wait for as long again.
+    pub(crate) fn resume(&mut self, now: Instant) {
+        let end = self.deadline();
+        if self.joined_at != Instant::ZERO && now.since(end).max(end.since(now)) < TIME_TO_RESUME {
+            (self.is_open, self.in_touch_at) = (true, now);
+        }
     }
 
     pub(crate) const fn is_open(&self) -> bool {

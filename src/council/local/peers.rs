@@ -51,6 +51,8 @@ pub(crate) struct Peer {
     pub(crate) is_elsewhere: bool,
     /// During an inquiry: this node has heard from it since it last heard from a quorum.
     pub(crate) is_in_touch: bool,
+    /// During an inquiry: it has said that it can read the founding claim.
+    pub(crate) reads_claim: bool,
     /// When it answered last.
     pub(crate) heard_at: Instant,
 }
@@ -101,6 +103,7 @@ impl Peer {
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,
+            reads_claim: false,
             heard_at: Instant::ZERO,
         }
     }
@@ -190,6 +193,16 @@ impl Peers {
         if let Some(peer) = self.get_mut(id) {
             peer.is_in_touch = true;
         }
+    }
+
+    pub(crate) fn note_reader(&mut self, id: u64) {
+        if let Some(peer) = self.get_mut(id) {
+            peer.reads_claim = true;
+        }
+    }
+
+    pub(crate) fn clear_readers(&mut self) {
+        self.peers.iter_mut().for_each(|peer| peer.reads_claim = false);
     }
 
     pub(crate) fn clear_touches(&mut self) {

@@ -24,6 +24,15 @@ impl Cluster {
     }
 }
 
+/// Host 1 is the only voter, and has just restarted. So it has the position 1, and the member has the position 0.
+fn returning_only_voter() -> Cluster {
+    let mut cluster = Cluster::founded_by_claimant();
+    cluster.start(2, None);
+    cluster.run(20_000);
+    cluster.restart_host(1);
+    cluster
+}
+
 /// Host 1 is the only voter, and returns while its seed program still runs. Host 2 runs the first release.
 #[test]
 fn elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry() {
@@ -45,9 +54,9 @@ fn elected_node_gives_its_vote_to_an_old_member_only_after_its_inquiry() {
     }
 }
 
-/// After the inquiry, two more writes could take longer than the cloud waits for the node.
+/// A committed joint configuration would need the old member, which may go at any time.
 #[test]
-fn only_voter_with_a_slow_disk_delays_only_the_last_step_of_its_handover() {
+fn only_voter_with_a_slow_disk_does_not_depend_on_an_old_member_during_its_inquiry() {
     let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
     cluster.start(2, None);
     cluster.run(20_000);
@@ -55,9 +64,7 @@ fn only_voter_with_a_slow_disk_delays_only_the_last_step_of_its_handover() {
     cluster.hosts[1].write_time = Duration::from_secs(2);
     cluster.hosts[1].node.leave(cluster.now);
     cluster.run_while_seeking(1);
-    assert!(cluster.hosts[1].disk.as_ref().unwrap().state.configuration.is_joint());
-    assert!(!is_elected(&cluster));
-    cluster.run_until("the old member leads", |it| it.leader() == Some(0));
+    assert!(cluster.hosts[1].node.council().is_only_voter());
 }
 
 /// Host 1 has restarted with the old voter 2, and is elected.
@@ -162,15 +169,61 @@ fn elected_node_chooses_fewer_voters_if_its_quorum_needs_those_that_leave() {
 /// The store does not answer, and the cloud may kill the voter after 10 s.
 #[test]
 fn elected_node_replaces_a_voter_that_leaves_as_soon_as_the_claim_is_late() {
-    let mut cluster = Cluster::founded_by_claimant();
-    cluster.start(2, None);
-    cluster.run(20_000);
-    cluster.restart_host(1);
+    for go in [Node::leave, Node::stop] {
+        let mut cluster = returning_only_voter();
+        cluster.hosts[0].node.set_checks_end(true);
+        let ms = ms_until_handover_without_a_store(&mut cluster, go);
+        assert!((3_000..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
+    }
+}
+
+/// If the voter were killed then, the member would lead, whatever the claim says.
+#[test]
+fn elected_node_waits_for_the_claim_if_its_successor_cannot_read_that() {
+    let ms = ms_until_handover_without_a_store(&mut returning_only_voter(), Node::leave);
+    assert!((9_000..12_000).contains(&ms), "{ms}");
+}
+
+/// The only voter begins to read the claim, and then goes.
+fn ms_until_handover_without_a_store(cluster: &mut Cluster, go: fn(&mut Node<16>, Instant)) -> u64 {
     cluster.hosts[1].node.set_checks_end(true);
     cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
-    cluster.hosts[1].node.leave(cluster.now);
-    let ms = cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote());
-    assert!((3_000..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
+    go(&mut cluster.hosts[1].node, cluster.now);
+    cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote())
+}
+
+/// The seed programs of both nodes never end.
+#[test]
+fn member_that_takes_over_at_the_end_of_an_inquiry_opens_no_other_one() {
+    for leaves_at in [146, 151] {
+        let mut cluster = returning_only_voter();
+        cluster.run_until("an inquiry", |it| it.hosts[0].node.inquires_since().is_some());
+        for tick in 0..200 {
+            cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+            cluster.run(100);
+            if tick == leaves_at {
+                assert_eq!(cluster.leader(), None);
+                cluster.hosts[1].node.leave(cluster.now);
+            }
+            cluster.hosts.retain(|host| !host.node.has_left());
+        }
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// Of five voters, the three of this release leave. So does the elected node.
+#[test]
+fn elected_node_that_leaves_gives_the_votes_to_a_member_of_this_release() {
+    let mut cluster =
+        Cluster { first_release: [2, 3, 7, 8].into(), ..Cluster::new() }.found_five_voters();
+    (6..=8).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.elect_first_host_after_a_restart();
+    cluster.restart_host(6);
+    [0, 3, 4].into_iter().for_each(|at| cluster.hosts[at].node.leave(cluster.now));
+    cluster.run_while_seeking(0);
+    cluster.hosts.retain(|host| ![1, 4, 5].map(address).contains(&host.address));
+    cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
 #[test]
@@ -186,10 +239,7 @@ fn elected_node_that_must_not_vote_replaces_an_old_voter_although_its_transfer_h
 #[test]
 fn node_that_hands_over_stays_until_it_has_asked_its_seeds() {
     for leaves in [true, false] {
-        let mut cluster = Cluster::founded_by_claimant();
-        cluster.start(2, None);
-        cluster.run(20_000);
-        cluster.restart_host(1);
+        let mut cluster = returning_only_voter();
         cluster.run_until("an inquiry", |it| it.hosts[1].node.inquires_since().is_some());
         let node = &mut cluster.hosts[1].node;
         node.wait_for_seeds(cluster.now);
@@ -232,10 +282,7 @@ fn member_that_goes_stays_until_it_has_read_the_claim() {
 /// Only the returning voter can read the claim. It is told to leave before it has read the removal.
 #[test]
 fn elected_node_raises_its_term_after_a_removal_before_it_hands_over() {
-    let mut cluster = Cluster::founded_by_claimant();
-    cluster.start(2, None);
-    cluster.run(20_000);
-    cluster.restart_host(1);
+    let mut cluster = returning_only_voter();
     cluster.hosts[1].node.set_checks_end(true);
     cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
     cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
@@ -258,6 +305,14 @@ fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
         elected_node_replaces_a_voter_that_leaves_as_soon_as_the_claim_is_late,
     );
     assert_needed(
+        Rule::ResumeInquiry,
+        member_that_takes_over_at_the_end_of_an_inquiry_opens_no_other_one,
+    );
+    assert_needed(
+        Rule::KeepReaderOfClaim,
+        elected_node_waits_for_the_claim_if_its_successor_cannot_read_that,
+    );
+    assert_needed(
         Rule::RiseBeforeHandover,
         elected_node_raises_its_term_after_a_removal_before_it_hands_over,
     );
@@ -272,8 +327,4 @@ fn rule_of_the_handover_is_needed() {
     ] {
         assert_needed(Rule::InquireBeforeHandover, test);
     }
-    assert_needed(
-        Rule::PrepareOldSuccessor,
-        only_voter_with_a_slow_disk_delays_only_the_last_step_of_its_handover,
-    );
 }

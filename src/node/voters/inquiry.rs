@@ -1,8 +1,9 @@
 //! An elected node does not hand over to nodes of the first release during its inquiry, but voters that leave may be
 //! unable to wait. The section "The inquiry" of `docs/council.md` has the rules.
 
+use super::successors::choose_successors;
 use super::{Review, Step};
-use crate::council::{Voter, Voters};
+use crate::council::{PossibleVoter, Voter, Voters};
 
 impl<const N: usize> Review<'_, N> {
     /// The [next step](Self::next_step) if an open inquiry allows it. Otherwise [fewer voters](Self::fewer_voters), if
@@ -11,9 +12,7 @@ impl<const N: usize> Review<'_, N> {
         let (council, now) = (&self.protocols.council, self.now);
         let step = self.next_step()?;
         let is_allowed = match &step {
-            Step::Change(voters) => {
-                self.is_leaving && council.prepares_old_successor() || self.allows(voters)
-            }
+            Step::Change(voters) => self.allows(voters),
             Step::PassOn => {
                 !council.delays_old_successor(now)
                     || council.can_transfer(&self.protocols.clocks(now))
@@ -25,13 +24,27 @@ impl<const N: usize> Review<'_, N> {
         }
         let is_urgent = council.peers().any(|peer| peer.resigns && self.is_old(&peer.voter))
             || self.is_urgent && self.are_too_few_staying(&|it| !self.has_just_answered(it));
-        self.fewer_voters().filter(|_| is_urgent).map(Step::Change)
+        if !is_urgent {
+            return None;
+        }
+        let voters = self.fewer_voters(!self.is_leaving).or_else(|| self.later_successor());
+        voters.or_else(|| self.fewer_voters(true)).map(Step::Change)
     }
 
-    /// The largest allowed set of the present voters in which this node and those that stay are a majority. It may
-    /// contain voters of later releases that leave, because these wait for the next change.
-    fn fewer_voters(&self) -> Option<Voters> {
-        let stays = |it: &Voter| it.id == self.me() || self.is_well(it);
+    /// A member of a later release as the only voter, if that is allowed.
+    fn later_successor(&self) -> Option<Voters> {
+        let members = |see: &mut dyn FnMut(&PossibleVoter)| {
+            let rows = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
+            rows.filter(|it| !self.is_old(&it.voter)).for_each(|it| see(&it));
+        };
+        choose_successors(self.me(), self.voters(), 1, self.eligible, &members)
+            .filter(|it| self.allows(it))
+    }
+
+    /// The largest allowed set of the present voters in which those that stay are a majority. It contains this node,
+    /// and may contain voters of later releases that leave, because these wait for the next change.
+    fn fewer_voters(&self, counts_me: bool) -> Option<Voters> {
+        let stays = |it: &Voter| if it.id == self.me() { counts_me } else { self.is_well(it) };
         let is_useful = |it: &&Voter| self.has_just_answered(it) && (stays(it) || !self.is_old(it));
         let useful: Voters = self.voters().iter().filter(is_useful).copied().collect();
         let subset = |bits: u32| -> Voters {
