@@ -156,9 +156,13 @@ impl Council {
         let age = Duration::from_millis(told.age_ms.into());
         let is_member = self.only_answers();
         // A member without a vote takes part for a fixed time, in which the next inquiry may begin.
-        let is_next = is_member && !is_seeking && self.inquiry.is_before(now.mono, age);
-        if told.is_asking && self.role != Role::Leader && (is_next || !self.inquiry.is_open()) {
-            self.begin_inquiry(now.mono);
+        let is_next = is_member && self.inquiry.is_before(now.mono, age);
+        if told.is_asking && self.role != Role::Leader {
+            if !self.inquiry.is_open() || is_next && !is_seeking {
+                self.begin_inquiry(now.mono);
+            } else if is_next && self.follows(Rule::TakeAgeOfNextInquiry) {
+                self.inquiry.continue_in_next(now.mono, age);
+            }
         }
         if told.is_asking && !told.reads_claim && self.participation.checks_end {
             self.inquiry.ask_once_for_claim(now.mono);
@@ -271,14 +275,26 @@ impl Council {
         }
     }
 
-    /// Whether this node waits for the claim before it proposes these `voters`. They could elect a leader without any
-    /// node that reads the claim, and this node may be killed before its reading ends.
-    pub(super) fn awaits_claim_for(&self, voters: &Voters) -> bool {
-        let reads =
-            |id| id == self.settings.me.id || self.peers.get(id).is_some_and(|it| it.reads_claim);
-        self.is_checking_end()
-            && is_majority(voters, &|id| !reads(id))
-            && self.follows(Rule::KeepReaderOfClaim)
+    /// Whether this elected node waits for the claim before it changes to these `voters`.
+    ///
+    /// An ended council must not take in members that are about to found the next one. And a node that reads the claim
+    /// may be killed before its reading ends, so no quorum may do without such a node.
+    pub(crate) fn awaits_claim_for(&self, now: Instant, voters: &Voters) -> bool {
+        let me = self.settings.me;
+        let reads = |id| {
+            id == me.id && self.checks_end() || self.peers.get(id).is_some_and(|it| it.reads_claim)
+        };
+        let loses_readers =
+            is_majority(voters, &|id| !reads(id)) && self.follows(Rule::KeepReaderOfClaim);
+        if self.is_checking_end() {
+            let is_voter = |it: &Voter| self.record.state.configuration.contains(it.id);
+            return loses_readers || !voters.contains(&me) || !voters.iter().all(is_voter);
+        }
+        let waits_for_readers = !self.checks_end()
+            && self.may_wait_for_seeds(now)
+            && self.awaits_news(now)
+            && self.peers.iter().any(|it| it.reads_claim);
+        waits_for_readers && loses_readers
     }
 
     /// Whether this node is elected, and waits until its driver knows whether the council has ended.

@@ -89,7 +89,7 @@ pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};
 pub use past::{Exit, FORMER_COUNCILS, FormerCouncil, Past};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
-pub(crate) use reconfigure::DISK_STALL;
+pub(crate) use reconfigure::{DISK_STALL, LONG_DISK_STALL};
 pub use record::Record;
 pub use relation::{LostCouncil, Relation, is_recovered, relation};
 pub use replicated::{Constants, PROMISE_MS_MAX, Release, State};

@@ -23,7 +23,7 @@ const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 
 /// A slow disk stalls for up to 10 s. One that stalls for this long may have failed.
-pub(super) const LONG_DISK_STALL: Duration = Duration::from_millis(10_300);
+pub(crate) const LONG_DISK_STALL: Duration = Duration::from_millis(10_300);
 
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
@@ -47,7 +47,7 @@ impl Council {
         let configuration = &self.record.state.configuration;
         // While the configuration is joint, no other change can begin. A change that still waits for its learners is
         // replaced by the new change.
-        if configuration.is_joint() {
+        if configuration.is_joint() || self.awaits_claim_for(now.mono, target) {
             return Err(ChangeError::Busy);
         }
         if self.awaits_learners() && are_same_voters(self.change.target(), target) {
@@ -251,9 +251,8 @@ impl Council {
         {
             return Err(ChangeError::NotLeader);
         }
-        // If the council has ended, it must not take in members that are about to found the next one. But a voter that
-        // leaves or stops may be killed before a late claim arrives.
-        let cannot_wait = (self.is_any_voter_leaving() || self.is_any_voter_stopping())
+        // A voter that leaves may be killed before a late claim arrives. `awaits_claim_for` limits the change.
+        let cannot_wait = self.is_any_voter_leaving()
             && self.is_claim_late(now.mono)
             && self.follows(Rule::ChangeBeforeLateClaim);
         if self.has_committed_all() && (!self.is_checking_end() || cannot_wait) {
@@ -513,7 +512,7 @@ impl Council {
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
         let new_agree = staying + joining > target.len() / 2;
-        learners().all(is_ready) && old_agree && new_agree && !self.awaits_claim_for(target)
+        learners().all(is_ready) && old_agree && new_agree
     }
 
     /// Rule 7, step 2.

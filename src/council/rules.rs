@@ -121,12 +121,14 @@ pub enum Rule {
     VoterAtItsAddress,
     /// While its inquiry keeps an elected node from leading, it does not hand over to nodes of the first release.
     InquireBeforeHandover,
-    /// While a voter leaves or stops, an elected node changes the voters without waiting for a late claim.
+    /// While a voter leaves, an elected node removes voters without waiting for a late claim.
     ChangeBeforeLateClaim,
-    /// It does so only if each quorum of the new voters has a node that reads the claim.
+    /// While an elected node waits for the claim, each quorum of new voters has a node that reads it.
     KeepReaderOfClaim,
     /// A member that gets a vote at the end of an inquiry goes on with that one.
     ResumeInquiry,
+    /// A member that is still asking its seeds takes the age of the next inquiry.
+    TakeAgeOfNextInquiry,
     /// A founder on a list makes one of the first release take a term of the present time.
     RaiseOldFounder,
     /// A voter that reaches no quorum does not hold a candidate of the first release back.

@@ -270,8 +270,8 @@ impl<const N: usize> Node<N> {
         council.record().state.configuration.contains(founder) || is_announced()
     }
 
-    /// The mark of a recovered council whose leader runs the first release. This node writes it although it has no vote,
-    /// because no voter may be able to. `None` in all other cases.
+    /// The mark of a recovered council whose leader runs the first release. This node writes it although it has no
+    /// vote, because no voter may be able to. `None` in all other cases.
     #[must_use]
     pub fn mark_for_old_leader(&self) -> Option<ClaimMark> {
         let council = &self.protocols.council;

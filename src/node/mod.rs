@@ -342,6 +342,15 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
+    /// Handles the news that the driver has failed to store the [record](Self::poll_persist), for example on a full
+    /// disk. Until a record is stored, this node asks a leader not to make it a voter. Without this call, it does so
+    /// after 5 s. The driver should go on trying.
+    pub fn handle_persist_error(&mut self) {
+        if self.poll_persist().is_some() {
+            self.reports.note_failed_write();
+        }
+    }
+
     /// Handles a disruption: the machine slept, or was paused, cloned or restored. The node stops leading, because its
     /// clocks may have missed the end of its leases.
     ///

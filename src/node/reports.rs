@@ -3,7 +3,7 @@
 use heapless::Vec;
 
 use crate::address::Address;
-use crate::council::{Council, Term};
+use crate::council::{Council, LONG_DISK_STALL, Term};
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
@@ -28,6 +28,8 @@ pub(super) struct Reports {
     quiet_until: [Instant; PROBLEMS],
     /// Since when a record waits to be stored; `FAR_FUTURE` = none waits.
     unsaved_since: Instant,
+    /// The driver has failed to store that record.
+    has_write_failed: bool,
     /// The leader in the last [`Event::Leader`], if that event named one.
     leader: Option<(Address, Term)>,
     /// The leader that the last [`Event::Leader`] replaced, if there was one.
@@ -42,6 +44,7 @@ impl Reports {
         problems: [NONE; PROBLEMS],
         quiet_until: [Instant::ZERO; PROBLEMS],
         unsaved_since: Instant::ZERO,
+        has_write_failed: false,
         leader: None,
         former_leader: None,
         voters: Vec::new(),
@@ -69,7 +72,7 @@ impl Reports {
     /// Reports a problem if a record has waited for [`PERSIST_TIMEOUT`], and the driver has not stored it.
     fn check_persistence(&mut self, council: &Council, now: Instant) {
         if council.poll_persist().is_none() {
-            self.unsaved_since = Instant::FAR_FUTURE;
+            self.note_persisted();
         } else if self.unsaved_since == Instant::FAR_FUTURE {
             self.unsaved_since = now;
         } else if now.since(self.unsaved_since) >= PERSIST_TIMEOUT {
@@ -77,14 +80,18 @@ impl Reports {
         }
     }
 
-    /// For how long the driver has stored nothing, although a record is waiting.
+    /// For how long the driver has stored nothing, although a record is waiting. An error counts as a long stall.
     pub(super) fn unsaved_for(&self, now: Instant) -> Duration {
-        now.since(self.unsaved_since)
+        if self.has_write_failed { LONG_DISK_STALL } else { now.since(self.unsaved_since) }
+    }
+
+    pub(super) const fn note_failed_write(&mut self) {
+        self.has_write_failed = true;
     }
 
     /// Notes that the driver has stored a record. [`PERSIST_TIMEOUT`] begins anew for the next one.
     pub(super) fn note_persisted(&mut self) {
-        self.unsaved_since = Instant::FAR_FUTURE;
+        (self.unsaved_since, self.has_write_failed) = (Instant::FAR_FUTURE, false);
     }
 
     /// The next event about the council: a problem, or a change of the leader or the voters.

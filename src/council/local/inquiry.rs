@@ -28,8 +28,8 @@ pub(crate) struct OpenInquiry {
     is_open: bool,
     /// When this node began to take part.
     joined_at: Instant,
-    /// For how long the inquiry had lasted by then.
-    age_at_joining: Duration,
+    /// Until when elected nodes wait for the founding claim and for seeds.
+    deadline: Instant,
     /// When this voter last heard from a quorum.
     in_touch_at: Instant,
     /// When an election or a write last made progress, or this node last waited for something else than a disk.
@@ -48,7 +48,7 @@ impl OpenInquiry {
     pub(crate) const NONE: Self = Self {
         is_open: false,
         joined_at: Instant::ZERO,
-        age_at_joining: Duration::ZERO,
+        deadline: Instant::ZERO,
         in_touch_at: Instant::ZERO,
         advanced_at: Instant::ZERO,
         waited_at: Instant::ZERO,
@@ -57,18 +57,26 @@ impl OpenInquiry {
         old_candidate: NOBODY,
     };
 
-    pub(crate) const fn new(now: Instant) -> Self {
-        Self { is_open: true, joined_at: now, in_touch_at: now, advanced_at: now, ..Self::NONE }
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            is_open: true,
+            joined_at: now,
+            deadline: now + LONGEST_WAIT,
+            in_touch_at: now,
+            advanced_at: now,
+            ..Self::NONE
+        }
     }
 
     pub(crate) const fn close(&mut self) {
         self.is_open = false;
     }
 
-    /// A member has got a vote from an elected node that still waits. If its own part is about to end or has just ended, it goes
-    /// on with that inquiry. Otherwise it would open another one as the next elected node, and wait for as long again.
+    /// A member has got a vote from an elected node that still waits. If its own part is about to end or has just
+    /// ended, it goes on with that inquiry. Otherwise it would open another one as the next elected node, and wait for
+    /// as long again.
     pub(crate) fn resume(&mut self, now: Instant) {
-        let end = self.deadline();
+        let end = self.deadline;
         if self.joined_at != Instant::ZERO && now.since(end).max(end.since(now)) < TIME_TO_RESUME {
             (self.is_open, self.in_touch_at) = (true, now);
         }
@@ -87,9 +95,20 @@ impl OpenInquiry {
         self.joined_at < candidate_since && now.since(candidate_since) < LONGEST_STALL
     }
 
-    /// Whether an inquiry of this age has begun clearly after this node joined the present one.
+    /// Whether an inquiry of this age has begun clearly after the present one.
     pub(crate) fn is_before(&self, now: Instant, age: Duration) -> bool {
-        self.joined_at + age + FAILURE_TIME < now
+        self.deadline + age + FAILURE_TIME < now + LONGEST_WAIT
+    }
+
+    /// A member that is still asking its seeds goes on with that in the next inquiry, which has this age. Its reading
+    /// of the claim does not count there.
+    pub(crate) fn continue_in_next(&mut self, now: Instant, age: Duration) {
+        let was_reading = self.needs_claim;
+        let deadline = now + LONGEST_WAIT - age.min(LONGEST_WAIT);
+        *self = Self { joined_at: self.joined_at, deadline, ..Self::new(now) };
+        if was_reading {
+            self.ask_anew_for_claim(now);
+        }
     }
 
     /// Whether the inquiry of a voter has to begin anew: this node has been out of touch for long enough for a forced
@@ -132,8 +151,7 @@ impl OpenInquiry {
     /// Notes for how long another voter has known the inquiry.
     pub(crate) fn note_age(&mut self, now: Instant, age: Duration) {
         if self.is_news(now) {
-            let before = (self.joined_at + age).since(now);
-            self.age_at_joining = self.age_at_joining.max(before);
+            self.deadline = self.deadline.min(now + LONGEST_WAIT - age.min(LONGEST_WAIT));
         }
     }
 
@@ -144,16 +162,11 @@ impl OpenInquiry {
 
     /// For how long the inquiry has lasted, but no more than [`LONGEST_WAIT`].
     pub(crate) fn age(&self, now: Instant) -> Duration {
-        (self.age_at_joining + now.since(self.joined_at)).min(LONGEST_WAIT)
-    }
-
-    /// Until when elected nodes wait for the founding claim and for seeds.
-    fn deadline(&self) -> Instant {
-        self.joined_at + LONGEST_WAIT - self.age_at_joining
+        (now + LONGEST_WAIT).since(self.deadline).min(LONGEST_WAIT)
     }
 
     pub(crate) fn has_time(&self, now: Instant) -> bool {
-        self.is_open && now < self.deadline()
+        self.is_open && now < self.deadline
     }
 
     /// Whether an elected node has begun its waits in this inquiry, so that the votes pass on the rest of them.
@@ -163,7 +176,7 @@ impl OpenInquiry {
 
     /// Like [`has_waiting_node`](Self::has_waiting_node), but that node has also had all the time for the claim.
     pub(crate) fn is_settled(&self) -> bool {
-        self.has_waiting_node() && self.waited_at >= self.deadline()
+        self.has_waiting_node() && self.waited_at >= self.deadline
     }
 
     /// Asks the driver for the founding claim. A reading that is under way still counts.
@@ -208,6 +221,6 @@ impl OpenInquiry {
 
     /// Until when an elected node waits for the founding claim.
     pub(crate) fn claim_deadline(&self) -> Instant {
-        self.deadline().min(self.claim_since + CLAIM_TIME)
+        self.deadline.min(self.claim_since + CLAIM_TIME)
     }
 }

@@ -5,14 +5,13 @@ use super::*;
 
 impl Cluster {
     /// All hosts restart, and only the first one may become a candidate.
-    fn elect_first_host_after_a_restart(&mut self) {
+    fn restart_for_the_first_host(&mut self) {
         let hosts: List<u8> = self.hosts.iter().map(|it| it.address.octets()[15]).collect();
         hosts.into_iter().for_each(|host| self.restart_host(host));
         for host in &mut self.hosts[1..] {
             let clocks = host.node.protocols.clocks(self.now);
             host.node.protocols.council.stop_leading(&clocks);
         }
-        self.run_until("an election", is_elected);
     }
 
     /// The seed program of the host at this position runs for 10 s.
@@ -125,7 +124,8 @@ fn elected_after_a_power_cut(first_release: &[u8], off: &[u8]) -> Cluster {
     [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
     cluster.run(10_000);
     cluster.hosts.retain(|host| !off.iter().any(|it| address(*it) == host.address));
-    cluster.elect_first_host_after_a_restart();
+    cluster.restart_for_the_first_host();
+    cluster.run_until("an election", is_elected);
     cluster
 }
 
@@ -157,7 +157,8 @@ fn elected_node_chooses_fewer_voters_if_its_quorum_needs_those_that_leave() {
         Cluster { first_release: [2, 6, 7, 8].into(), ..Cluster::new() }.found_five_voters();
     (6..=8).for_each(|host| _ = cluster.start(host, None));
     cluster.run(10_000);
-    cluster.elect_first_host_after_a_restart();
+    cluster.restart_for_the_first_host();
+    cluster.run_until("an election", is_elected);
     cluster.hosts[2..5].iter_mut().for_each(|host| host.node.leave(cluster.now));
     cluster.run_while_seeking(0);
     let voters = cluster.voters(0);
@@ -166,30 +167,62 @@ fn elected_node_chooses_fewer_voters_if_its_quorum_needs_those_that_leave() {
     cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
-/// The store does not answer, and the cloud may kill the voter after 10 s.
+/// Three voters and two more members have restarted. Host 1 is elected, and the store answers none of the `readers`.
+fn elected_without_a_store(readers: &[usize]) -> Cluster {
+    let mut cluster = Cluster::new().found_with_the_claim(1_000);
+    [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.restart_for_the_first_host();
+    readers.iter().for_each(|at| cluster.hosts[*at].node.set_checks_end(true));
+    cluster.run_until("an election", is_elected);
+    cluster
+}
+
+/// The cloud may kill them after 10 s.
 #[test]
-fn elected_node_replaces_a_voter_that_leaves_as_soon_as_the_claim_is_late() {
+fn elected_node_removes_voters_that_leave_as_soon_as_the_claim_is_late() {
+    let mut cluster = elected_without_a_store(&[0, 1, 2, 3, 4]);
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    let is_alone = |it: &Cluster| it.hosts[0].node.council().is_only_voter();
+    let ms = cluster.run_until("one voter", is_alone);
+    assert!((2_500..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
+}
+
+/// If the voter were killed then, and the command of the member failed, the member would lead, whatever the claim says.
+#[test]
+fn only_voter_that_goes_waits_for_the_claim_before_it_hands_over() {
     for go in [Node::leave, Node::stop] {
         let mut cluster = returning_only_voter();
-        cluster.hosts[0].node.set_checks_end(true);
-        let ms = ms_until_handover_without_a_store(&mut cluster, go);
-        assert!((3_000..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+        go(&mut cluster.hosts[1].node, cluster.now);
+        let ms = cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote());
+        assert!((9_000..12_000).contains(&ms), "{ms}");
     }
 }
 
-/// If the voter were killed then, the member would lead, whatever the claim says.
 #[test]
-fn elected_node_waits_for_the_claim_if_its_successor_cannot_read_that() {
-    let ms = ms_until_handover_without_a_store(&mut returning_only_voter(), Node::leave);
-    assert!((9_000..12_000).contains(&ms), "{ms}");
+fn elected_node_without_the_command_keeps_the_voters_that_read_the_claim() {
+    let mut cluster = elected_without_a_store(&[1, 2]);
+    cluster.run(1_000);
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run(7_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
+    cluster.run_until("other voters", |it| it.voters(0) == [1, 4, 5]);
 }
 
-/// The only voter begins to read the claim, and then goes.
-fn ms_until_handover_without_a_store(cluster: &mut Cluster, go: fn(&mut Node<16>, Instant)) -> u64 {
-    cluster.hosts[1].node.set_checks_end(true);
-    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
-    go(&mut cluster.hosts[1].node, cluster.now);
-    cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote())
+/// The only voter returns twice, and the seed program of the member runs all the time.
+#[test]
+fn member_that_is_still_seeking_waits_for_the_whole_next_inquiry() {
+    let mut cluster = returning_only_voter();
+    cluster.run_until("an inquiry", |it| it.hosts[0].node.inquires_since().is_some());
+    cluster.hosts[1].cut = true;
+    cluster.run_while_seeking(0);
+    cluster.restart_host(1);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_while_seeking(0);
+    assert!(cluster.voters(0) == [2] && cluster.leader().is_none());
 }
 
 /// The seed programs of both nodes never end.
@@ -218,7 +251,8 @@ fn elected_node_that_leaves_gives_the_votes_to_a_member_of_this_release() {
         Cluster { first_release: [2, 3, 7, 8].into(), ..Cluster::new() }.found_five_voters();
     (6..=8).for_each(|host| _ = cluster.start(host, None));
     cluster.run(10_000);
-    cluster.elect_first_host_after_a_restart();
+    cluster.restart_for_the_first_host();
+    cluster.run_until("an election", is_elected);
     cluster.restart_host(6);
     [0, 3, 4].into_iter().for_each(|at| cluster.hosts[at].node.leave(cluster.now));
     cluster.run_while_seeking(0);
@@ -302,7 +336,7 @@ fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
     assert_needed(Rule::StayWhileSeeking, member_that_goes_stays_until_it_has_read_the_claim);
     assert_needed(
         Rule::ChangeBeforeLateClaim,
-        elected_node_replaces_a_voter_that_leaves_as_soon_as_the_claim_is_late,
+        elected_node_removes_voters_that_leave_as_soon_as_the_claim_is_late,
     );
     assert_needed(
         Rule::ResumeInquiry,
@@ -310,7 +344,11 @@ fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
     );
     assert_needed(
         Rule::KeepReaderOfClaim,
-        elected_node_waits_for_the_claim_if_its_successor_cannot_read_that,
+        elected_node_without_the_command_keeps_the_voters_that_read_the_claim,
+    );
+    assert_needed(
+        Rule::TakeAgeOfNextInquiry,
+        member_that_is_still_seeking_waits_for_the_whole_next_inquiry,
     );
     assert_needed(
         Rule::RiseBeforeHandover,

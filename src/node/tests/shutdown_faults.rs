@@ -411,6 +411,21 @@ fn only_voter_that_leaves_does_not_wait_for_a_learner_that_has_declined() {
     }
 }
 
+/// The cloud may kill the voters after 10 s. A disk that only hangs would cost 5 s.
+#[test]
+fn voters_that_leave_do_not_wait_for_a_learner_whose_write_has_failed() {
+    for full in [3, 4] {
+        let mut cluster = three_voters_and_two_members(0);
+        cluster.hosts[full].disk_hangs = true;
+        cluster.let_leave(&[1, 2, 3]);
+        for _ in 0..400 {
+            cluster.hosts[full].node.handle_persist_error();
+            cluster.run(10);
+        }
+        assert!(cluster.hosts[7 - full].node.council().is_only_voter(), "position {full}");
+    }
+}
+
 /// Gossip declares host 4 failed again and again. Host 5 cannot vote.
 #[test]
 fn voters_that_leave_are_replaced_by_a_member_that_answers_later_than_gossip_allows() {

@@ -1,5 +1,5 @@
-//! An elected node does not hand over to nodes of the first release during its inquiry, but voters that leave may be
-//! unable to wait. The section "The inquiry" of `docs/council.md` has the rules.
+//! During its inquiry, an elected node does not hand over to nodes that would lead without one, but voters that leave
+//! may be unable to wait. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::successors::choose_successors;
 use super::{Review, Step};
@@ -63,7 +63,9 @@ impl<const N: usize> Review<'_, N> {
     }
 
     fn allows(&self, voters: &Voters) -> bool {
-        !self.protocols.council.delays_voters(self.now, voters, &|it| self.is_old(it))
+        let council = &self.protocols.council;
+        !council.delays_voters(self.now, voters, &|it| self.is_old(it))
+            && !council.awaits_claim_for(self.now, voters)
     }
 
     fn has_just_answered(&self, voter: &Voter) -> bool {

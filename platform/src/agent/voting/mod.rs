@@ -291,6 +291,9 @@ impl Voting {
         {
             node.handle_persisted(now, written);
         }
+        if matches!(file.trouble(), Some(Trouble::Failed(_))) {
+            node.handle_persist_error();
+        }
         if file.lacks_reserve && !lacked_reserve {
             let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a failed write, this node could not vote";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
