@@ -28,6 +28,21 @@ pub struct Inquiry {
     pub knows_seeker: bool,
     /// If the sender knows that the founding claim was removed: the term of a founding now, by its clock.
     pub removal: Option<Term>,
+    /// How far the sender has got with its reading of the founding claim.
+    pub reading: Reading,
+}
+
+/// How far a node has got with its reading of the founding claim in an inquiry. A greater value is nearer to an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Reading {
+    /// The node does not read the claim, or its time for that is over.
+    None,
+    /// Its last attempt has failed, and it tries again.
+    Failing,
+    /// It waits for the store.
+    UnderWay,
+    /// It has read the claim, and its council has not ended.
+    Done,
 }
 
 impl Council {
@@ -88,7 +103,7 @@ impl Council {
     fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
         self.forget_removal();
-        self.peers.clear_readers();
+        self.peers.clear_readings();
         self.peers.clear_touches();
         if self.participation.checks_end && self.has_vote() {
             self.inquiry.ask_for_claim(now);
@@ -171,8 +186,9 @@ impl Council {
             return;
         }
         self.note_touch(now.mono, told.from);
-        if told.reads_claim {
-            self.peers.note_reader(told.from);
+        self.peers.note_reading(told.from, told.reading);
+        if told.reading == Reading::Done && told.cluster == self.record.cluster {
+            self.inquiry.note_other_reading();
         }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
             self.inquiry.note_age(now.mono, age);
@@ -199,12 +215,13 @@ impl Council {
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
             knows_seeker: knows_seeker && self.has_vote(),
             removal: self.removal_clock(),
+            reading: self.inquiry.reading(now),
         })
     }
 
     /// Whether the driver is still reading the founding claim, and has had less than its time for that.
     pub(crate) fn awaits_claim(&self, now: Instant) -> bool {
-        self.end_check_since().is_some() && now < self.inquiry.claim_deadline()
+        matches!(self.inquiry.reading(now), Reading::Failing | Reading::UnderWay)
     }
 
     /// Whether the driver should have read the founding claim by now. Its program may fail on this machine only.
@@ -258,6 +275,11 @@ impl Council {
         self.stop_waiting_for_claim(now);
     }
 
+    /// The driver has failed to read the founding claim, and tries again.
+    pub(crate) const fn fail_end_check(&mut self) {
+        self.inquiry.note_failure();
+    }
+
     pub(super) fn stop_waiting_for_claim(&mut self, now: &Now) {
         if self.is_checking_end() {
             self.delay_wait_for_end_check(now);
@@ -275,26 +297,32 @@ impl Council {
         }
     }
 
-    /// Whether this elected node waits for the claim before it changes to these `voters`.
-    ///
-    /// An ended council must not take in members that are about to found the next one. And a node that reads the claim
-    /// may be killed before its reading ends, so no quorum may do without such a node.
+    /// Whether this elected node waits for the claim before it begins a change to these `voters`. An ended council must
+    /// not take in members that are about to found the next one, or [lose its readers](Self::loses_readers).
     pub(crate) fn awaits_claim_for(&self, now: Instant, voters: &Voters) -> bool {
-        let me = self.settings.me;
-        let reads = |id| {
-            id == me.id && self.checks_end() || self.peers.get(id).is_some_and(|it| it.reads_claim)
+        let is_voter = |it: &Voter| self.record.state.configuration.contains(it.id);
+        self.is_checking_end() && !self.has_other_reading() && !voters.iter().all(is_voter)
+            || self.loses_readers(now, voters)
+    }
+
+    /// Whether these `voters` have a quorum without the voters that are nearest to an answer of the store. Those may be
+    /// killed before their readings end, and the others would then lead, whatever the claim says.
+    pub(super) fn loses_readers(&self, now: Instant, voters: &Voters) -> bool {
+        let reading = |id| match self.peers.get(id) {
+            _ if id == self.settings.me.id => self.inquiry.reading(now),
+            peer => peer.map_or(Reading::None, |it| it.reading),
         };
-        let loses_readers =
-            is_majority(voters, &|id| !reads(id)) && self.follows(Rule::KeepReaderOfClaim);
-        if self.is_checking_end() {
-            let is_voter = |it: &Voter| self.record.state.configuration.contains(it.id);
-            return loses_readers || !voters.contains(&me) || !voters.iter().all(is_voter);
-        }
-        let waits_for_readers = !self.checks_end()
-            && self.may_wait_for_seeds(now)
-            && self.awaits_news(now)
-            && self.peers.iter().any(|it| it.reads_claim);
-        waits_for_readers && loses_readers
+        let best = self.record.state.configuration.voters().map(|it| reading(it.id)).max();
+        matches!(best, Some(Reading::Failing | Reading::UnderWay))
+            && self.inquiry.has_time(now)
+            && !self.has_other_reading()
+            && is_majority(voters, &|id| Some(reading(id)) < best)
+            && self.follows(Rule::KeepReaderOfClaim)
+    }
+
+    /// Whether another member has read in this inquiry that the council has not ended.
+    pub(super) fn has_other_reading(&self) -> bool {
+        self.inquiry.has_other_reading() && self.follows(Rule::ShareReading)
     }
 
     /// Whether this node is elected, and waits until its driver knows whether the council has ended.

@@ -79,7 +79,7 @@ pub use ended::{EndedCouncil, ToldEnd};
 pub(crate) use ended::{
     OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant,
 };
-pub use inquiry::Inquiry;
+pub use inquiry::{Inquiry, Reading};
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;

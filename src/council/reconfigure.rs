@@ -251,8 +251,8 @@ impl Council {
         {
             return Err(ChangeError::NotLeader);
         }
-        // A voter that leaves may be killed before a late claim arrives. `awaits_claim_for` limits the change.
-        let cannot_wait = self.is_any_voter_leaving()
+        // A voter that goes may be killed before a late claim arrives. `awaits_claim_for` limits the change.
+        let cannot_wait = (self.is_any_voter_leaving() || self.is_any_voter_stopping())
             && self.is_claim_late(now.mono)
             && self.follows(Rule::ChangeBeforeLateClaim);
         if self.has_committed_all() && (!self.is_checking_end() || cannot_wait) {
@@ -541,6 +541,7 @@ impl Council {
         if configuration.is_joint()
             && self.has_committed_all()
             && !self.delays_voters(now.mono, configuration.new_set(), &is_old)
+            && !self.loses_readers(now.mono, configuration.new_set())
         {
             let target = configuration.new_set().clone();
             self.propose_new_configuration(now, target);

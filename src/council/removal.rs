@@ -3,7 +3,7 @@
 //! that, in a term of the present time. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::{NEWS_TIME, Removal, RemovalStage};
-use super::{Council, Inquiry, Now, Role, Rule, Term};
+use super::{Council, Inquiry, Now, Reading, Role, Rule, Term};
 use crate::time::Instant;
 
 impl Council {
@@ -62,6 +62,7 @@ impl Council {
             reads_claim: true,
             knows_seeker: false,
             removal: Some(self.least_term),
+            reading: Reading::None,
         }
     }
 

@@ -121,10 +121,16 @@ pub enum Rule {
     VoterAtItsAddress,
     /// While its inquiry keeps an elected node from leading, it does not hand over to nodes of the first release.
     InquireBeforeHandover,
-    /// While a voter leaves, an elected node removes voters without waiting for a late claim.
+    /// While a voter leaves or stops, an elected node may change the voters before a late claim arrives.
     ChangeBeforeLateClaim,
     /// While an elected node waits for the claim, each quorum of new voters has a node that reads it.
     KeepReaderOfClaim,
+    /// The reading of another member is enough for a change of voters.
+    ShareReading,
+    /// While a voter leaves, the leader tries members whose disks are writing last.
+    PreferReadyLearner,
+    /// Beside nodes of the first release, it soon removes the voters that leave, without a replacement.
+    RemoveSoonBesideOldNodes,
     /// A member that gets a vote at the end of an inquiry goes on with that one.
     ResumeInquiry,
     /// A member that is still asking its seeds takes the age of the next inquiry.

@@ -31,6 +31,12 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
+    /// Call this when the driver has failed to read the founding claim, and will try again. During an inquiry, the
+    /// voters then rather count on the readings of other nodes.
+    pub const fn fail_end_check(&mut self) {
+        self.protocols.council.fail_end_check();
+    }
+
     /// Since when this node needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
     /// that begins at this instant or later counts.
     #[must_use]

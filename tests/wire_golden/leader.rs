@@ -3,7 +3,8 @@
 
 use midge::Address;
 use midge::council::{
-    ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, ToldEnd,
+    ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, Reading,
+    ToldEnd,
 };
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
@@ -25,6 +26,7 @@ const INQUIRY: Inquiry = Inquiry {
     reads_claim: true,
     knows_seeker: true,
     removal: None,
+    reading: Reading::None,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -208,9 +210,12 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             1..=u64::MAX,
             any::<u32>(),
             any::<[bool; 4]>(),
-            prop::option::of(any_term())
+            prop::option::of(any_term()),
+            prop::sample::select(
+                &[Reading::None, Reading::Failing, Reading::UnderWay, Reading::Done][..]
+            )
         )
-            .prop_map(|(cluster, from, age_ms, flags, removal)| {
+            .prop_map(|(cluster, from, age_ms, flags, removal, reading)| {
                 let [is_asking, is_seeking, reads_claim, knows_seeker] = flags;
                 OwnedSection::Inquiry(Inquiry {
                     cluster,
@@ -221,6 +226,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     reads_claim,
                     knows_seeker,
                     removal,
+                    reading,
                 })
             }),
     ]

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::council::{
     Announcement, Answered, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, LeaderRequest,
-    NOBODY, Outcome, PROMISE_MS_MAX, Term, ToldEnd,
+    NOBODY, Outcome, PROMISE_MS_MAX, Reading, Term, ToldEnd,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -26,6 +26,10 @@ const SEEKING: u8 = 2;
 const READS_CLAIM: u8 = 4;
 const KNOWS_SEEKER: u8 = 8;
 const KNOWS_REMOVAL: u8 = 16;
+
+/// The next two bits have the position of the reading in this list. The last bit is 0.
+const READINGS: [Reading; 4] = [Reading::None, Reading::Failing, Reading::UnderWay, Reading::Done];
+const READING_SHIFT: u8 = 5;
 
 /// The steps of a claim check.
 const QUESTION: u8 = 0;
@@ -144,10 +148,21 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let (age_ms, flags) = (r.varint(), r.byte());
     let [is_asking, is_seeking, reads_claim, knows_seeker, knows_removal] =
         [ASKING, SEEKING, READS_CLAIM, KNOWS_SEEKER, KNOWS_REMOVAL].map(|bit| flags & bit != 0);
-    r.check(flags & !(ASKING | SEEKING | READS_CLAIM | KNOWS_SEEKER | KNOWS_REMOVAL) == 0);
+    let reading = READINGS.get(usize::from(flags >> READING_SHIFT));
+    r.check(reading.is_some());
     r.check(cluster != 0 || !is_asking);
     let removal = knows_removal.then(|| read_term(r));
-    Inquiry { cluster, from, age_ms, is_asking, is_seeking, reads_claim, knows_seeker, removal }
+    Inquiry {
+        cluster,
+        from,
+        age_ms,
+        is_asking,
+        is_seeking,
+        reads_claim,
+        knows_seeker,
+        removal,
+        reading: reading.copied().unwrap_or(Reading::None),
+    }
 }
 
 fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
@@ -249,7 +264,8 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
             | flag(inquiry.is_seeking, SEEKING)
             | flag(inquiry.reads_claim, READS_CLAIM)
             | flag(inquiry.knows_seeker, KNOWS_SEEKER)
-            | flag(inquiry.removal.is_some(), KNOWS_REMOVAL);
+            | flag(inquiry.removal.is_some(), KNOWS_REMOVAL)
+            | (inquiry.reading as u8) << READING_SHIFT;
         b.put(&[flags]);
         if let Some(term) = inquiry.removal {
             put_term(b, term);

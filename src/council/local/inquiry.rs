@@ -1,8 +1,8 @@
 //! What a node knows of the present inquiry. `council/inquiry.rs` has the rules.
 
 use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
-use crate::council::NOBODY;
 use crate::council::replicated::Constants;
+use crate::council::{NOBODY, Reading};
 use crate::time::{Duration, Instant};
 
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
@@ -40,6 +40,10 @@ pub(crate) struct OpenInquiry {
     /// inquiry.
     needs_claim: bool,
     claim_since: Instant,
+    /// A run has failed since then.
+    has_failed: bool,
+    /// Another member has read that the council has not ended.
+    has_other_reading: bool,
     /// The last candidate of the first release for which this node holds the inquiry; [`NOBODY`] = none.
     old_candidate: u64,
 }
@@ -54,6 +58,8 @@ impl OpenInquiry {
         waited_at: Instant::ZERO,
         needs_claim: false,
         claim_since: Instant::ZERO,
+        has_failed: false,
+        has_other_reading: false,
         old_candidate: NOBODY,
     };
 
@@ -188,7 +194,7 @@ impl OpenInquiry {
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but a reading that is under way does not count.
     pub(crate) const fn ask_anew_for_claim(&mut self, now: Instant) {
-        (self.needs_claim, self.claim_since) = (true, now);
+        (self.needs_claim, self.claim_since, self.has_failed) = (true, now, false);
     }
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but only in an open inquiry, and only once.
@@ -212,6 +218,30 @@ impl OpenInquiry {
 
     pub(crate) const fn note_claim(&mut self) {
         self.needs_claim = false;
+    }
+
+    pub(crate) const fn note_failure(&mut self) {
+        self.has_failed = true;
+    }
+
+    pub(crate) fn reading(&self, now: Instant) -> Reading {
+        if !self.needs_claim {
+            if self.claim_since == Instant::ZERO { Reading::None } else { Reading::Done }
+        } else if now >= self.claim_deadline() {
+            Reading::None
+        } else if self.has_failed {
+            Reading::Failing
+        } else {
+            Reading::UnderWay
+        }
+    }
+
+    pub(crate) const fn note_other_reading(&mut self) {
+        self.has_other_reading = true;
+    }
+
+    pub(crate) const fn has_other_reading(&self) -> bool {
+        self.is_open && self.has_other_reading
     }
 
     /// Since when the driver has to read the founding claim.

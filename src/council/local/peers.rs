@@ -2,12 +2,12 @@
 
 use heapless::Vec;
 
-use crate::council::Constants;
 use crate::council::configuration::{Configuration, Voter};
 use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
 use crate::council::promise::NO_TRUE_TIME;
 use crate::council::term::Version;
+use crate::council::{Constants, Reading};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
 
@@ -51,8 +51,8 @@ pub(crate) struct Peer {
     pub(crate) is_elsewhere: bool,
     /// During an inquiry: this node has heard from it since it last heard from a quorum.
     pub(crate) is_in_touch: bool,
-    /// During an inquiry: it has said that it can read the founding claim.
-    pub(crate) reads_claim: bool,
+    /// During an inquiry: what it has last said of its reading of the founding claim.
+    pub(crate) reading: Reading,
     /// When it answered last.
     pub(crate) heard_at: Instant,
 }
@@ -103,7 +103,7 @@ impl Peer {
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,
-            reads_claim: false,
+            reading: Reading::None,
             heard_at: Instant::ZERO,
         }
     }
@@ -195,14 +195,14 @@ impl Peers {
         }
     }
 
-    pub(crate) fn note_reader(&mut self, id: u64) {
+    pub(crate) fn note_reading(&mut self, id: u64, reading: Reading) {
         if let Some(peer) = self.get_mut(id) {
-            peer.reads_claim = true;
+            peer.reading = reading;
         }
     }
 
-    pub(crate) fn clear_readers(&mut self) {
-        self.peers.iter_mut().for_each(|peer| peer.reads_claim = false);
+    pub(crate) fn clear_readings(&mut self) {
+        self.peers.iter_mut().for_each(|peer| peer.reading = Reading::None);
     }
 
     pub(crate) fn clear_touches(&mut self) {
@@ -212,8 +212,8 @@ impl Peers {
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.
     pub(crate) fn start_term(&mut self) {
         for peer in &mut self.peers {
-            let Peer { voter, gossip, transfers, runs_first_release, .. } = *peer;
-            *peer = Peer { gossip, transfers, runs_first_release, ..Peer::new(voter) };
+            let Peer { voter, gossip, transfers, runs_first_release, reading, .. } = *peer;
+            *peer = Peer { gossip, transfers, runs_first_release, reading, ..Peer::new(voter) };
         }
     }
 

@@ -79,19 +79,40 @@ fn elected_node_transfers_its_leadership_to_an_old_voter_only_after_its_inquiry(
     cluster.run_until("the old voter leads", |it| it.leader() == Some(0));
 }
 
-/// The power has failed after the only voter had stored a joint configuration with an old member.
-#[test]
-fn elected_node_completes_a_change_of_voters_only_after_its_inquiry() {
-    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::founded_by_claimant() };
+fn is_joint(host: &Host) -> bool {
+    host.disk.as_ref().is_some_and(|it| it.state.configuration.is_joint())
+}
+
+/// The power has failed after the only voter had stored a joint configuration with the other member, which now has the
+/// position 0.
+fn restarted_in_a_handover(first_release: &[u8]) -> Cluster {
+    let mut cluster =
+        Cluster { first_release: first_release.to_vec(), ..Cluster::founded_by_claimant() };
     cluster.start(2, None);
     cluster.run(20_000);
     cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(10));
     cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
-    let is_joint = |it: &Host| it.disk.as_ref().is_some_and(|it| it.state.configuration.is_joint());
     while !is_joint(&cluster.hosts[0]) {
         cluster.run(1);
     }
     [2, 1].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster
+}
+
+#[test]
+fn only_reader_of_the_claim_completes_a_handover_only_after_its_reading() {
+    let mut cluster = restarted_in_a_handover(&[]);
+    cluster.hosts[1].node.set_checks_end(true);
+    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+    cluster.run(8_000);
+    assert!(cluster.hosts.iter().all(is_joint));
+    cluster.hosts[1].node.pass_end_check(cluster.now);
+    cluster.run_until("the end of the change", |it| !is_joint(&it.hosts[0]));
+}
+
+#[test]
+fn elected_node_completes_a_change_of_voters_only_after_its_inquiry() {
+    let mut cluster = restarted_in_a_handover(&[2]);
     cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
     cluster.run_while_seeking(1);
     assert!(is_joint(&cluster.hosts[1]));
@@ -181,11 +202,13 @@ fn elected_without_a_store(readers: &[usize]) -> Cluster {
 /// The cloud may kill them after 10 s.
 #[test]
 fn elected_node_removes_voters_that_leave_as_soon_as_the_claim_is_late() {
-    let mut cluster = elected_without_a_store(&[0, 1, 2, 3, 4]);
-    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
-    let is_alone = |it: &Cluster| it.hosts[0].node.council().is_only_voter();
-    let ms = cluster.run_until("one voter", is_alone);
-    assert!((2_500..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
+    for (leaving, stays) in [(1..3, 0), (0..2, 2)] {
+        let mut cluster = elected_without_a_store(&[0, 1, 2, 3, 4]);
+        cluster.hosts[leaving].iter_mut().for_each(|host| host.node.leave(cluster.now));
+        let is_alone = |it: &Cluster| it.hosts[stays].node.council().is_only_voter();
+        let ms = cluster.run_until("one voter", is_alone);
+        assert!((2_500..5_000).contains(&ms) && cluster.leader().is_none(), "{ms}");
+    }
 }
 
 /// If the voter were killed then, and the command of the member failed, the member would lead, whatever the claim says.
@@ -210,6 +233,39 @@ fn elected_node_without_the_command_keeps_the_voters_that_read_the_claim() {
     assert_eq!(cluster.voters(0), [1, 2, 3]);
     cluster.hosts[1..3].iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
     cluster.run_until("other voters", |it| it.voters(0) == [1, 4, 5]);
+}
+
+/// Only the seeds of a member are slow.
+#[test]
+fn elected_node_without_the_command_replaces_voters_that_have_read_the_claim() {
+    let mut cluster = elected_without_a_store(&[1, 2]);
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run_while_seeking(4);
+    assert!(cluster.voters(0) == [1, 4, 5] && cluster.leader().is_none());
+}
+
+#[test]
+fn elected_node_whose_command_fails_keeps_the_voters_that_read_the_claim() {
+    let mut cluster = elected_without_a_store(&[0, 1, 2]);
+    cluster.hosts[0].node.fail_end_check();
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run(8_000);
+    assert_eq!(cluster.hosts[0].node.council().record().state.configuration.voters().count(), 3);
+}
+
+#[test]
+fn only_voter_that_goes_hands_over_as_soon_as_a_member_has_read_the_claim() {
+    for go in [Node::leave, Node::stop] {
+        let mut cluster = returning_only_voter();
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+        go(&mut cluster.hosts[1].node, cluster.now);
+        cluster.run_until("its check", |it| it.hosts[0].node.end_check_since().is_some());
+        cluster.hosts[0].node.pass_end_check(cluster.now);
+        let ms = cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote());
+        assert!(ms < 2_000, "{ms}");
+    }
 }
 
 /// The only voter returns twice, and the seed program of the member runs all the time.
@@ -349,6 +405,14 @@ fn rules_for_a_node_that_goes_during_an_inquiry_are_needed() {
     assert_needed(
         Rule::TakeAgeOfNextInquiry,
         member_that_is_still_seeking_waits_for_the_whole_next_inquiry,
+    );
+    assert_needed(
+        Rule::KeepReaderOfClaim,
+        only_reader_of_the_claim_completes_a_handover_only_after_its_reading,
+    );
+    assert_needed(
+        Rule::ShareReading,
+        only_voter_that_goes_hands_over_as_soon_as_a_member_has_read_the_claim,
     );
     assert_needed(
         Rule::RiseBeforeHandover,

@@ -411,19 +411,57 @@ fn only_voter_that_leaves_does_not_wait_for_a_learner_that_has_declined() {
     }
 }
 
-/// The cloud may kill the voters after 10 s. A disk that only hangs would cost 5 s.
+/// The cloud may kill the voter after 10 s, and a learner declines only when its disk has stalled for 5 s.
 #[test]
-fn voters_that_leave_do_not_wait_for_a_learner_whose_write_has_failed() {
-    for full in [3, 4] {
-        let mut cluster = three_voters_and_two_members(0);
-        cluster.hosts[full].disk_hangs = true;
-        cluster.let_leave(&[1, 2, 3]);
-        for _ in 0..400 {
-            cluster.hosts[full].node.handle_persist_error();
-            cluster.run(10);
-        }
-        assert!(cluster.hosts[7 - full].node.council().is_only_voter(), "position {full}");
+fn only_voter_that_leaves_tries_another_member_while_its_learner_writes() {
+    for stalled in [1, 2] {
+        let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 2);
+        cluster.run(10_000);
+        cluster.hosts[stalled].disk_hangs = true;
+        cluster.let_leave(&[1]);
+        cluster.run(3_000);
+        assert_eq!(cluster.leader(), Some(3 - stalled));
     }
+}
+
+/// Without a learner, the leader can remove the voters that leave.
+#[test]
+fn leader_does_not_wait_for_learners_whose_writes_have_failed() {
+    let mut cluster = three_voters_and_two_members(0);
+    cluster.hosts[3..].iter_mut().for_each(|host| host.disk_hangs = true);
+    cluster.let_leave(&[2, 3]);
+    for _ in 0..400 {
+        cluster.hosts[3..].iter_mut().for_each(|host| host.node.handle_persist_error());
+        cluster.run(10);
+    }
+    assert!(cluster.hosts[0].node.council().is_only_voter());
+}
+
+/// An old voter waits for 5 s, and an old learner does not decline.
+#[test]
+fn leader_soon_removes_voters_that_leave_if_learners_are_late_beside_old_nodes() {
+    for first_release in [[2, 3], [4, 5]] {
+        let mut cluster = Cluster { first_release: first_release.into(), ..Cluster::new() }
+            .found_with_the_claim(1_000);
+        [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
+        cluster.run(10_000);
+        cluster.hosts[3..].iter_mut().for_each(|host| host.disk_hangs = true);
+        cluster.let_leave(&[2, 3]);
+        cluster.run(4_000);
+        assert!(cluster.hosts[0].node.council().is_only_voter(), "{first_release:?}");
+    }
+}
+
+#[test]
+fn rules_for_stalled_learners_are_needed() {
+    assert_needed(
+        Rule::PreferReadyLearner,
+        only_voter_that_leaves_tries_another_member_while_its_learner_writes,
+    );
+    assert_needed(
+        Rule::RemoveSoonBesideOldNodes,
+        leader_soon_removes_voters_that_leave_if_learners_are_late_beside_old_nodes,
+    );
 }
 
 /// Gossip declares host 4 failed again and again. Host 5 cannot vote.

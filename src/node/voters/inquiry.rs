@@ -22,7 +22,7 @@ impl<const N: usize> Review<'_, N> {
         if is_allowed {
             return Some(step);
         }
-        let is_urgent = council.peers().any(|peer| peer.resigns && self.is_old(&peer.voter))
+        let is_urgent = self.is_old_voter_leaving()
             || self.is_urgent && self.are_too_few_staying(&|it| !self.has_just_answered(it));
         if !is_urgent {
             return None;
@@ -72,9 +72,5 @@ impl<const N: usize> Review<'_, N> {
         let council = &self.protocols.council;
         let lease = council.record().state.constants.lease();
         voter.id == self.me() || council.has_answered(self.now, voter.id, lease)
-    }
-
-    pub(super) fn is_old(&self, voter: &Voter) -> bool {
-        self.protocols.swim.runs_first_release(voter.address)
     }
 }

@@ -1,7 +1,7 @@
 //! Describes each member as a possible voter, from what gossip and the council know of it.
 
 use crate::config::tag;
-use crate::council::{NOBODY, PeerStatus, PossibleVoter, Voter};
+use crate::council::{NOBODY, PeerStatus, PossibleVoter, Rule, Voter};
 use crate::member::{Member, State};
 use crate::node::id_conflicts::IdConflicts;
 use crate::node::protocols::Protocols;
@@ -38,6 +38,11 @@ pub(in crate::node) fn possible_voter<const N: usize>(
         && !may_be_back
         && council.has_failed_to_join(now, member.id);
     possible.is_suitable &= !(member.own && is_leaving || is_passed_over);
+    if council.is_any_voter_leaving() && council.follows(Rule::PreferReadyLearner) {
+        // A disk that is writing may have stalled. Its member is the first choice again when the write has ended.
+        let is_unready = protocols.swim.condition(member.address).is_unready();
+        possible.turn = if is_unready { 0 } else { possible.turn.max(1) };
+    }
     possible
 }
 

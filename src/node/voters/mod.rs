@@ -15,7 +15,8 @@ use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
 use super::voter_watch::VoterWatch;
 use crate::council::{
-    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Voter, Voters, choose_voters, voter_target,
+    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Rule, Voter, Voters, choose_voters,
+    voter_target,
 };
 use crate::limits::COUNCIL_PEERS;
 use crate::member::{Member, State};
@@ -26,6 +27,9 @@ const ANSWER_PERIOD: Duration = Duration::from_secs(5);
 
 /// It asks such a voter this often, although its periodic tasks may run more often.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// See [`Review::has_late_learners`].
+const LEARNING_TIME_BESIDE_OLD_NODES: Duration = Duration::from_secs(2);
 
 /// How many voters the council should have.
 pub(super) fn target<const N: usize>(protocols: &Protocols<N>) -> usize {
@@ -135,6 +139,7 @@ pub(super) fn update_voters<const N: usize>(
         gives_up_vote,
         is_urgent,
         has_slow_learners,
+        leaving_for: now.since(leaving_since),
         is_at_stop: false,
         takes_last_resort: shutdown.takes_last_resort(),
         stopping_voter: None,
@@ -205,6 +210,8 @@ struct Review<'a, const N: usize> {
     is_urgent: bool,
     /// A learner has taken too long since a voter began to give up its vote.
     has_slow_learners: bool,
+    /// For how long voters have been giving up their votes.
+    leaving_for: Duration,
     /// Voters stop, and the others are no majority.
     is_at_stop: bool,
     /// See [`Shutdown::takes_last_resort`].
@@ -318,8 +325,26 @@ impl<const N: usize> Review<'_, N> {
     fn only_removes(&self) -> bool {
         self.is_urgent
             && !self.is_only_voter()
-            && self.has_slow_learners
+            && (self.has_slow_learners || self.has_late_learners())
             && self.are_too_few_staying(&|_| false)
+    }
+
+    /// Whether the learners take too long beside nodes of the first release, and a voter stays that needs none. An old
+    /// voter that leaves waits for only 5 s, and an old learner does not tell of a failed disk.
+    fn has_late_learners(&self) -> bool {
+        let council = &self.protocols.council;
+        self.leaving_for >= LEARNING_TIME_BESIDE_OLD_NODES
+            && (self.is_old_voter_leaving() || council.learners().any(|it| self.is_old(it)))
+            && self.voters().iter().any(|it| self.is_well(it) && !self.is_old(it))
+            && council.follows(Rule::RemoveSoonBesideOldNodes)
+    }
+
+    fn is_old_voter_leaving(&self) -> bool {
+        self.protocols.council.peers().any(|peer| peer.resigns && self.is_old(&peer.voter))
+    }
+
+    fn is_old(&self, voter: &Voter) -> bool {
+        self.protocols.swim.runs_first_release(voter.address)
     }
 
     /// Whether the voters that stay are no majority. Those that `is_excluded` do not count.

@@ -279,6 +279,7 @@ impl FoundingClaim {
             Some(_) => {
                 self.failures = self.failures.saturating_add(1);
                 self.known.note_failure(node.council());
+                node.fail_end_check();
             }
         }
         self.log_end(now, node);

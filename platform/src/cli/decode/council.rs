@@ -1,7 +1,9 @@
 //! Writes the sections of the council, locks and messages. `docs/wire.md` lists their fields.
 
 use midge::Address;
-use midge::council::{Append, Body, ClaimStep, Constants, Message, Report, State, ToldEnd, Voters};
+use midge::council::{
+    Append, Body, ClaimStep, Constants, Message, Reading, Report, State, ToldEnd, Voters,
+};
 use midge::node::Announcement;
 use midge::node::requests::LeaderRequest;
 use midge::wire::{Field, PartSection};
@@ -36,6 +38,12 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.flag("seeking", inquiry.is_seeking);
         output.flag("reads_claim", inquiry.reads_claim);
         output.flag("knows_seeker", inquiry.knows_seeker);
+        match inquiry.reading {
+            Reading::None => {}
+            Reading::Failing => output.text("reading", "failing"),
+            Reading::UnderWay => output.text("reading", "under-way"),
+            Reading::Done => output.text("reading", "done"),
+        }
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());
         }

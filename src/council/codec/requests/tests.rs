@@ -79,6 +79,7 @@ fn all() -> Vec<Content> {
             reads_claim,
             knows_seeker: is_asking,
             removal: is_seeking.then(|| term(300)),
+            reading: if is_asking { Reading::Done } else { Reading::Failing },
         })
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
