@@ -186,8 +186,11 @@ impl Council {
             return;
         }
         self.note_touch(now.mono, told.from);
-        self.peers.note_reading(told.from, told.reading);
-        if told.reading == Reading::Done && told.cluster == self.record.cluster {
+        // After a pause, a datagram may tell of a reading in an earlier inquiry.
+        let is_current = self.inquiry.is_news(now.mono) && told.cluster == self.record.cluster;
+        let reading = if is_current { told.reading } else { told.reading.min(Reading::UnderWay) };
+        self.peers.note_reading(told.from, reading);
+        if reading == Reading::Done {
             self.inquiry.note_other_reading();
         }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
@@ -305,18 +308,21 @@ impl Council {
             || self.loses_readers(now, voters)
     }
 
-    /// Whether these `voters` have a quorum without the voters that are nearest to an answer of the store. Those may be
-    /// killed before their readings end, and the others would then lead, whatever the claim says.
+    /// Whether these `voters`, unlike the present ones, have a quorum without the voters that are nearest to an answer
+    /// of the store. Those may be killed before their readings end, and the others would then lead, whatever the claim
+    /// says.
     pub(super) fn loses_readers(&self, now: Instant, voters: &Voters) -> bool {
         let reading = |id| match self.peers.get(id) {
             _ if id == self.settings.me.id => self.inquiry.reading(now),
             peer => peer.map_or(Reading::None, |it| it.reading),
         };
         let best = self.record.state.configuration.voters().map(|it| reading(it.id)).max();
+        let is_no_reader = |id| Some(reading(id)) < best;
         matches!(best, Some(Reading::Failing | Reading::UnderWay))
             && self.inquiry.has_time(now)
             && !self.has_other_reading()
-            && is_majority(voters, &|id| Some(reading(id)) < best)
+            && is_majority(voters, &is_no_reader)
+            && !self.record.state.configuration.has_quorum(&is_no_reader)
             && self.follows(Rule::KeepReaderOfClaim)
     }
 

@@ -89,7 +89,7 @@ impl Council {
     /// of a recovered council that lives. It has to join that council, and must not become its successor.
     pub(super) fn rise_after_removal(&mut self, now: &Now) {
         let waits = self.awaits_news(now.mono)
-            || self.is_checking_end()
+            || self.is_checking_end() && !self.has_other_reading()
             || now.mono < self.awaits_clocks_until();
         if !waits && let Some(first) = self.take_term_after_removal(now) {
             self.start_election_from(now, first);

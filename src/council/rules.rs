@@ -129,8 +129,8 @@ pub enum Rule {
     ShareReading,
     /// While a voter leaves, the leader tries members whose disks are writing last.
     PreferReadyLearner,
-    /// Beside nodes of the first release, it soon removes the voters that leave, without a replacement.
-    RemoveSoonBesideOldNodes,
+    /// If a learner of the first release is late, it soon removes the voters that leave, without a replacement.
+    RemoveBesideLateOldLearner,
     /// A member that gets a vote at the end of an inquiry goes on with that one.
     ResumeInquiry,
     /// A member that is still asking its seeds takes the age of the next inquiry.

@@ -253,7 +253,7 @@ impl<const N: usize> Summary<'_, N> {
             let mut awaited = self.node.awaited_members().peekable();
             if awaited.peek().is_some() {
                 f.write_str(
-                    "waits, for 17 s at most, until these members have asked their seeds: ",
+                    "waits, for 17 s at most, until these members have asked their seeds or read the founding claim: ",
                 )?;
                 return self.write_names(f, &mut awaited);
             }

@@ -162,7 +162,7 @@ impl OpenInquiry {
     }
 
     /// Whether a datagram that arrives now is of this inquiry. After a pause, old ones arrive at once from the socket.
-    fn is_news(&self, now: Instant) -> bool {
+    pub(crate) fn is_news(&self, now: Instant) -> bool {
         self.is_open && now.since(self.joined_at) >= FAILURE_TIME
     }
 

@@ -2,6 +2,7 @@
 
 use super::old_elections::{is_elected, term, with_an_old_voter};
 use super::*;
+use crate::council::{Inquiry, Reading};
 
 impl Cluster {
     /// All hosts restart, and only the first one may become a candidate.
@@ -266,6 +267,46 @@ fn only_voter_that_goes_hands_over_as_soon_as_a_member_has_read_the_claim() {
         let ms = cluster.run_until("a new voter", |it| it.hosts[0].node.council().has_vote());
         assert!(ms < 2_000, "{ms}");
     }
+}
+
+/// The other two voters could lead without the reader in any case.
+#[test]
+fn elected_node_replaces_a_voter_although_the_only_reader_has_crashed() {
+    let mut cluster = elected_without_a_store(&[1]);
+    cluster.run(1_000);
+    cluster.remove(1);
+    cluster.hosts[1].node.leave(cluster.now);
+    assert!(cluster.run_until("other voters", |it| !it.voters(0).contains(&3)) < 5_000);
+}
+
+/// The datagram has waited in the socket during a pause.
+#[test]
+fn reading_that_is_told_at_the_start_of_an_inquiry_does_not_count() {
+    let mut cluster = elected_without_a_store(&[1, 2]);
+    let told = cluster.hosts[1].node.council().inquiry(cluster.now, false, false).unwrap();
+    let protocols = &mut cluster.hosts[0].node.protocols;
+    let clocks = protocols.clocks(cluster.now);
+    protocols.council.handle_inquiry(&clocks, &Inquiry { reading: Reading::Done, ..told }, false);
+    cluster.run(1_000);
+    cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    cluster.run(7_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+}
+
+/// The command of the only voter fails, and the member reads a removal.
+#[test]
+fn elected_node_rises_and_hands_over_without_a_reading_of_its_own() {
+    let mut cluster = returning_only_voter();
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run_until("a check", |it| it.hosts[0].node.end_check_since().is_some());
+    let node = &mut cluster.hosts[0].node;
+    let claim = node.council().mark().written_after_removal(node.council().record().cluster);
+    node.handle_own_claim(cluster.now, claim);
+    node.pass_end_check(cluster.now);
+    let ms = cluster.run_until("host 2 is elected", is_elected);
+    assert!(ms < 5_000 && term(&cluster, 0) > Term::at_unix_secs(1_800_000_000), "{ms}");
 }
 
 /// The only voter returns twice, and the seed program of the member runs all the time.

@@ -437,10 +437,10 @@ fn leader_does_not_wait_for_learners_whose_writes_have_failed() {
     assert!(cluster.hosts[0].node.council().is_only_voter());
 }
 
-/// An old voter waits for 5 s, and an old learner does not decline.
+/// An old learner does not decline. An old voter would not wait if the leader could not store the removal.
 #[test]
-fn leader_soon_removes_voters_that_leave_if_learners_are_late_beside_old_nodes() {
-    for first_release in [[2, 3], [4, 5]] {
+fn leader_soon_removes_voters_that_leave_if_an_old_learner_is_late() {
+    for (first_release, removes) in [(&[4, 5][..], true), (&[2, 3, 4, 5], false)] {
         let mut cluster = Cluster { first_release: first_release.into(), ..Cluster::new() }
             .found_with_the_claim(1_000);
         [4, 5].into_iter().for_each(|host| _ = cluster.start(host, None));
@@ -448,8 +448,20 @@ fn leader_soon_removes_voters_that_leave_if_learners_are_late_beside_old_nodes()
         cluster.hosts[3..].iter_mut().for_each(|host| host.disk_hangs = true);
         cluster.let_leave(&[2, 3]);
         cluster.run(4_000);
-        assert!(cluster.hosts[0].node.council().is_only_voter(), "{first_release:?}");
+        assert_eq!(cluster.hosts[0].node.council().is_only_voter(), removes);
     }
+}
+
+#[test]
+fn only_voter_that_leaves_prefers_a_learner_that_writes_to_an_old_member() {
+    let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 1);
+    cluster.first_release.push(3);
+    cluster.start(3, None);
+    cluster.run(10_000);
+    cluster.hosts[1].write_time = Duration::from_secs(2);
+    cluster.let_leave(&[1]);
+    cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
+    assert_eq!(cluster.leader(), Some(1));
 }
 
 #[test]
@@ -459,8 +471,8 @@ fn rules_for_stalled_learners_are_needed() {
         only_voter_that_leaves_tries_another_member_while_its_learner_writes,
     );
     assert_needed(
-        Rule::RemoveSoonBesideOldNodes,
-        leader_soon_removes_voters_that_leave_if_learners_are_late_beside_old_nodes,
+        Rule::RemoveBesideLateOldLearner,
+        leader_soon_removes_voters_that_leave_if_an_old_learner_is_late,
     );
 }
 

@@ -41,7 +41,9 @@ pub(in crate::node) fn possible_voter<const N: usize>(
     if council.is_any_voter_leaving() && council.follows(Rule::PreferReadyLearner) {
         // A disk that is writing may have stalled. Its member is the first choice again when the write has ended.
         let is_unready = protocols.swim.condition(member.address).is_unready();
-        possible.turn = if is_unready { 0 } else { possible.turn.max(1) };
+        // A member of the first release never says that it is writing, and must not gain by that.
+        let least = u64::from(!protocols.swim.runs_first_release(member.address));
+        possible.turn = if is_unready { 0 } else { possible.turn.max(least) };
     }
     possible
 }

@@ -29,7 +29,7 @@ const ANSWER_PERIOD: Duration = Duration::from_secs(5);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// See [`Review::has_late_learners`].
-const LEARNING_TIME_BESIDE_OLD_NODES: Duration = Duration::from_secs(2);
+const TIME_FOR_OLD_LEARNER: Duration = Duration::from_secs(2);
 
 /// How many voters the council should have.
 pub(super) fn target<const N: usize>(protocols: &Protocols<N>) -> usize {
@@ -329,14 +329,16 @@ impl<const N: usize> Review<'_, N> {
             && self.are_too_few_staying(&|_| false)
     }
 
-    /// Whether the learners take too long beside nodes of the first release, and a voter stays that needs none. An old
-    /// voter that leaves waits for only 5 s, and an old learner does not tell of a failed disk.
+    /// Whether a learner of the first release, which does not tell of a failed disk, takes too long, and a voter stays
+    /// that needs none. The disk of that voter may be slow, too, so this is no help if an old voter leaves: it does not
+    /// wait for a second attempt.
     fn has_late_learners(&self) -> bool {
         let council = &self.protocols.council;
-        self.leaving_for >= LEARNING_TIME_BESIDE_OLD_NODES
-            && (self.is_old_voter_leaving() || council.learners().any(|it| self.is_old(it)))
+        self.leaving_for >= TIME_FOR_OLD_LEARNER
+            && council.learners().any(|it| self.is_old(it))
+            && !self.is_old_voter_leaving()
             && self.voters().iter().any(|it| self.is_well(it) && !self.is_old(it))
-            && council.follows(Rule::RemoveSoonBesideOldNodes)
+            && council.follows(Rule::RemoveBesideLateOldLearner)
     }
 
     fn is_old_voter_leaving(&self) -> bool {
