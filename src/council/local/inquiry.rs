@@ -110,7 +110,7 @@ impl OpenInquiry {
     /// of the claim does not count there.
     pub(crate) fn continue_in_next(&mut self, now: Instant, age: Duration) {
         let was_reading = self.needs_claim;
-        let deadline = now + LONGEST_WAIT - age.min(LONGEST_WAIT);
+        let deadline = deadline_at_age(now, age);
         *self = Self { joined_at: self.joined_at, deadline, ..Self::new(now) };
         if was_reading {
             self.ask_anew_for_claim(now);
@@ -157,7 +157,7 @@ impl OpenInquiry {
     /// Notes for how long another voter has known the inquiry.
     pub(crate) fn note_age(&mut self, now: Instant, age: Duration) {
         if self.is_news(now) {
-            self.deadline = self.deadline.min(now + LONGEST_WAIT - age.min(LONGEST_WAIT));
+            self.deadline = self.deadline.min(deadline_at_age(now, age));
         }
     }
 
@@ -253,4 +253,9 @@ impl OpenInquiry {
     pub(crate) fn claim_deadline(&self) -> Instant {
         self.deadline.min(self.claim_since + CLAIM_TIME)
     }
+}
+
+/// The deadline of an inquiry that has this `age` now.
+fn deadline_at_age(now: Instant, age: Duration) -> Instant {
+    now + LONGEST_WAIT - age.min(LONGEST_WAIT)
 }

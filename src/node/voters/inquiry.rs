@@ -68,7 +68,7 @@ impl<const N: usize> Review<'_, N> {
             && !council.awaits_claim_for(self.now, voters)
     }
 
-    fn has_just_answered(&self, voter: &Voter) -> bool {
+    pub(super) fn has_just_answered(&self, voter: &Voter) -> bool {
         let council = &self.protocols.council;
         let lease = council.record().state.constants.lease();
         voter.id == self.me() || council.has_answered(self.now, voter.id, lease)

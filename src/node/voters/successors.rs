@@ -75,11 +75,10 @@ impl<const N: usize> Review<'_, N> {
     /// Whether a transfer to this voter may work. While voters go, there is no time to check one again.
     fn may_succeed(&self, voter: &Voter) -> bool {
         let council = &self.protocols.council;
-        let lease = council.record().state.constants.lease();
         let is_hopeless = || {
             council.failed_check_at(self.now, voter.id).is_some()
                 || self.watch.is_useless(self.now, voter.id)
-                || !council.has_answered(self.now, voter.id, lease)
+                || !self.has_just_answered(voter)
         };
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
