@@ -8,6 +8,7 @@
 //! - a leader that needs a higher term.
 
 use super::local::{Answer, LastLeader, OwnVote};
+use super::old_race::OldRace;
 use super::promise::Promise;
 use super::reconfigure::ROUND_TRIPS_A_LEASE;
 use super::{
@@ -56,7 +57,7 @@ impl Council {
 
     /// Rule 1: whether this node leads, or has heard a leader other than the candidate within the shortest election
     /// timeout.
-    fn hears_another_leader(&self, now: &Now, candidate: u64) -> bool {
+    pub(super) fn hears_another_leader(&self, now: &Now, candidate: u64) -> bool {
         let shortest = self.record.state.constants.election_timeout();
         let is_another = |leader: LastLeader| {
             leader.voter.id != candidate
@@ -229,6 +230,12 @@ impl Council {
     /// A vote may arrive when this node already asks for pre-votes again. It still counts, because the term is the
     /// same.
     pub(super) fn receive_vote(&mut self, now: &Now, message: &Message, report: Option<&Report>) {
+        if report.is_none()
+            && self.is_taking_over(now.mono)
+            && self.is_old_candidate(message.from.id)
+        {
+            return;
+        }
         if message.term > self.record.term {
             self.receive_higher_term(now, message);
         } else if let Some(report) = report
@@ -348,14 +355,15 @@ impl Council {
         let is_new = |since| now.mono.since(since) < self.record.state.constants.election_timeout();
         self.is_durable()
             || self.record.has_durable_version()
-                && self.election.candidate_since().is_some_and(is_new)
+                && (self.election.candidate_since().is_some_and(is_new)
+                    || self.is_taking_over(now.mono))
     }
 
     /// Repeats the request to the voters that have not agreed.
     pub(super) fn repeat_vote_requests(&mut self, now: &Now) {
-        let election = &self.election;
+        let (election, is_taking_over) = (&self.election, self.is_taking_over(now.mono));
         if self.role == Role::Candidate {
-            self.peers.send_only_to(|peer| !peer.has_voted);
+            self.peers.send_only_to(|it| !it.has_voted || is_taking_over && it.runs_first_release);
         } else {
             self.peers.send_only_to(|peer| !election.has_pre_vote(peer.voter.id));
         }
@@ -386,6 +394,7 @@ impl Council {
         }
         self.role = Role::Leader;
         self.participation.has_given_way = false;
+        self.old_race = OldRace::NONE;
         // This node is one of the voters that have elected it. So it also waits for the end of the promises that it has
         // itself made to other leaders.
         let own = self.promises.report(now.mono);
@@ -528,7 +537,7 @@ impl Council {
     /// Rule 1: whether this node may become a candidate. If its newest version removes it from the voters, it may still
     /// become a candidate until it knows that this version is committed. Maybe no other node has a version that is new
     /// enough to win.
-    fn may_become_candidate(&self) -> bool {
+    pub(super) fn may_become_candidate(&self) -> bool {
         let state = &self.record.state;
         let is_voter = state.configuration.contains(self.settings.me.id);
         let may_lead = !self.participation.is_replaced && !self.participation.has_stopped_leading;

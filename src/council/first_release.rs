@@ -45,6 +45,10 @@ impl LeaderlessTerms {
         has_given_way: false,
     };
 
+    pub(super) const fn last_at(&self) -> Instant {
+        self.last_at
+    }
+
     pub(super) const fn note_contest(&mut self) {
         self.is_contested = true;
     }

@@ -12,8 +12,8 @@
 //! Where to read on:
 //!
 //! - `election`: how a leader is elected; `replication`: how the leader sends the replicated state to the voters
-//! - `slow_disk`: how voters elect with slow disks; `first_release`, `old_election`: how they elect beside a voter of
-//!   the first release
+//! - `slow_disk`: how voters elect with slow disks; `first_release`, `old_election`, `old_race`: how they elect beside
+//!   voters of the first release
 //! - `leader`: heartbeats, and how long a leadership lasts; `claim`: whether the node leads right now
 //! - `answers`: how a leader carries out requests; `reconfigure`: how voters and constants change
 //! - `transfer`: how a leader transfers its leadership; `transfer_check`: what it checks before that
@@ -57,6 +57,7 @@ mod leader;
 mod mark;
 mod membership;
 mod old_election;
+mod old_race;
 mod reconfigure;
 mod recovery;
 mod replication;
@@ -114,6 +115,7 @@ use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
     Participation, Peers, Removal, Replies, VoterChange,
 };
+use old_race::OldRace;
 use recovery::OtherPromise;
 
 /// The former name of [`replicated`].
@@ -206,6 +208,7 @@ pub struct Council {
     removal: Removal,
     doubt: Doubt,
     leaderless_terms: LeaderlessTerms,
+    old_race: OldRace,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -241,6 +244,7 @@ impl Council {
         removal: Removal::NONE,
         doubt: Doubt::NONE,
         leaderless_terms: LeaderlessTerms::NONE,
+        old_race: OldRace::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,
@@ -306,6 +310,8 @@ impl Council {
             self.note_touch(now.mono, message.from.id);
         }
         match &message.body {
+            Body::PreVote { id } | Body::Vote { id, transfer: false }
+                if self.ends_old_race(now, message, *id) => {}
             Body::PreVote { id } => self.receive_pre_vote_request(now, message, *id),
             Body::PreVoted { granted, id } => self.receive_pre_vote(now, message, *granted, *id),
             Body::Vote { id, transfer } => self.receive_vote_request(now, message, *id, *transfer),

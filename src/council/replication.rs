@@ -3,6 +3,7 @@
 
 use super::lease::later;
 use super::local::{Answer, Peer};
+use super::old_race::OldRace;
 use super::promise::{NO_TRUE_TIME, Promise, ROUNDING};
 use super::{
     Ack, Append, Body, Council, DISK_STALL, Message, Now, Refused, RemainingPromise, Role, Rule,
@@ -64,6 +65,7 @@ impl Council {
         message: &Message,
         append: &Append,
     ) -> Result<(), Refused> {
+        self.old_race = OldRace::NONE;
         if message.term < self.record.term {
             self.reply(message, self.record.term, Answer::Refusal);
             return Ok(());

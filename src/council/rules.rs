@@ -155,6 +155,10 @@ pub enum Rule {
     VoteInAdvance,
     /// It keeps the term of that vote from the other voters.
     HideTerm,
+    /// A voter becomes a candidate when voters of the first release begin term after term among themselves.
+    TakeOverOldRace,
+    /// If it needs one of them instead, and has a slow disk, it stores its vote for a term well ahead.
+    VoteAheadOfOldRace,
     /// A voter tells one that doubts an end that most voters are live. The first release does not.
     TellOfMajority,
     /// A voter that doubts an end counts the candidates of the first release that it does not know as voters.

@@ -99,6 +99,23 @@ fn slow_voter_of_the_first_release_only_delays_an_election() {
     assert_eq!(council.leader_after(token).agent, 2);
 }
 
+/// The two old voters give each other pre-votes, and begin terms faster than the slow disks store a vote.
+#[test]
+fn slow_voter_ends_the_race_of_a_slow_and_a_fast_voter_of_the_first_release() {
+    let disk = SlowDisk::new();
+    let mut council = Council::start(vec![disk.voter(&["--state-dir=STATE", "--bootstrap"])]);
+    let join = vec![council.agents[0].addr().to_string()];
+    let old = |options| Options { join: join.clone(), program: released().into(), ..options };
+    council.join(vec![old(disk.voter(DURABLE)), old(voter(DURABLE))]);
+    council.wait_for_voters(3);
+    council.wait_for_three_live_voters();
+    let token = council.leader_after(0).token;
+    disk.slow_down();
+    council.restart(&[0]);
+    council.leader_after(token);
+    council.check_claims();
+}
+
 #[test]
 fn slow_disks_only_delay_an_election() {
     let disk = SlowDisk::new();

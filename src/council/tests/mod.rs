@@ -8,6 +8,7 @@ mod distances;
 mod elections;
 mod leases;
 mod messages;
+mod old_races;
 mod transfers;
 mod voters;
 

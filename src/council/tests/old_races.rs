@@ -1,0 +1,144 @@
+//! Nodes 1 and 2 stand for voters of the first release that begin term after term. The tests write their messages.
+
+use super::*;
+
+struct Race {
+    cluster: Cluster,
+    /// The version of the old voters.
+    version: Version,
+    /// The last term that they have asked for.
+    term: Term,
+}
+
+impl Race {
+    /// The old voters are this many versions ahead of node 3, whose disk writes only in [`write`](Self::write).
+    fn new(versions_ahead: u64) -> Self {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.node(3).note_first_release(|_| true);
+        cluster.cut = List::from([1, 2]);
+        cluster.run(1_500);
+        cluster.slow_disks = List::from([3]);
+        let (own, term) = (cluster.version_of(3), cluster.node(3).record().term);
+        Self { cluster, version: Version { seq: own.seq + versions_ahead, ..own }, term }
+    }
+
+    fn node(&mut self) -> &mut Council {
+        self.cluster.node(3)
+    }
+
+    /// Returns what node 3 sends in the next `ms`.
+    fn run(&mut self, ms: u64) -> List<Message> {
+        self.cluster.sent.clear();
+        self.cluster.run(ms);
+        self.cluster.sent.iter().filter(|it| it.from.id == 3).cloned().collect()
+    }
+
+    fn send(&mut self, from: u64, term: Term, body: Body) -> List<Message> {
+        let message = Message { term, ..self.cluster.message(from, 3, 0, body) };
+        let now = self.cluster.now();
+        self.node().handle_message(&now, &message).unwrap();
+        self.run(1)
+    }
+
+    fn ask_for_vote(&mut self, from: u64, term: Term) -> List<Message> {
+        self.send(from, term, Body::Vote { id: self.version, transfer: false })
+    }
+
+    /// Node 2 asks for votes in its next term. Returns the answers.
+    fn next_term(&mut self) -> List<Message> {
+        self.run(700);
+        self.term = self.term.next();
+        self.ask_for_vote(2, self.term)
+    }
+
+    fn write(&mut self) {
+        let now = self.cluster.now();
+        let (change, _) = self.node().poll_persist().unwrap();
+        self.node().handle_persisted(&now, change);
+    }
+
+    /// The old voters outrun the disk of node 3, which then stops following them. It finishes its write, and gets one
+    /// more request.
+    fn run_until_the_attempt(&mut self) {
+        self.next_term();
+        self.next_term();
+        let followed = self.term;
+        assert_eq!(self.next_term(), []);
+        assert_eq!(self.node().record().term, followed);
+        self.write();
+        self.next_term();
+    }
+}
+
+fn requests_to(sent: &[Message], id: u64) -> usize {
+    sent.iter().filter(|it| it.to.id == id && matches!(it.body, Body::Vote { .. })).count()
+}
+
+#[test]
+fn voter_takes_over_and_keeps_the_old_voters_waiting_during_its_write() {
+    let mut race = Race::new(0);
+    race.run_until_the_attempt();
+    let term = race.node().record().term;
+    assert!(race.node().role() == Role::Candidate && term > race.term);
+    let now = race.cluster.now();
+    let report = Some(race.cluster.node(2).promises.report(now.mono));
+    race.send(2, term, Body::Voted { report });
+    race.send(1, term.next(), Body::Voted { report: None });
+    let timeout_ms = Constants::DEFAULT.election_timeout().as_micros() / MS;
+    for _ in 0..8 {
+        let sent = race.run(timeout_ms);
+        assert!(requests_to(&sent, 1) > 0 && requests_to(&sent, 2) > 0);
+    }
+    race.write();
+    assert_eq!((race.node().role(), race.node().record().term), (Role::Leader, term));
+}
+
+#[test]
+fn voter_whose_disk_has_failed_lets_the_old_voters_go() {
+    let mut race = Race::new(0);
+    race.run_until_the_attempt();
+    race.run(2_000);
+    race.node().set_unsaved_for(LONG_DISK_STALL);
+    assert_eq!(race.run(2_000), []);
+}
+
+#[test]
+fn slow_voter_votes_ahead_for_an_old_voter_with_a_newer_version() {
+    let mut race = Race::new(1);
+    race.run_until_the_attempt();
+    let term = race.node().record().term;
+    for _ in 0..10 {
+        assert_eq!(race.next_term(), []);
+    }
+    race.write();
+    assert_eq!(race.ask_for_vote(1, race.term), []);
+    let refusal = race.next_term();
+    assert_eq!((votes(&refusal), refusal[0].term), (List::from([false]), term.previous()));
+    assert_eq!(votes(&race.ask_for_vote(2, term)), [true]);
+}
+
+/// Otherwise this node could depose each leader that the old voters elect among themselves.
+#[test]
+fn heartbeat_ends_the_race_even_if_its_term_is_over() {
+    let mut race = Race::new(0);
+    let is_heartbeat = |it: &&Message| it.to.id == 3 && matches!(it.body, Body::Append(_));
+    let heartbeat = race.cluster.sent.iter().rfind(is_heartbeat).cloned().unwrap();
+    for _ in 0..4 {
+        race.next_term();
+        race.next_term();
+        race.cluster.deliver(3, &heartbeat).unwrap();
+        assert_eq!((race.node().role(), race.node().record().voted_for), (Role::Follower, 2));
+    }
+}
+
+#[test]
+fn rules_of_the_race_are_needed() {
+    mutation::assert_needed(
+        Rule::TakeOverOldRace,
+        voter_takes_over_and_keeps_the_old_voters_waiting_during_its_write,
+    );
+    mutation::assert_needed(
+        Rule::VoteAheadOfOldRace,
+        slow_voter_votes_ahead_for_an_old_voter_with_a_newer_version,
+    );
+}
