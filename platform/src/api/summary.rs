@@ -162,6 +162,8 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
         let needs_clock = votes_or_founds && council.lacks_clock_for(&self.now, &self.constants());
         let no_clock = self.no_clock();
         let why: &dyn fmt::Display = match &self.voting.disk {
+            // The node keeps its vote, and only gives it later.
+            Some(slow @ Trouble::Slow) => return write!(f, "; {slow}"),
             Some(trouble) => trouble,
             None if needs_clock => &no_clock,
             None => return Ok(()),

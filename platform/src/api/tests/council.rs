@@ -188,6 +188,14 @@ fn status_says_that_the_disk_prevents_voting() {
 }
 
 #[test]
+fn status_does_not_say_that_a_slow_disk_prevents_voting() {
+    let mut world = founded(1, 0);
+    world.app.voting.disk = Some(crate::council_file::Trouble::Slow);
+    let status = world.text("/v1/status");
+    assert!(status.contains("; the disk is slow: ") && !status.contains("has no vote"), "{status}");
+}
+
+#[test]
 fn status_names_the_voters_whose_disks_prevent_an_election() {
     let mut world = founded(3, 0);
     world.run_ms_without_network(3_000);
