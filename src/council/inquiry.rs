@@ -22,6 +22,8 @@ pub struct Inquiry {
     pub is_asking: bool,
     /// The sender is still asking its seeds, or reading the founding claim for a node that cannot.
     pub is_seeking: bool,
+    /// The sender is seeking only because of that reading.
+    pub only_reads: bool,
     /// The sender can read the founding claim, as far as it knows.
     pub reads_claim: bool,
     /// The sender is a voter, and another member has told it that it is seeking, but not yet that it has finished.
@@ -202,21 +204,17 @@ impl Council {
         }
     }
 
-    /// What this node tells others; `None` if it takes part in no inquiry.
-    pub(crate) fn inquiry(
-        &self,
-        now: Instant,
-        is_seeking: bool,
-        knows_seeker: bool,
-    ) -> Option<Inquiry> {
+    /// What this node tells others, apart from who is seeking; `None` if it takes part in no inquiry.
+    pub(crate) fn inquiry(&self, now: Instant) -> Option<Inquiry> {
         self.inquiry.is_open().then(|| Inquiry {
             cluster: self.record.cluster,
             from: self.settings.me.id,
             age_ms: self.inquiry.age(now).as_millis() as u32,
             is_asking: self.role == Role::Leader || self.election.candidate_since().is_some(),
-            is_seeking,
+            is_seeking: false,
+            only_reads: false,
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
-            knows_seeker: knows_seeker && self.has_vote(),
+            knows_seeker: false,
             removal: self.removal_clock(),
             reading: self.inquiry.reading(now),
         })
@@ -308,21 +306,21 @@ impl Council {
             || self.loses_readers(now, voters)
     }
 
-    /// Whether these `voters`, unlike the present ones, have a quorum without the voters that are nearest to an answer
-    /// of the store. Those may be killed before their readings end, and the others would then lead, whatever the claim
-    /// says.
+    /// Whether these `voters` have a quorum without the voters that are nearest to an answer of the store. Those may be
+    /// killed before their readings end, and the others would then lead, whatever the claim says. A voter that has
+    /// fallen silent brings no answer.
     pub(super) fn loses_readers(&self, now: Instant, voters: &Voters) -> bool {
+        let silence = self.record.state.constants.lease().times(2);
         let reading = |id| match self.peers.get(id) {
             _ if id == self.settings.me.id => self.inquiry.reading(now),
-            peer => peer.map_or(Reading::None, |it| it.reading),
+            Some(peer) if self.has_answered(now, id, silence) => peer.reading,
+            _ => Reading::None,
         };
         let best = self.record.state.configuration.voters().map(|it| reading(it.id)).max();
-        let is_no_reader = |id| Some(reading(id)) < best;
         matches!(best, Some(Reading::Failing | Reading::UnderWay))
             && self.inquiry.has_time(now)
             && !self.has_other_reading()
-            && is_majority(voters, &is_no_reader)
-            && !self.record.state.configuration.has_quorum(&is_no_reader)
+            && is_majority(voters, &|id| Some(reading(id)) < best)
             && self.follows(Rule::KeepReaderOfClaim)
     }
 

@@ -57,6 +57,15 @@ impl ClaimMark {
         founder != 0 && Self::in_claim(founder).is_some() && founder as u32 & CLEARED == 0
     }
 
+    /// Whether the `founder` of a claim names the council with this `cluster` id, and shows neither a removal nor
+    /// another recovery.
+    pub(crate) fn confirms(founder: u64, cluster: u64) -> bool {
+        let recovery = Self::in_claim(founder).map_or(0, |mark| mark.recovery);
+        EndedCouncil { cluster, term: Term::ZERO }.is_founded_by(founder)
+            && recovery == Self::of(cluster, Term::ZERO).recovery
+            && !Self::shows_removal(founder)
+    }
+
     /// The `founder` of a claim, with this mark as its lower half.
     #[must_use]
     pub const fn written_into(self, founder: u64) -> u64 {

@@ -59,6 +59,7 @@ impl Council {
             age_ms: 0,
             is_asking: false,
             is_seeking: false,
+            only_reads: false,
             reads_claim: true,
             knows_seeker: false,
             removal: Some(self.least_term),
@@ -74,6 +75,12 @@ impl Council {
     /// Whether this elected node keeps its leadership until then. It may be the only one that can read the claim.
     pub(super) fn rises_before_handover(&self) -> bool {
         self.has_to_rise() && self.follows(Rule::RiseBeforeHandover)
+    }
+
+    /// Whether this node has to rise, and waits for no further readings of the claim, because a member has finished
+    /// one. They could delay the rise, and with it a handover, until the cloud kills this node.
+    pub(crate) fn rises_without_readings(&self) -> bool {
+        self.has_to_rise() && self.has_other_reading()
     }
 
     /// Until when this elected node waits for the clocks of the other voters; zero if it does not wait.

@@ -81,6 +81,10 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
+    pub(super) const fn founder(&self) -> u64 {
+        self.founder
+    }
+
     pub(super) const fn note_founder(&mut self, founder: u64) {
         self.founder = founder;
     }

@@ -4,7 +4,7 @@
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, Inquiry, Rule, Voter};
+use crate::council::{ClaimMark, Council, Inquiry, Reading, Rule, Voter};
 use crate::member::{Mark, Member};
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -40,6 +40,10 @@ pub(super) struct InquiryRounds {
     has_sought: bool,
     /// The present round says that this node is still asking its seeds.
     is_seeking: bool,
+    /// It says that this node is still reading the founding claim for another one.
+    is_reading: bool,
+    /// The cluster id of the last node that has asked.
+    asker_cluster: u64,
 }
 
 impl InquiryRounds {
@@ -53,6 +57,8 @@ impl InquiryRounds {
         knows_seeker: false,
         has_sought: false,
         is_seeking: false,
+        is_reading: false,
+        asker_cluster: 0,
     };
 
     /// Returns `false` if the section is refused.
@@ -68,7 +74,7 @@ impl InquiryRounds {
         if !council.accepts_inquiry(&Voter { id: told.from, address: from }, told) {
             return false;
         }
-        council.handle_inquiry(&clocks, told, self.is_seeking || self.has_sought);
+        council.handle_inquiry(&clocks, told, self.is_busy() || self.has_sought);
         if told.is_asking && !told.reads_claim {
             self.reports_claim_until = now + REQUEST_TIME;
         }
@@ -76,14 +82,21 @@ impl InquiryRounds {
         let Protocols { swim, council, .. } = protocols;
         if told.is_asking {
             swim.set_mark(from, Mark::Inquirer, true);
+            self.asker_cluster = told.cluster;
         }
         if council.follows(Rule::AwaitMembers) {
-            swim.set_mark(from, Mark::Seeker, told.is_seeking);
-            if told.is_seeking || told.knows_seeker && council.follows(Rule::ShareSeekers) {
+            let is_awaited =
+                told.is_seeking && !(told.only_reads && council.rises_without_readings());
+            swim.set_mark(from, Mark::Seeker, is_awaited);
+            if is_awaited || told.knows_seeker && council.follows(Rule::ShareSeekers) {
                 council.wait_for_seeds(&clocks);
             }
         }
         true
+    }
+
+    const fn is_busy(&self) -> bool {
+        self.is_seeking || self.is_reading
     }
 
     /// Forgets what members have told in an earlier inquiry.
@@ -116,25 +129,45 @@ impl InquiryRounds {
             council.wait_for_seeds(&clocks);
         }
         if self.next_slot == 0 {
-            let reads_claim = now < self.reports_claim_until && council.awaits_claim(now);
-            self.is_seeking = core::mem::take(&mut self.has_sought) || reads_claim;
+            self.is_reading = now < self.reports_claim_until && council.awaits_claim(now);
+            self.is_seeking = core::mem::take(&mut self.has_sought);
             self.began_at = now;
         }
         self.left = SMALLEST_BATCH.max(protocols.swim.live_count() / MOST_BATCHES);
         self.next_at = now + PAUSE;
     }
 
-    /// Encodes the next datagram of the present batch; returns `false` if there is none.
+    /// What this node tells in the present round. `founder` is the one in its last reading of the claim.
+    fn report(&self, council: &Council, now: Instant, founder: u64) -> Option<Inquiry> {
+        let mut own = council.inquiry(now)?;
+        // A new machine knows no council yet, so it has to say which one its reading names.
+        let vouches = own.cluster == 0
+            && own.reading == Reading::Done
+            && ClaimMark::confirms(founder, self.asker_cluster);
+        if vouches {
+            own.cluster = self.asker_cluster;
+        }
+        Some(Inquiry {
+            is_seeking: self.is_busy(),
+            only_reads: self.is_reading && !self.is_seeking,
+            knows_seeker: self.knows_seeker && council.has_vote(),
+            ..own
+        })
+    }
+
+    /// Encodes the next datagram of the present batch; returns `false` if there is none. `founder` is the one in this
+    /// node's last reading of the claim.
     pub(super) fn encode_next<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
+        founder: u64,
         out: &mut Outgoing<'_>,
     ) -> bool {
         if self.left == 0 {
             return false;
         }
-        let inquiry = protocols.council.inquiry(now, self.is_seeking, self.knows_seeker);
+        let inquiry = self.report(&protocols.council, now, founder);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);
@@ -147,7 +180,7 @@ impl InquiryRounds {
         // The elected node may not reach all members. But a voter that follows must not make other voters begin anew.
         inquiry.is_asking |=
             asks_members(&protocols.council, now) && !is_voter(&protocols.council, address);
-        if !self.is_seeking {
+        if !self.is_busy() {
             // A seeker goes on reporting without being asked, because the questions may be lost.
             protocols.swim.set_mark(address, Mark::Inquirer, false);
         }

@@ -23,6 +23,7 @@ const INQUIRY: Inquiry = Inquiry {
     age_ms: 1_250,
     is_asking: true,
     is_seeking: false,
+    only_reads: false,
     reads_claim: true,
     knows_seeker: true,
     removal: None,
@@ -209,20 +210,21 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             1..=u64::MAX,
             1..=u64::MAX,
             any::<u32>(),
-            any::<[bool; 4]>(),
+            any::<[bool; 5]>(),
             prop::option::of(any_term()),
             prop::sample::select(
                 &[Reading::None, Reading::Failing, Reading::UnderWay, Reading::Done][..]
             )
         )
             .prop_map(|(cluster, from, age_ms, flags, removal, reading)| {
-                let [is_asking, is_seeking, reads_claim, knows_seeker] = flags;
+                let [is_asking, is_seeking, only_reads, reads_claim, knows_seeker] = flags;
                 OwnedSection::Inquiry(Inquiry {
                     cluster,
                     from,
                     age_ms,
                     is_asking,
                     is_seeking,
+                    only_reads: only_reads && is_seeking,
                     reads_claim,
                     knows_seeker,
                     removal,

@@ -26,8 +26,9 @@ const SEEKING: u8 = 2;
 const READS_CLAIM: u8 = 4;
 const KNOWS_SEEKER: u8 = 8;
 const KNOWS_REMOVAL: u8 = 16;
+const ONLY_READS: u8 = 128;
 
-/// The next two bits have the position of the reading in this list. The last bit is 0.
+/// The two bits in between have the position of the reading in this list.
 const READINGS: [Reading; 4] = [Reading::None, Reading::Failing, Reading::UnderWay, Reading::Done];
 const READING_SHIFT: u8 = 5;
 
@@ -146,10 +147,11 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let (cluster, from) = (r.u64(), r.u64());
     r.check(from != NOBODY);
     let (age_ms, flags) = (r.varint(), r.byte());
-    let [is_asking, is_seeking, reads_claim, knows_seeker, knows_removal] =
-        [ASKING, SEEKING, READS_CLAIM, KNOWS_SEEKER, KNOWS_REMOVAL].map(|bit| flags & bit != 0);
-    let reading = READINGS.get(usize::from(flags >> READING_SHIFT));
-    r.check(reading.is_some());
+    let [is_asking, is_seeking, only_reads, reads_claim, knows_seeker, knows_removal] =
+        [ASKING, SEEKING, ONLY_READS, READS_CLAIM, KNOWS_SEEKER, KNOWS_REMOVAL]
+            .map(|bit| flags & bit != 0);
+    let reading = READINGS[usize::from(flags >> READING_SHIFT) % READINGS.len()];
+    r.check(is_seeking || !only_reads);
     r.check(cluster != 0 || !is_asking);
     let removal = knows_removal.then(|| read_term(r));
     Inquiry {
@@ -158,10 +160,11 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         age_ms,
         is_asking,
         is_seeking,
+        only_reads,
         reads_claim,
         knows_seeker,
         removal,
-        reading: reading.copied().unwrap_or(Reading::None),
+        reading,
     }
 }
 
@@ -262,6 +265,7 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         b.put_varint(inquiry.age_ms);
         let flags = flag(inquiry.is_asking, ASKING)
             | flag(inquiry.is_seeking, SEEKING)
+            | flag(inquiry.only_reads, ONLY_READS)
             | flag(inquiry.reads_claim, READS_CLAIM)
             | flag(inquiry.knows_seeker, KNOWS_SEEKER)
             | flag(inquiry.removal.is_some(), KNOWS_REMOVAL)

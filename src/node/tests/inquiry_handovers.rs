@@ -2,7 +2,7 @@
 
 use super::old_elections::{is_elected, term, with_an_old_voter};
 use super::*;
-use crate::council::{Inquiry, Reading};
+use crate::council::{ClaimMark, Inquiry, Reading};
 
 impl Cluster {
     /// All hosts restart, and only the first one may become a candidate.
@@ -279,11 +279,52 @@ fn elected_node_replaces_a_voter_although_the_only_reader_has_crashed() {
     assert!(cluster.run_until("other voters", |it| !it.voters(0).contains(&3)) < 5_000);
 }
 
+/// The absent voter could not have led with the elected node, but a member with its vote could.
+#[test]
+fn elected_node_keeps_the_only_reader_in_each_quorum_while_a_voter_is_absent() {
+    let mut cluster = elected_without_a_store(&[1]);
+    cluster.remove(2);
+    cluster.run(1_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run(7_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+}
+
+/// The command of the only voter fails, and the member is a new machine.
+#[test]
+fn reading_of_a_new_machine_counts_only_if_it_confirms_the_council() {
+    for case in ["confirms", "removal", "recovery", "other founder"] {
+        let mut cluster = Cluster::founded_by_claimant();
+        cluster.run(20_000);
+        cluster.restart_host(1);
+        cluster.hosts[0].node.set_checks_end(true);
+        cluster.start(2, None);
+        cluster.hosts[1].node.set_checks_end(true);
+        cluster.run(2_000);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+        let council = cluster.hosts[0].node.council();
+        let Record { cluster: id, term, .. } = *council.record();
+        let founder = match case {
+            "confirms" => council.mark().written_into(id),
+            "removal" => council.mark().written_after_removal(id),
+            "recovery" => ClaimMark::of(id | 5, term).written_into(id),
+            _ => council.mark().written_into(id ^ 1 << 32),
+        };
+        let node = &mut cluster.hosts[1].node;
+        assert!(!node.knows_council());
+        node.note_founder_in_claim(founder);
+        node.pass_end_check(cluster.now);
+        cluster.run(3_000);
+        assert_eq!(cluster.hosts[1].node.council().has_vote(), case == "confirms", "{case}");
+    }
+}
+
 /// The datagram has waited in the socket during a pause.
 #[test]
 fn reading_that_is_told_at_the_start_of_an_inquiry_does_not_count() {
     let mut cluster = elected_without_a_store(&[1, 2]);
-    let told = cluster.hosts[1].node.council().inquiry(cluster.now, false, false).unwrap();
+    let told = cluster.hosts[1].node.council().inquiry(cluster.now).unwrap();
     let protocols = &mut cluster.hosts[0].node.protocols;
     let clocks = protocols.clocks(cluster.now);
     protocols.council.handle_inquiry(&clocks, &Inquiry { reading: Reading::Done, ..told }, false);
@@ -293,10 +334,12 @@ fn reading_that_is_told_at_the_start_of_an_inquiry_does_not_count() {
     assert_eq!(cluster.voters(0), [1, 2, 3]);
 }
 
-/// The command of the only voter fails, and the member reads a removal.
+/// The commands of the only voter and of host 3 fail, and host 2 reads a removal.
 #[test]
 fn elected_node_rises_and_hands_over_without_a_reading_of_its_own() {
     let mut cluster = returning_only_voter();
+    cluster.start(3, None);
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
     cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
     cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
     cluster.hosts[1].node.leave(cluster.now);

@@ -36,6 +36,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("age_ms", inquiry.age_ms.into());
         output.flag("asking", inquiry.is_asking);
         output.flag("seeking", inquiry.is_seeking);
+        output.flag("only_reads", inquiry.only_reads);
         output.flag("reads_claim", inquiry.reads_claim);
         output.flag("knows_seeker", inquiry.knows_seeker);
         match inquiry.reading {

@@ -76,6 +76,7 @@ fn all() -> Vec<Content> {
             age_ms: 300,
             is_asking,
             is_seeking,
+            only_reads: is_seeking,
             reads_claim,
             knows_seeker: is_asking,
             removal: is_seeking.then(|| term(300)),
