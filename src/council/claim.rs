@@ -2,6 +2,7 @@
 
 use super::promise::{NO_TRUE_TIME, Promise};
 use super::{Constants, Council, LeaseEnd, NOBODY, NoClaim, Now, Record, Role, Rule};
+use crate::address::Address;
 use crate::time::{Duration, Instant, TimeWindow};
 
 impl Council {
@@ -120,13 +121,20 @@ impl Council {
     }
 
     /// Rule 9: the shortest lease that this node's bounded clock allows: four times the width of its window. Twice the
-    /// width would be enough for this node, but other voters may have wider windows. Returns zero if the node does not
+    /// width would be enough, but the window may grow. Returns zero if the node does not
     /// need a bounded clock. Returns `None` if it needs one and has none.
-    pub(super) fn shortest_lease_for_clock(&self, now: &Now) -> Option<Duration> {
+    pub(crate) fn shortest_lease_for_clock(&self, now: &Now) -> Option<Duration> {
         if !self.settings.require_clock {
             return Some(Duration::ZERO);
         }
         now.window.map(|window| Duration::from_micros(window.width_ns().div_ceil(1_000)).times(4))
+    }
+
+    /// The node at the address `from` has told this leader of the shortest lease that its bounded clock allows.
+    pub(crate) fn note_shortest_lease(&mut self, from: Address, lease_ms: u32) {
+        if self.follows(Rule::LeaseFitsAllClocks) {
+            self.peers.note_shortest_lease(from, lease_ms);
+        }
     }
 
     /// Whether this node may vote and acknowledge heartbeats. A node that may not do this may not lead either.

@@ -180,7 +180,9 @@ impl Council {
             self.round_trip(voter.id).map(|round_trip| longest.max(round_trip))
         });
         let for_network = longest?.times(ROUND_TRIPS_A_LEASE);
-        Some(for_network.max(self.shortest_lease_for_clock(now)?))
+        let for_peers = self.peers.iter().map(|peer| peer.shortest_lease_ms).max().unwrap_or(0);
+        let for_peers = Duration::from_millis(for_peers.into());
+        Some(for_network.max(for_peers).max(self.shortest_lease_for_clock(now)?))
     }
 
     /// How long the node `id` took to answer the newest heartbeat that it has acknowledged. `None` if this leader

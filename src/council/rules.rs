@@ -163,6 +163,10 @@ pub enum Rule {
     TellOfMajority,
     /// A voter that doubts an end counts the candidates of the first release that it does not know as voters.
     CountNewerVoters,
+    /// The leader does not shorten the lease so far that another voter's bounded clock would be of no use.
+    LeaseFitsAllClocks,
+    /// When a voter of the first release has been leaving for a while, old members come before one that is writing.
+    TryOldMemberInTime,
 }
 
 impl From<Rule> for u32 {

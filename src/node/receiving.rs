@@ -102,6 +102,13 @@ impl<const N: usize> Node<N> {
             kind::CLAIM_CHECK => {
                 section.claim_check().map(|it| self.handle_claim_check(now, from, it)).is_some()
             }
+            kind::SHORTEST_LEASE => {
+                let council = &mut self.protocols.council;
+                section
+                    .shortest_lease_ms()
+                    .map(|ms| council.note_shortest_lease(from, ms))
+                    .is_some()
+            }
             _ => self.handle_message(now, from, section),
         }
     }

@@ -1,8 +1,8 @@
 //! Encodes the datagrams of the council, in the order of their urgency.
 
 use super::Node;
-use crate::council::Outcome;
-use crate::time::Instant;
+use crate::council::{Body, Outcome};
+use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, council as codec, leader};
 
 impl<const N: usize> Node<N> {
@@ -47,8 +47,12 @@ impl<const N: usize> Node<N> {
         let Some(message) = messages.find(|message| message.to.address != own) else {
             return false;
         };
+        let shortest = council.shortest_lease_for_clock(&clocks).unwrap_or(Duration::ZERO);
+        let tells_shortest = matches!(message.body, Body::Ack(_)) && shortest > Duration::ZERO;
+        let shortest_ms = u32::try_from(shortest.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
         self.protocols.swim.start_datagram(&message.to.address, out)
             && codec::encode(&message, &mut out.builder)
+            && (!tells_shortest || leader::encode_shortest_lease(shortest_ms, &mut out.builder))
     }
 
     fn encode_answer(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

@@ -54,6 +54,9 @@ pub const INQUIRY: u8 = 42;
 pub const ENDED: u8 = 43;
 /// A node asks whether the founding claim names its council, or a member answers.
 pub const CLAIM_CHECK: u8 = 44;
+/// Council: sent after an [`APPEND_ACK`] by a node that needs a bounded clock. Contains the shortest lease that this
+/// clock allows.
+pub const SHORTEST_LEASE: u8 = 45;
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -82,7 +85,7 @@ pub const MESSAGE_ACK: u8 = 59;
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=CLAIM_CHECK;
+pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=SHORTEST_LEASE;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

@@ -116,6 +116,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 step: ClaimStep::Answer,
             }),
         ),
+        ("shortest_lease", OwnedSection::ShortestLease(960)),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -182,6 +183,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
+        any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..7_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [

@@ -71,6 +71,7 @@ pub(crate) enum OwnedSection {
     Inquiry(council::Inquiry),
     Ended(council::ToldEnd),
     ClaimCheck(council::ClaimCheck),
+    ShortestLease(u32),
     Unknown(u8, Vec<u8>),
 }
 
@@ -105,6 +106,7 @@ impl OwnedSection {
             Self::Inquiry(_) => kind::INQUIRY,
             Self::Ended(..) => kind::ENDED,
             Self::ClaimCheck(..) => kind::CLAIM_CHECK,
+            Self::ShortestLease(_) => kind::SHORTEST_LEASE,
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -145,8 +147,10 @@ impl OwnedSection {
         let inquiry = section.inquiry().map(Self::Inquiry);
         let ended = section.ended().map(Self::Ended);
         let check = section.claim_check().map(Self::ClaimCheck);
-        let mut results =
-            [message, beacon, ask, answer, from, inquiry, ended, check].into_iter().flatten();
+        let lease = section.shortest_lease_ms().map(Self::ShortestLease);
+        let mut results = [message, beacon, ask, answer, from, inquiry, ended, check, lease]
+            .into_iter()
+            .flatten();
         let decoded = results.next();
         assert_eq!(results.next(), None, "two decoders accept one section");
         decoded
@@ -191,6 +195,7 @@ impl OwnedSection {
             Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
             Self::Ended(told) => leader::encode_ended(told, builder),
             Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
+            Self::ShortestLease(ms) => leader::encode_shortest_lease(*ms, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }

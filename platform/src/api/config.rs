@@ -41,7 +41,7 @@ impl fmt::Display for TooShort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
             "lease_ms is too short for the voters to elect a leader: it must be at least four round trips between \
-             them and, with --require-clockbound, four times the width of the clock's window; ",
+             them and, with --require-clockbound, four times the width of each voter's time window;  ",
         )?;
         match self.shortest {
             Some(lease) => {

@@ -86,6 +86,12 @@ impl PartSection<'_> {
     pub fn claim_check(&self) -> Option<ClaimCheck> {
         self.read_as(kind::CLAIM_CHECK, read_claim_check)
     }
+
+    /// The shortest lease that the sender's bounded clock allows, in milliseconds; `None` if the section has none.
+    #[must_use]
+    pub fn shortest_lease_ms(&self) -> Option<u32> {
+        self.read_as(kind::SHORTEST_LEASE, |r| r.varint())
+    }
 }
 
 /// Reads a section to check whether it is valid. If not, [`Reader::failure`] then says why.
@@ -97,6 +103,7 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::INQUIRY => drop(read_inquiry(r)),
         kind::ENDED => drop(read_ended(r)),
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
+        kind::SHORTEST_LEASE => drop(r.varint()),
         _ => drop(read_constants(r)),
     }
 }
@@ -253,6 +260,14 @@ pub fn encode_answer(Token(token): Token, answer: &Answered, builder: &mut Build
 pub fn encode_change_from(from: &Constants, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::CHANGE_FROM, |b| {
         put_constants(b, from);
+        true
+    })
+}
+
+/// Appends the shortest lease that the sender's bounded clock allows, or returns `false` if there is no room.
+pub fn encode_shortest_lease(lease_ms: u32, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::SHORTEST_LEASE, |b| {
+        b.put_varint(lease_ms);
         true
     })
 }

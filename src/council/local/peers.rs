@@ -2,6 +2,7 @@
 
 use heapless::Vec;
 
+use crate::address::Address;
 use crate::council::configuration::{Configuration, Voter};
 use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
@@ -39,6 +40,8 @@ pub(crate) struct Peer {
     pub(crate) lease_end: LeaseEnd,
     /// Whether it has recorded the newest promise in true time, and not only in monotonic time.
     pub(crate) records_true_time: bool,
+    /// The shortest lease that its bounded clock allows; 0 if it needs no such clock, or has not said so.
+    pub(crate) shortest_lease_ms: u32,
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
@@ -96,6 +99,7 @@ impl Peer {
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
+            shortest_lease_ms: 0,
             is_leaving: false,
             gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
             runs_first_release: false,
@@ -192,6 +196,12 @@ impl Peers {
     pub(crate) fn note_touch(&mut self, id: u64) {
         if let Some(peer) = self.get_mut(id) {
             peer.is_in_touch = true;
+        }
+    }
+
+    pub(crate) fn note_shortest_lease(&mut self, from: Address, lease_ms: u32) {
+        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.voter.address == from) {
+            peer.shortest_lease_ms = lease_ms;
         }
     }
 
@@ -316,6 +326,8 @@ impl Peers {
             peer.number = ack.number;
             peer.accepted = ack.id;
             peer.is_leaving = ack.resigns;
+            // If the peer still needs a bounded clock, the same datagram says so.
+            peer.shortest_lease_ms = 0;
             // `bounded` alone is not enough. A leader without a usable bounded clock repeats an earlier promise in true
             // time, and the peer reports `bounded` for that promise, too. In this case, `promised` has no true time.
             let true_ns = promised.map(|it| it.true_ns).filter(|it| *it != NO_TRUE_TIME);

@@ -248,19 +248,35 @@ fn leader_confirms_to_all_members_that_ask_at_the_same_time() {
     }
 }
 
-/// Each node needs a bounded clock, and its clock gives a window of 300 ms. A clock does not count as bounded if its
-/// window is wider than half the lease. So with a lease of 500 ms, no node could be elected.
 #[test]
-fn lease_that_is_too_short_for_the_clocks_is_refused() {
-    const HALF_MS: u64 = 150;
+fn lease_that_is_too_short_for_the_clock_of_the_leader_is_refused() {
+    shorten_lease([300, 2, 2]);
+}
+
+#[test]
+fn lease_that_is_too_short_for_the_clocks_of_the_followers_is_refused() {
+    shorten_lease([2, 300, 300]);
+}
+
+#[test]
+fn rule_for_the_clocks_of_the_followers_is_needed() {
+    assert_needed(
+        Rule::LeaseFitsAllClocks,
+        lease_that_is_too_short_for_the_clocks_of_the_followers_is_refused,
+    );
+}
+
+/// Each node needs a bounded clock, and its window has the given width. A clock does not count as bounded if its window
+/// is wider than half the lease. So with a lease of 500 ms, a node with 300 ms could not vote.
+fn shorten_lease(widths_ms: [u64; 3]) {
     let mut cluster = Cluster::new();
     cluster.need_clocks = [1, 2, 3].to_vec();
     let run = |cluster: &mut Cluster, seconds| {
         for _ in 0..seconds {
             let at = |ms: u64| ms as i64 * 1_000_000;
             let now_ms = cluster.now.as_micros() / 1_000;
-            let window = TimeWindow::new(at(now_ms - HALF_MS), at(now_ms + HALF_MS));
-            for host in &mut cluster.hosts {
+            for (host, width) in cluster.hosts.iter_mut().zip(widths_ms) {
+                let window = TimeWindow::new(at(now_ms - width / 2), at(now_ms + width / 2));
                 host.node.handle_clock(cluster.now, window);
             }
             cluster.run(1_000);

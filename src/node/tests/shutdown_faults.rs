@@ -464,8 +464,25 @@ fn only_voter_that_leaves_prefers_a_learner_that_writes_to_an_old_member() {
     assert_eq!(cluster.leader(), Some(1));
 }
 
+/// The old voters wait for only 5 s.
+#[test]
+fn old_voters_that_leave_get_old_successors_if_the_other_member_has_a_stalled_disk() {
+    let mut cluster = Cluster { first_release: [2, 3, 5, 6].into(), ..Cluster::new() }
+        .found_with_the_claim(1_000);
+    [4, 5, 6].into_iter().for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.hosts[3].disk_hangs = true;
+    cluster.let_leave(&[2, 3]);
+    cluster.run(3_500);
+    assert_eq!(cluster.voters(0), [1, 5, 6]);
+}
+
 #[test]
 fn rules_for_stalled_learners_are_needed() {
+    assert_needed(
+        Rule::TryOldMemberInTime,
+        old_voters_that_leave_get_old_successors_if_the_other_member_has_a_stalled_disk,
+    );
     assert_needed(
         Rule::PreferReadyLearner,
         only_voter_that_leaves_tries_another_member_while_its_learner_writes,

@@ -28,8 +28,8 @@ const ANSWER_PERIOD: Duration = Duration::from_secs(5);
 /// It asks such a voter this often, although its periodic tasks may run more often.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// See [`Review::has_late_learners`].
-const TIME_FOR_OLD_LEARNER: Duration = Duration::from_secs(2);
+/// See [`Review::has_late_learners`] and [`Review::needs_old_members`].
+const TIME_FOR_LEARNER: Duration = Duration::from_secs(2);
 
 /// How many voters the council should have.
 pub(super) fn target<const N: usize>(protocols: &Protocols<N>) -> usize {
@@ -334,11 +334,19 @@ impl<const N: usize> Review<'_, N> {
     /// wait for a second attempt.
     fn has_late_learners(&self) -> bool {
         let council = &self.protocols.council;
-        self.leaving_for >= TIME_FOR_OLD_LEARNER
+        self.leaving_for >= TIME_FOR_LEARNER
             && council.learners().any(|it| self.is_old(it))
             && !self.is_old_voter_leaving()
             && self.voters().iter().any(|it| self.is_well(it) && !self.is_old(it))
             && council.follows(Rule::RemoveBesideLateOldLearner)
+    }
+
+    /// Whether members of the first release come before those whose disks are writing. An old voter that leaves would
+    /// be gone before a learner with a stalled disk declines.
+    fn needs_old_members(&self) -> bool {
+        self.leaving_for >= TIME_FOR_LEARNER
+            && self.is_old_voter_leaving()
+            && self.protocols.council.follows(Rule::TryOldMemberInTime)
     }
 
     fn is_old_voter_leaving(&self) -> bool {
@@ -371,6 +379,9 @@ impl<const N: usize> Review<'_, N> {
         } else {
             possible_voter(protocols, id_conflicts, watch, is_leaving, now, row)
         };
+        if self.needs_old_members() && self.is_old(&member.voter) {
+            member.turn = member.turn.max(1);
+        }
         if self.has_enough_ready {
             member.is_suitable &= self.voters().contains(&member.voter) || self.is_ready(&member);
         }

@@ -55,6 +55,8 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("age_ms", age_ms.into());
         output.flag("final", is_final);
         output.number("news", id.into());
+    } else if let Some(lease_ms) = section.shortest_lease_ms() {
+        output.number("lease_ms", lease_ms.into());
     } else if let Some(check) = section.claim_check() {
         output.hex("cluster", check.cluster, 16);
         output.number("age_ms", check.age_ms.into());
