@@ -32,6 +32,16 @@ pub struct Inquiry {
     pub removal: Option<Term>,
     /// How far the sender has got with its reading of the founding claim.
     pub reading: Reading,
+    /// If the sender has read the claim, and knows no council: the founder in that claim. The receiver has to compare
+    /// it with its own council. In any other case, this is 0.
+    pub founder: u64,
+}
+
+impl Inquiry {
+    /// Whether the section has the field [`founder`](Self::founder).
+    pub(crate) fn has_founder(&self) -> bool {
+        self.cluster == 0 && self.reading == Reading::Done
+    }
 }
 
 /// How far a node has got with its reading of the founding claim in an inquiry. A greater value is nearer to an answer.
@@ -43,7 +53,7 @@ pub enum Reading {
     Failing,
     /// It waits for the store.
     UnderWay,
-    /// It has read the claim, and its council has not ended.
+    /// It has read the claim. If it knows a council, that one has not ended.
     Done,
 }
 
@@ -115,6 +125,9 @@ impl Council {
     /// Opens or ends an inquiry if it is time for that. Call this before anything else happens at `now`.
     pub(crate) fn update_inquiry(&mut self, now: &Now) {
         self.note_first_lease(now);
+        if self.record.cluster != 0 {
+            self.inquiry.note_council(now.mono);
+        }
         if !self.inquiry.is_open() {
             // The inquiry can run while slow disks store the votes. An only voter has no sign that its network works.
             let is_new = |since| self.inquiry.is_new_for(now.mono, since);
@@ -189,11 +202,13 @@ impl Council {
         }
         self.note_touch(now.mono, told.from);
         // After a pause, a datagram may tell of a reading in an earlier inquiry.
-        let is_current = self.inquiry.is_news(now.mono) && told.cluster == self.record.cluster;
+        let is_of_council =
+            told.cluster == self.record.cluster || self.is_confirmed_by(told.founder);
+        let is_current = self.inquiry.is_news(now.mono) && is_of_council;
         let reading = if is_current { told.reading } else { told.reading.min(Reading::UnderWay) };
         self.peers.note_reading(told.from, reading);
         if reading == Reading::Done {
-            self.inquiry.note_other_reading();
+            self.inquiry.note_reading();
         }
         if told.is_asking || self.record.state.configuration.contains(told.from) {
             self.inquiry.note_age(now.mono, age);
@@ -217,6 +232,7 @@ impl Council {
             knows_seeker: false,
             removal: self.removal_clock(),
             reading: self.inquiry.reading(now),
+            founder: 0,
         })
     }
 
@@ -272,7 +288,7 @@ impl Council {
 
     /// The driver has found out that the council of this node has not ended.
     pub(crate) fn pass_end_check(&mut self, now: &Now) {
-        self.inquiry.note_claim();
+        self.inquiry.note_claim(self.record.cluster != 0);
         self.stop_waiting_for_claim(now);
     }
 
@@ -302,7 +318,7 @@ impl Council {
     /// not take in members that are about to found the next one, or [lose its readers](Self::loses_readers).
     pub(crate) fn awaits_claim_for(&self, now: Instant, voters: &Voters) -> bool {
         let is_voter = |it: &Voter| self.record.state.configuration.contains(it.id);
-        self.is_checking_end() && !self.has_other_reading() && !voters.iter().all(is_voter)
+        self.is_checking_end() && !self.has_reading() && !voters.iter().all(is_voter)
             || self.loses_readers(now, voters)
     }
 
@@ -319,14 +335,14 @@ impl Council {
         let best = self.record.state.configuration.voters().map(|it| reading(it.id)).max();
         matches!(best, Some(Reading::Failing | Reading::UnderWay))
             && self.inquiry.has_time(now)
-            && !self.has_other_reading()
+            && !self.has_reading()
             && is_majority(voters, &|id| Some(reading(id)) < best)
             && self.follows(Rule::KeepReaderOfClaim)
     }
 
-    /// Whether another member has read in this inquiry that the council has not ended.
-    pub(super) fn has_other_reading(&self) -> bool {
-        self.inquiry.has_other_reading() && self.follows(Rule::ShareReading)
+    /// Whether this node or another member has read in this inquiry that the council has not ended.
+    pub(super) fn has_reading(&self) -> bool {
+        self.inquiry.has_reading() && self.follows(Rule::ShareReading)
     }
 
     /// Whether this node is elected, and waits until its driver knows whether the council has ended.

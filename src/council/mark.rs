@@ -57,15 +57,6 @@ impl ClaimMark {
         founder != 0 && Self::in_claim(founder).is_some() && founder as u32 & CLEARED == 0
     }
 
-    /// Whether the `founder` of a claim names the council with this `cluster` id, and shows neither a removal nor
-    /// another recovery.
-    pub(crate) fn confirms(founder: u64, cluster: u64) -> bool {
-        let recovery = Self::in_claim(founder).map_or(0, |mark| mark.recovery);
-        EndedCouncil { cluster, term: Term::ZERO }.is_founded_by(founder)
-            && recovery == Self::of(cluster, Term::ZERO).recovery
-            && !Self::shows_removal(founder)
-    }
-
     /// The `founder` of a claim, with this mark as its lower half.
     #[must_use]
     pub const fn written_into(self, founder: u64) -> u64 {
@@ -135,6 +126,16 @@ impl Council {
     #[must_use]
     pub fn holds_claim(&self, founder: u64) -> bool {
         self.has_claimant(founder) && self.as_inferred_end().holds_claim(founder)
+    }
+
+    /// Whether the `founder` in a founding claim names this node's council, and shows neither a removal, nor another
+    /// recovery, nor a later generation.
+    pub(super) fn is_confirmed_by(&self, founder: u64) -> bool {
+        let own = self.mark();
+        let fits = |mark: ClaimMark| mark.recovery == own.recovery && !mark.replaces(own);
+        self.has_claimant(founder)
+            && ClaimMark::in_claim(founder).map_or(own.recovery == 0, fits)
+            && !ClaimMark::shows_removal(founder)
     }
 
     /// The mark that a voter writes. `None` if this node has no vote, has no version of its generation yet, or can give

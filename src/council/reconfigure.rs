@@ -255,7 +255,7 @@ impl Council {
         }
         // A voter that goes may be killed before a late claim arrives. `awaits_claim_for` limits the change.
         let cannot_wait = (self.is_any_voter_leaving() || self.is_any_voter_stopping())
-            && self.is_claim_late(now.mono)
+            && (self.is_claim_late(now.mono) || self.has_reading())
             && self.follows(Rule::ChangeBeforeLateClaim);
         if self.has_committed_all() && (!self.is_checking_end() || cannot_wait) {
             Ok(())

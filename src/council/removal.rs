@@ -64,6 +64,7 @@ impl Council {
             knows_seeker: false,
             removal: Some(self.least_term),
             reading: Reading::None,
+            founder: 0,
         }
     }
 
@@ -80,7 +81,7 @@ impl Council {
     /// Whether this node has to rise, and waits for no further readings of the claim, because a member has finished
     /// one. They could delay the rise, and with it a handover, until the cloud kills this node.
     pub(crate) fn rises_without_readings(&self) -> bool {
-        self.has_to_rise() && self.has_other_reading()
+        self.has_to_rise() && self.has_reading()
     }
 
     /// Until when this elected node waits for the clocks of the other voters; zero if it does not wait.
@@ -96,7 +97,7 @@ impl Council {
     /// of a recovered council that lives. It has to join that council, and must not become its successor.
     pub(super) fn rise_after_removal(&mut self, now: &Now) {
         let waits = self.awaits_news(now.mono)
-            || self.is_checking_end() && !self.has_other_reading()
+            || self.is_checking_end() && !self.has_reading()
             || now.mono < self.awaits_clocks_until();
         if !waits && let Some(first) = self.take_term_after_removal(now) {
             self.start_election_from(now, first);

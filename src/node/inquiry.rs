@@ -4,7 +4,7 @@
 use super::Node;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{ClaimMark, Council, Inquiry, Reading, Rule, Voter};
+use crate::council::{Council, Inquiry, Rule, Voter};
 use crate::member::{Mark, Member};
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
@@ -42,8 +42,6 @@ pub(super) struct InquiryRounds {
     is_seeking: bool,
     /// It says that this node is still reading the founding claim for another one.
     is_reading: bool,
-    /// The cluster id of the last node that has asked.
-    asker_cluster: u64,
 }
 
 impl InquiryRounds {
@@ -58,7 +56,6 @@ impl InquiryRounds {
         has_sought: false,
         is_seeking: false,
         is_reading: false,
-        asker_cluster: 0,
     };
 
     /// Returns `false` if the section is refused.
@@ -82,7 +79,6 @@ impl InquiryRounds {
         let Protocols { swim, council, .. } = protocols;
         if told.is_asking {
             swim.set_mark(from, Mark::Inquirer, true);
-            self.asker_cluster = told.cluster;
         }
         if council.follows(Rule::AwaitMembers) {
             let is_awaited =
@@ -139,18 +135,12 @@ impl InquiryRounds {
 
     /// What this node tells in the present round. `founder` is the one in its last reading of the claim.
     fn report(&self, council: &Council, now: Instant, founder: u64) -> Option<Inquiry> {
-        let mut own = council.inquiry(now)?;
-        // A new machine knows no council yet, so it has to say which one its reading names.
-        let vouches = own.cluster == 0
-            && own.reading == Reading::Done
-            && ClaimMark::confirms(founder, self.asker_cluster);
-        if vouches {
-            own.cluster = self.asker_cluster;
-        }
+        let own = council.inquiry(now)?;
         Some(Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
+            founder: if own.has_founder() { founder } else { 0 },
             ..own
         })
     }
@@ -167,6 +157,9 @@ impl InquiryRounds {
         if self.left == 0 {
             return false;
         }
+        // The node may have learned of its council since the batch began.
+        let clocks = protocols.clocks(now);
+        protocols.council.update_inquiry(&clocks);
         let inquiry = self.report(&protocols.council, now, founder);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);

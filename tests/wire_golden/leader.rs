@@ -28,6 +28,7 @@ const INQUIRY: Inquiry = Inquiry {
     knows_seeker: true,
     removal: None,
     reading: Reading::None,
+    founder: 0,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -231,6 +232,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     knows_seeker,
                     removal,
                     reading,
+                    founder: 0,
                 })
             }),
     ]

@@ -42,8 +42,10 @@ pub(crate) struct OpenInquiry {
     claim_since: Instant,
     /// A run has failed since then.
     has_failed: bool,
-    /// Another member has read that the council has not ended.
-    has_other_reading: bool,
+    /// This node has read the claim while it knew no council.
+    is_uncompared: bool,
+    /// This node or another member has read that the council has not ended.
+    has_reading: bool,
     /// The last candidate of the first release for which this node holds the inquiry; [`NOBODY`] = none.
     old_candidate: u64,
 }
@@ -59,7 +61,8 @@ impl OpenInquiry {
         needs_claim: false,
         claim_since: Instant::ZERO,
         has_failed: false,
-        has_other_reading: false,
+        is_uncompared: false,
+        has_reading: false,
         old_candidate: NOBODY,
     };
 
@@ -216,8 +219,16 @@ impl OpenInquiry {
         self.needs_claim && now.since(self.claim_since) >= PROMPT_CLAIM
     }
 
-    pub(crate) const fn note_claim(&mut self) {
-        self.needs_claim = false;
+    pub(crate) const fn note_claim(&mut self, knows_council: bool) {
+        self.has_reading |= self.needs_claim && knows_council;
+        (self.needs_claim, self.is_uncompared) = (false, !knows_council);
+    }
+
+    /// This node knows a council. A reading from before says nothing about it.
+    pub(crate) const fn note_council(&mut self, now: Instant) {
+        if core::mem::replace(&mut self.is_uncompared, false) && self.is_open {
+            self.ask_anew_for_claim(now);
+        }
     }
 
     pub(crate) const fn note_failure(&mut self) {
@@ -236,12 +247,12 @@ impl OpenInquiry {
         }
     }
 
-    pub(crate) const fn note_other_reading(&mut self) {
-        self.has_other_reading = true;
+    pub(crate) const fn note_reading(&mut self) {
+        self.has_reading = true;
     }
 
-    pub(crate) const fn has_other_reading(&self) -> bool {
-        self.is_open && self.has_other_reading
+    pub(crate) const fn has_reading(&self) -> bool {
+        self.is_open && self.has_reading
     }
 
     /// Since when the driver has to read the founding claim.

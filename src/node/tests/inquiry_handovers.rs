@@ -293,7 +293,7 @@ fn elected_node_keeps_the_only_reader_in_each_quorum_while_a_voter_is_absent() {
 /// The command of the only voter fails, and the member is a new machine.
 #[test]
 fn reading_of_a_new_machine_counts_only_if_it_confirms_the_council() {
-    for case in ["confirms", "removal", "recovery", "other founder"] {
+    for case in ["confirms", "removal", "recovery", "later generation", "other founder"] {
         let mut cluster = Cluster::founded_by_claimant();
         cluster.run(20_000);
         cluster.restart_host(1);
@@ -309,6 +309,9 @@ fn reading_of_a_new_machine_counts_only_if_it_confirms_the_council() {
             "confirms" => council.mark().written_into(id),
             "removal" => council.mark().written_after_removal(id),
             "recovery" => ClaimMark::of(id | 5, term).written_into(id),
+            "later generation" => {
+                ClaimMark::of(id, term.next_generation().unwrap()).written_into(id)
+            }
             _ => council.mark().written_into(id ^ 1 << 32),
         };
         let node = &mut cluster.hosts[1].node;
@@ -318,6 +321,39 @@ fn reading_of_a_new_machine_counts_only_if_it_confirms_the_council() {
         cluster.run(3_000);
         assert_eq!(cluster.hosts[1].node.council().has_vote(), case == "confirms", "{case}");
     }
+}
+
+/// Its first reading may have shown that this council is replaced.
+#[test]
+fn new_machine_reads_the_claim_again_when_it_learns_of_the_council() {
+    let mut cluster = Cluster::founded_by_claimant();
+    cluster.run(20_000);
+    cluster.restart_host(1);
+    cluster.hosts[0].node.set_checks_end(true);
+    cluster.start(2, None);
+    cluster.hosts[1].node.set_checks_end(true);
+    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
+    cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
+    cluster.run_until("the council", |it| it.hosts[1].node.knows_council());
+    cluster.run(300);
+    let told = cluster.hosts[1].node.council().inquiry(cluster.now).unwrap();
+    assert_eq!(told.reading, Reading::UnderWay);
+}
+
+/// The new election asks the slow store again.
+#[test]
+fn only_voter_that_has_risen_hands_over_without_a_second_reading() {
+    let mut cluster = returning_only_voter();
+    cluster.hosts[1].node.set_checks_end(true);
+    cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.hosts[1].node.leave(cluster.now);
+    cluster.run(2_500);
+    let node = &mut cluster.hosts[1].node;
+    let claim = node.council().mark().written_after_removal(node.council().record().cluster);
+    node.handle_own_claim(cluster.now, claim);
+    node.pass_end_check(cluster.now);
+    let ms = cluster.run_until("host 2 is elected", is_elected);
+    assert!(ms < 2_500 && term(&cluster, 0) > Term::at_unix_secs(1_800_000_000), "{ms}");
 }
 
 /// The datagram has waited in the socket during a pause.

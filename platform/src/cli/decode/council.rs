@@ -45,6 +45,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             Reading::UnderWay => output.text("reading", "under-way"),
             Reading::Done => output.text("reading", "done"),
         }
+        if inquiry.founder != 0 {
+            output.hex("founder", inquiry.founder, 16);
+        }
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());
         }
