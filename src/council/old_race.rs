@@ -1,10 +1,10 @@
-//! Voters of the first release that are a quorum give each other pre-votes, so no other voter can
-//! [hold](super::first_release) a term. With slow disks, they *race*: they begin term after term, sooner than a vote is
-//! on disk. A voter of a later release ends the race. The section "Slow disks" of `docs/council.md` has the rules.
+//! Voters of the first release give each other pre-votes, so other voters cannot always [hold](super::first_release) a
+//! term. With slow disks, the old voters then *race*: they begin term after term, sooner than the votes are on disk. A
+//! voter of a later release ends the race. The section "Slow disks" of `docs/council.md` has the rules.
 
 use super::first_release::HOLD;
 use super::local::Answer;
-use super::{Body, Council, Message, Now, Rule, Term, Version};
+use super::{Body, Council, LONG_DISK_STALL, Message, NOBODY, Now, Role, Rule, Term, Version};
 use crate::time::Instant;
 
 /// This node steps in when the old voters have asked for this many terms without a leader.
@@ -19,15 +19,18 @@ const TERMS_AHEAD: u64 = 32;
 /// What this node has seen of the old voters' elections since it last knew of a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OldRace {
-    /// The highest term for which an old voter has asked.
+    /// The last term that counts as one of the race.
     highest: Term,
     /// The term that this node has entered in its last attempt.
     own_term: Term,
     /// How often `highest` has risen since that attempt.
     terms: u8,
     attempts: u8,
-    /// The last request for a vote came from a candidate that this node [needs](Council::needs_old_candidate).
-    needs_candidate: bool,
+    /// The last candidate that this node [needs](Council::needs_old_candidate), and that has asked for a vote. Only a
+    /// candidate with a fast disk gets that far.
+    favourite: u64,
+    /// That candidate may be gone by this time, unless it asks again.
+    favourite_until: Instant,
 }
 
 impl OldRace {
@@ -36,10 +39,11 @@ impl OldRace {
         own_term: Term::ZERO,
         terms: 0,
         attempts: 0,
-        needs_candidate: false,
+        favourite: NOBODY,
+        favourite_until: Instant::ZERO,
     };
 
-    fn note_request(&mut self, term: Term) {
+    fn count(&mut self, term: Term) {
         if term > self.highest {
             (self.highest, self.terms) = (term, self.terms.saturating_add(1));
         }
@@ -59,31 +63,52 @@ impl Council {
     /// Call this with each request for a pre-vote or a vote. Returns whether it has handled the request.
     pub(super) fn ends_old_race(&mut self, now: &Now, message: &Message, version: Version) -> bool {
         let candidate = message.from.id;
-        if self.has_voted_ahead(now.mono) && self.guards_vote_ahead(message) {
+        if self.has_voted_ahead(now.mono) && self.guards_vote_ahead(now.mono, message) {
             return true;
         }
-        let is_old = |id| self.is_old_candidate(id);
-        if !is_old(candidate) || !self.has_quorum(&is_old) || self.is_founding() {
+        if !self.is_old_candidate(candidate) || self.is_founding() {
             return false;
+        }
+        let are_quorum = self.has_quorum(&|id| self.is_old_candidate(id));
+        if are_quorum && self.role != Role::Leader {
+            // The race keeps this node from asking, so it has to judge its reach by these requests.
+            self.peers.receive_pre_vote(now.mono, candidate, version);
+            self.note_reach(now.mono, candidate);
         }
         let is_needed = self.needs_old_candidate(candidate, version);
-        let asks_for_vote = matches!(message.body, Body::Vote { .. });
-        self.old_race.note_request(message.term);
-        if asks_for_vote {
-            self.old_race.needs_candidate = is_needed;
-        }
-        if !self.old_race.is_attempt_due() || message.term <= self.record.term {
+        if !(are_quorum || is_needed && self.needs_more_votes(candidate)) {
             return false;
         }
+        let race = &mut self.old_race;
+        if is_needed && matches!(message.body, Body::Vote { .. }) {
+            (race.favourite, race.favourite_until) = (candidate, now.mono + HOLD);
+        }
+        let has_favourite = now.mono < race.favourite_until;
+        if !is_needed || has_favourite {
+            race.count(message.term);
+        }
+        if !race.is_attempt_due() || message.term <= self.record.term {
+            return false;
+        }
+        // Each further term would keep the disk busy.
         if !self.is_durable() {
-            // Each further term would keep the disk busy.
-            return true;
+            true
+        } else if !has_favourite {
+            !is_needed && self.takes_over(now, candidate)
+        } else if candidate == self.old_race.favourite {
+            if is_needed {
+                self.votes_ahead(now, message, version)
+            } else {
+                self.takes_over(now, candidate)
+            }
+        } else {
+            self.has_slow_disk()
         }
-        // Only a candidate with a fast disk gets as far as to ask for votes.
-        if is_needed && asks_for_vote {
-            return self.votes_ahead(now, message, version);
-        }
-        !is_needed && !self.old_race.needs_candidate && self.takes_over(now, message.from.id)
+    }
+
+    /// Whether the `candidate` needs more votes than its own one and that of this node.
+    fn needs_more_votes(&self, candidate: u64) -> bool {
+        !self.is_elected_by(&|id| id == candidate)
     }
 
     /// Becomes a candidate in a term that no old voter has reached, so each of them has a vote left. It needs no
@@ -121,7 +146,9 @@ impl Council {
             && self.would_vote(now, message, version, false)
             && self.follows(Rule::VoteAheadOfOldRace);
         if votes {
-            self.enter_term(now, self.old_race.highest.raised_by(TERMS_AHEAD));
+            // Other voters that vote ahead round to the same term.
+            let ahead = 2 * TERMS_AHEAD - message.term.number() % TERMS_AHEAD;
+            self.enter_term(now, message.term.raised_by(ahead));
             self.vote_for(now, message.from.id, message.cluster);
             self.election.note_vote(now.mono);
             self.old_race.note_attempt(self.record.term);
@@ -135,14 +162,17 @@ impl Council {
             && now < self.leaderless_terms.last_at() + HOLD
     }
 
-    /// Keeps the term of a vote ahead from all nodes until the vote is on disk. Then it tells the chosen candidate of
-    /// the term before, so that this candidate begins the right one. Returns whether it has handled the request.
-    fn guards_vote_ahead(&mut self, message: &Message) -> bool {
+    /// Keeps the term of a vote ahead from all nodes until the necessary votes can be on disk. Then it tells the chosen
+    /// candidate of the term before, so that this candidate begins the right one. Returns whether it has handled the
+    /// request.
+    fn guards_vote_ahead(&mut self, now: Instant, message: &Message) -> bool {
         let term = self.record.term;
         if message.from.id != self.record.voted_for {
             return message.term <= term;
         }
-        if message.term < term && self.is_durable() {
+        let may_others_write = self.needs_more_votes(message.from.id)
+            && now < self.leaderless_terms.last_at() + LONG_DISK_STALL;
+        if message.term < term && self.is_durable() && !may_others_write {
             let asks_for_vote = matches!(message.body, Body::Vote { .. });
             let refusal = if asks_for_vote { Answer::Vote(false) } else { Answer::PreVote(false) };
             self.reply(message, term.previous(), refusal);

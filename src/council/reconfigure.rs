@@ -182,7 +182,13 @@ impl Council {
         let for_network = longest?.times(ROUND_TRIPS_A_LEASE);
         let for_peers = self.peers.iter().map(|peer| peer.shortest_lease_ms).max().unwrap_or(0);
         let for_peers = Duration::from_millis(for_peers.into());
-        Some(for_network.max(for_peers).max(self.shortest_lease_for_clock(now)?))
+        let for_clocks = for_peers.max(self.shortest_lease_for_clock(now)?);
+        // If some voter needs a bounded clock, one that has not answered yet may have a wider window.
+        let state = &self.record.state;
+        let is_unheard = |it: &Voter| self.peers.get(it.id).is_some_and(|peer| peer.number == 0);
+        let is_unknown =
+            for_clocks > Duration::ZERO && state.configuration.voters().any(is_unheard);
+        Some(for_network.max(if is_unknown { state.constants.lease() } else { for_clocks }))
     }
 
     /// How long the node `id` took to answer the newest heartbeat that it has acknowledged. `None` if this leader

@@ -41,7 +41,8 @@ impl fmt::Display for TooShort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
             "lease_ms is too short for the voters to elect a leader: it must be at least four round trips between \
-             them and, with --require-clockbound, four times the width of each voter's time window;  ",
+             them and, with --require-clockbound, four times the width of each voter's time window, so all voters \
+             have to answer;   ",
         )?;
         match self.shortest {
             Some(lease) => {

@@ -178,3 +178,20 @@ fn forced_recovery_waits_for_the_clock_that_the_node_needs() {
     cluster.clock_window_ns = Some(1_000_000);
     cluster.run_until_led_by(&[3]);
 }
+
+#[test]
+fn leader_that_needs_a_clock_keeps_the_lease_until_it_has_heard_each_voter() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.clock_window_ns = Some(1_000_000);
+    cluster.nodes.iter_mut().for_each(|node| node.settings.require_clock = true);
+    cluster.cut = List::from([1]);
+    cluster.run_until_led_by(&[2, 3]);
+    let leader = cluster.leaders()[0];
+    let shorter = Constants { lease_ms: 400, heartbeat_ms: 100, ..Constants::DEFAULT };
+    let now = cluster.now();
+    assert_eq!(cluster.node(leader).change_constants(&now, shorter), Err(ChangeError::Constants));
+    cluster.cut.clear();
+    cluster.run(2_000);
+    let now = cluster.now();
+    assert_eq!(cluster.node(leader).change_constants(&now, shorter), Ok(()));
+}

@@ -13,9 +13,13 @@ struct Race {
 impl Race {
     /// The old voters are this many versions ahead of node 3, whose disk writes only in [`write`](Self::write).
     fn new(versions_ahead: u64) -> Self {
-        let mut cluster = Cluster::with_three_voters(3);
-        cluster.node(3).note_first_release(|_| true);
-        cluster.cut = List::from([1, 2]);
+        Self::among(Cluster::with_three_voters(3), versions_ahead)
+    }
+
+    /// Node 3 reaches none of the other nodes of this cluster.
+    fn among(mut cluster: Cluster, versions_ahead: u64) -> Self {
+        cluster.node(3).note_first_release(|voter| voter.id < 3);
+        cluster.cut = List::from([1, 2, 4, 5]);
         cluster.run(1_500);
         cluster.slow_disks = List::from([3]);
         let (own, term) = (cluster.version_of(3), cluster.node(3).record().term);
@@ -115,6 +119,32 @@ fn slow_voter_votes_ahead_for_an_old_voter_with_a_newer_version() {
     let refusal = race.next_term();
     assert_eq!((votes(&refusal), refusal[0].term), (List::from([false]), term.previous()));
     assert_eq!(votes(&race.ask_for_vote(2, term)), [true]);
+}
+
+/// Node 4 or node 5 has to vote, too, and may have a slower disk.
+#[test]
+fn voter_that_votes_ahead_leaves_other_voters_time_for_the_same_term() {
+    let mut cluster = Cluster::founded(5);
+    let now = cluster.now();
+    cluster.node(1).change_voters(&now, &voters(&[1, 2, 3, 4, 5])).unwrap();
+    cluster.run(1_000);
+    let mut race = Race::among(cluster, 1);
+    race.run_until_the_attempt();
+    let term = race.node().record().term;
+    assert!(term > race.term && term.number().is_multiple_of(32), "{term:?}");
+    race.write();
+    let is_answer = |it: &Message| matches!(it.body, Body::Voted { .. });
+    let silent_terms = (0..30).take_while(|_| !race.next_term().iter().any(is_answer)).count();
+    assert_eq!(silent_terms, 14, "a term takes 700 ms");
+    assert_eq!(votes(&race.ask_for_vote(2, term)), [true]);
+}
+
+#[test]
+fn voter_takes_over_after_a_partition_in_which_it_has_reached_no_quorum() {
+    let mut race = Race::new(0);
+    race.node().election.lacks_quorum = true;
+    race.run_until_the_attempt();
+    assert_eq!(race.node().role(), Role::Candidate);
 }
 
 /// Otherwise this node could depose each leader that the old voters elect among themselves.
