@@ -268,7 +268,10 @@ impl Council {
         }
         let has_voted = |id| self.peers.get(id).is_some_and(|peer| peer.has_voted);
         let has_pre_voted = |id| self.election.has_pre_vote(id);
-        if self.election.candidate_since().is_some() && self.is_elected_by(&has_voted) {
+        if self.election.candidate_since().is_some()
+            && self.is_elected_by(&has_voted)
+            && !self.is_left_behind(now.mono)
+        {
             self.become_leader(now);
         } else if self.role == Role::PreCandidate
             && self.is_elected_by(&has_pre_voted)

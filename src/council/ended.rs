@@ -153,6 +153,7 @@ impl Council {
             former.is_founded_by(founder) && self.own_trace(former.cluster).is_some();
         self.may_keep_claim(ended)
             && !has_needed_trace
+            && !self.is_outrun()
             && self.has_vote()
             && Trace::is_left_by(self.settings.me.id, &self.record.state.configuration)
     }

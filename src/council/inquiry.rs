@@ -32,16 +32,8 @@ pub struct Inquiry {
     pub removal: Option<Term>,
     /// How far the sender has got with its reading of the founding claim.
     pub reading: Reading,
-    /// If the sender has read the claim, and knows no council: the founder in that claim. The receiver has to compare
-    /// it with its own council. In any other case, this is 0.
+    /// The founder in the claim that the sender has read in this inquiry; 0 = none.
     pub founder: u64,
-}
-
-impl Inquiry {
-    /// Whether the section has the field [`founder`](Self::founder).
-    pub(crate) fn has_founder(&self) -> bool {
-        self.cluster == 0 && self.reading == Reading::Done
-    }
 }
 
 /// How far a node has got with its reading of the founding claim in an inquiry. A greater value is nearer to an answer.
@@ -202,8 +194,9 @@ impl Council {
         }
         self.note_touch(now.mono, told.from);
         // After a pause, a datagram may tell of a reading in an earlier inquiry.
-        let is_of_council =
-            told.cluster == self.record.cluster || self.is_confirmed_by(told.founder);
+        let is_of_council = told.cluster == self.record.cluster
+            && !self.is_replaced_in(told.founder)
+            || self.is_confirmed_by(told.founder);
         let is_current = self.inquiry.is_news(now.mono) && is_of_council;
         let reading = if is_current { told.reading } else { told.reading.min(Reading::UnderWay) };
         self.peers.note_reading(told.from, reading);
@@ -341,7 +334,7 @@ impl Council {
     }
 
     /// Whether this node or another member has read in this inquiry that the council has not ended.
-    pub(super) fn has_reading(&self) -> bool {
+    pub(crate) fn has_reading(&self) -> bool {
         self.inquiry.has_reading() && self.follows(Rule::ShareReading)
     }
 

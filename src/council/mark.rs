@@ -3,7 +3,10 @@
 
 use super::local::Participation;
 use super::relation::is_recovered;
-use super::{Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant};
+use super::{
+    Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant,
+    has_origin_of_claim,
+};
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xfe00_0000;
@@ -138,6 +141,48 @@ impl Council {
             && !ClaimMark::shows_removal(founder)
     }
 
+    /// Whether the `founder` in a founding claim has the origin of this node's council, and a mark that replaces it.
+    pub(super) fn is_replaced_in(&self, founder: u64) -> bool {
+        self.has_claimant(founder)
+            && ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(self.mark()))
+    }
+
+    /// Handles the `founder` in a claim that a member has read in the present inquiry. The elected node may be unable
+    /// to read the claim, and that member may be gone before it has compared the claim with this council.
+    pub(crate) fn handle_told_claim(&mut self, now: &Now, founder: u64) -> MarkOutcome {
+        if !self.believes_told_claim(now) || !self.is_replaced_in(founder) {
+            return MarkOutcome::None;
+        }
+        self.note_mark(founder);
+        if self.role == Role::Leader {
+            self.judge_mark(now, ClaimMark::in_claim(founder), true)
+        } else {
+            MarkOutcome::None
+        }
+    }
+
+    /// Whether this node takes the claim that a member tells of for a present one.
+    pub(crate) fn believes_told_claim(&self, now: &Now) -> bool {
+        self.inquiry.is_news(now.mono) && !self.only_answers() && self.follows(Rule::JudgeToldClaim)
+    }
+
+    /// Whether the last claim of this origin has shown this very council in a later generation. The disk of this node
+    /// may be from a snapshot, and the council may have other voters by now.
+    pub(super) fn is_outrun(&self) -> bool {
+        self.participation.own_marked_generation > self.record.term.generation()
+            && self.follows(Rule::NoTraceWhenOutrun)
+    }
+
+    /// Whether this founder ignores the tokens in an announcement of the council `cluster` in this `term`. A later
+    /// generation of its own council shows that its disk is from a snapshot. If it rose into that generation, the mark
+    /// would no longer replace it.
+    pub(crate) fn leaves_to_claim(&self, cluster: u64, term: Term) -> bool {
+        cluster == self.record.cluster
+            && term.generation() > self.record.term.generation()
+            && self.may_have_given_up_founding()
+            && has_origin_of_claim(cluster, self.record.term)
+    }
+
     /// The mark that a voter writes. `None` if this node has no vote, has no version of its generation yet, or can give
     /// its recovery up.
     #[must_use]
@@ -149,7 +194,11 @@ impl Council {
 
     /// Notes the mark in the `founder` of any claim.
     pub(crate) fn note_mark(&mut self, founder: u64) {
-        let Some(ClaimMark { generation, .. }) = ClaimMark::in_claim(founder) else { return };
+        let Some(ClaimMark { generation, recovery }) = ClaimMark::in_claim(founder) else { return };
+        if self.has_claimant(founder) {
+            let is_own = recovery == self.mark().recovery;
+            self.participation.own_marked_generation = if is_own { generation } else { 0 };
+        }
         // The id of a founder of the first release may look like a mark, with a random generation.
         if self.has_claimant(founder) || generation <= self.least_term.generation() + AHEAD_MAX {
             self.note_generation_in_claim(generation);
@@ -195,13 +244,18 @@ impl Council {
 
     /// Handles a founding claim that names the founder of this node's council, and has this `mark`.
     pub(crate) fn handle_mark(&mut self, now: &Now, mark: Option<ClaimMark>) -> MarkOutcome {
+        self.judge_mark(now, mark, self.end_check_since().is_some())
+    }
+
+    /// `needs_claim` = the council does not lead yet, and this reading is meant to decide whether it may.
+    fn judge_mark(&mut self, now: &Now, mark: Option<ClaimMark>, needs_claim: bool) -> MarkOutcome {
         let own = self.mark();
         // If this node has just recovered its council, and has not led yet, the mark is that of an earlier recovery.
         let is_first = core::mem::take(&mut self.participation.has_new_recovery);
         let is_new = is_first && own.recovery != 0 && self.is_only_voter();
         match mark {
             Some(mark) if is_new && mark.generation >= own.generation => self.overtake_marks(now),
-            Some(mark) if mark.replaces(own) && self.gives_way_to(now, mark) => {
+            Some(mark) if mark.replaces(own) && self.gives_way_to(now, mark, needs_claim) => {
                 MarkOutcome::Replaced(self.as_inferred_end())
             }
             Some(mark) if mark.replaces(own) => MarkOutcome::None,
@@ -218,11 +272,10 @@ impl Council {
     }
 
     /// Whether this node forgets its council for a `mark` that [replaces](ClaimMark::replaces) its own.
-    fn gives_way_to(&self, now: &Now, mark: ClaimMark) -> bool {
+    fn gives_way_to(&self, now: &Now, mark: ClaimMark, needs_claim: bool) -> bool {
         let own = self.mark();
         // Otherwise this council may have written the mark itself, in a generation that this node has missed.
         let is_of_other_council = mark.recovery != own.recovery;
-        let needs_claim = self.end_check_since().is_some();
         if !self.follows(Rule::GiveWayToMark) {
             false
         } else if self.role == Role::Leader {

@@ -97,23 +97,13 @@ impl Council {
         if !self.has_old_peer() || self.role != Role::PreCandidate {
             return;
         }
-        if now.since(self.election.asking_since()) >= self.asking_time() {
-            self.election.lacks_quorum = true;
-        }
-        self.note_reach(now, heard);
-    }
-
-    /// Notes if this node has lately heard a quorum, together with the node `heard`.
-    pub(super) fn note_reach(&mut self, now: Instant, heard: u64) {
-        let time = self.asking_time();
+        let time = self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME);
         let has_answered = |it: &Peer| it.heard_at > Instant::ZERO && now.since(it.heard_at) < time;
         if self.is_elected_by(&|id| id == heard || self.peers.get(id).is_some_and(has_answered)) {
             self.election.lacks_quorum = false;
+        } else if now.since(self.election.asking_since()) >= time {
+            self.election.lacks_quorum = true;
         }
-    }
-
-    fn asking_time(&self) -> Duration {
-        self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME)
     }
 
     /// Whether this node leaves a request for a pre-vote unanswered instead of refusing it, because its disk seems to

@@ -4,7 +4,7 @@
 
 use super::first_release::HOLD;
 use super::local::Answer;
-use super::{Body, Council, LONG_DISK_STALL, Message, NOBODY, Now, Role, Rule, Term, Version};
+use super::{Body, Council, LONG_DISK_STALL, Message, NOBODY, Now, Rule, Term, Version};
 use crate::time::Instant;
 
 /// This node steps in when the old voters have asked for this many terms without a leader.
@@ -70,10 +70,9 @@ impl Council {
             return false;
         }
         let are_quorum = self.has_quorum(&|id| self.is_old_candidate(id));
-        if are_quorum && self.role != Role::Leader {
-            // The race keeps this node from asking, so it has to judge its reach by these requests.
-            self.peers.receive_pre_vote(now.mono, candidate, version);
-            self.note_reach(now.mono, candidate);
+        if are_quorum && !self.needs_more_votes(candidate) {
+            // The race keeps this node from asking, so it would not notice that a partition has ended.
+            self.election.lacks_quorum = false;
         }
         let is_needed = self.needs_old_candidate(candidate, version);
         if !(are_quorum || is_needed && self.needs_more_votes(candidate)) {
@@ -90,8 +89,8 @@ impl Council {
         if !race.is_attempt_due() || message.term <= self.record.term {
             return false;
         }
-        // Each further term would keep the disk busy.
-        if !self.is_durable() {
+        // Each further term would keep the disk busy, or undo a vote that may yet elect another candidate.
+        if !self.is_durable() || self.has_fresh_vote_for_other(now.mono, candidate) {
             true
         } else if !has_favourite {
             !is_needed && self.takes_over(now, candidate)
@@ -104,6 +103,22 @@ impl Council {
         } else {
             self.has_slow_disk()
         }
+    }
+
+    /// Whether the disk has just stored a vote for an old voter other than the `candidate`.
+    fn has_fresh_vote_for_other(&self, now: Instant, candidate: u64) -> bool {
+        let voted_for = self.record.voted_for;
+        voted_for != candidate
+            && self.is_old_candidate(voted_for)
+            && now.since(self.attendance.written_at()) < self.record.state.constants.lease()
+    }
+
+    /// Whether the race has left the term of this candidate behind while it ignored the old voters. If it became the
+    /// leader, it would store a version in vain.
+    pub(super) fn is_left_behind(&self, now: Instant) -> bool {
+        self.old_race.is_attempt_due()
+            && self.old_race.highest > self.record.term.next()
+            && !self.is_taking_over(now)
     }
 
     /// Whether the `candidate` needs more votes than its own one and that of this node.

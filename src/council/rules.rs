@@ -167,6 +167,10 @@ pub enum Rule {
     LeaseFitsAllClocks,
     /// When a voter of the first release has been leaving for a while, old members come before one that is writing.
     TryOldMemberInTime,
+    /// An elected node gives way to a claim that a member has read in the inquiry.
+    JudgeToldClaim,
+    /// A voter leaves no trace if the claim shows its council in a later generation.
+    NoTraceWhenOutrun,
 }
 
 impl From<Rule> for u32 {

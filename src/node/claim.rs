@@ -3,8 +3,8 @@
 
 use super::Node;
 use crate::council::{
-    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, has_origin_of_claim,
-    is_recovered,
+    ClaimMark, EndedCouncil, Inquiry, MarkOutcome, NOBODY, Past, Relation, Role, Term,
+    has_origin_of_claim, is_recovered,
 };
 use crate::time::Instant;
 
@@ -225,6 +225,28 @@ impl<const N: usize> Node<N> {
                 let leader = announcements.known_leader(protocols, now).map(|(leader, _)| leader);
                 self.end_news.tell_of_gone(gone, leader);
             }
+        }
+    }
+
+    /// Handles the claim that a member has read in an inquiry.
+    pub(super) fn handle_told_claim(&mut self, now: Instant, told: &Inquiry) {
+        let clocks = self.protocols.clocks(now);
+        let council = &mut self.protocols.council;
+        if let MarkOutcome::Replaced(own) = council.handle_told_claim(&clocks, told.founder) {
+            self.note_ended_council(now, own, own.cluster);
+            return;
+        }
+        // A member that knows this council judges the claim of another founder itself, and may know more about it.
+        let decides = told.cluster == 0
+            && council.role() == Role::Leader
+            && council.believes_told_claim(&clocks)
+            && !council.has_reading();
+        if decides
+            && told.founder != NOBODY
+            && self.is_marked(told.founder)
+            && self.has_origin_of_claim()
+        {
+            self.handle_claimed_founder(now, told.founder, true);
         }
     }
 

@@ -7,7 +7,7 @@ use heapless::Vec;
 use super::Node;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Rule, Voter};
+use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, NOBODY, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::Member;
 use crate::time::{Duration, Instant};
@@ -81,8 +81,9 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    pub(super) const fn founder(&self) -> u64 {
-        self.founder
+    /// The founder in the last reading, if that began at `since` or later; otherwise 0.
+    pub(super) fn founder_since(&self, now: Instant, since: Option<Instant>) -> u64 {
+        if since.is_some_and(|since| self.read_at(now) >= since) { self.founder } else { NOBODY }
     }
 
     pub(super) const fn note_founder(&mut self, founder: u64) {

@@ -2,6 +2,7 @@
 //! other, and a member tells them when it is still asking its seeds. Section 2.16 of `docs/wire.md` has the rules.
 
 use super::Node;
+use super::claim_checks::ClaimChecks;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{Council, Inquiry, Rule, Voter};
@@ -133,25 +134,25 @@ impl InquiryRounds {
         self.next_at = now + PAUSE;
     }
 
-    /// What this node tells in the present round. `founder` is the one in its last reading of the claim.
+    /// What this node tells in the present round. `founder` is the one in its reading of the claim.
     fn report(&self, council: &Council, now: Instant, founder: u64) -> Option<Inquiry> {
         let own = council.inquiry(now)?;
         Some(Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
-            founder: if own.has_founder() { founder } else { 0 },
+            founder,
             ..own
         })
     }
 
-    /// Encodes the next datagram of the present batch; returns `false` if there is none. `founder` is the one in this
+    /// Encodes the next datagram of the present batch; returns `false` if there is none. `claim_checks` has this
     /// node's last reading of the claim.
     pub(super) fn encode_next<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
-        founder: u64,
+        claim_checks: &ClaimChecks,
         out: &mut Outgoing<'_>,
     ) -> bool {
         if self.left == 0 {
@@ -160,6 +161,7 @@ impl InquiryRounds {
         // The node may have learned of its council since the batch began.
         let clocks = protocols.clocks(now);
         protocols.council.update_inquiry(&clocks);
+        let founder = claim_checks.founder_since(now, protocols.council.inquires_since());
         let inquiry = self.report(&protocols.council, now, founder);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);

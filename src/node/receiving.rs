@@ -123,6 +123,9 @@ impl<const N: usize> Node<N> {
                 self.removal_news.begin(now);
             }
         }
+        if is_accepted {
+            self.handle_told_claim(now, told);
+        }
         is_accepted
     }
 

@@ -33,7 +33,7 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.claim_checks.encode_next(&mut self.protocols, now, since, question, out)
-            || self.inquiry_rounds.encode_next(&mut self.protocols, now, self.claim_checks.founder(), out)
+            || self.inquiry_rounds.encode_next(&mut self.protocols, now, &self.claim_checks, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)
     }

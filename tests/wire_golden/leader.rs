@@ -232,7 +232,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     knows_seeker,
                     removal,
                     reading,
-                    founder: 0,
+                    founder: from.rotate_left(age_ms),
                 })
             }),
     ]

@@ -35,10 +35,11 @@ fn other_claim(agent: &Agent, claim: &str, token: u64) -> String {
     claim_of_recovery(claim, recovery(agent) % 2_047 + 1, token)
 }
 
-/// The command of this store fails on the node whose address is in the file with the extension `fails`.
+/// This line of a command fails on the node whose address is in the file with the extension `fails`.
+const MAY_FAIL: &str = r#"[ "$MIDGE_EVENT_ADDR" != "$(cat "$0.fails" 2>/dev/null)" ] || exit 1"#;
+
 fn store_that_can_fail() -> Store {
-    let fails = r#"[ "$MIDGE_EVENT_ADDR" != "$(cat "$0.fails" 2>/dev/null)" ] || exit 1"#;
-    Store::new(&format!("{fails}{REPLACING_COMMAND}"))
+    Store::new(&format!("{MAY_FAIL}{REPLACING_COMMAND}"))
 }
 
 /// The only voter fails, and an operator recovers the cluster on the other node. Also returns the marked claim.
@@ -66,6 +67,21 @@ fn lost_voter_neither_leads_nor_takes_the_claim_of_a_recovered_cluster() {
     council.agents[1].signal(Signal::SIGCONT);
     council.restart(&[0]);
     join_next_cluster(&council, &[0]);
+}
+
+/// The command of the lost voter fails. The new machine learns of the council while its own command runs.
+#[test]
+fn lost_voter_gives_way_to_the_mark_that_a_new_machine_reads() {
+    let store = Store::new(&format!("{MAY_FAIL}; sleep 0.3{REPLACING_COMMAND}"));
+    let (mut council, marked) = recover_on_the_member(&store);
+    let lost = council.agents[0].addr().to_string();
+    fs::write(store.program().with_extension("fails"), &lost).unwrap();
+    council.agents[1].crash();
+    council.restart_apart(1);
+    council.join(new_node(&store, &lost));
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    assert_eq!(store.claim(), marked);
+    council.check_claims();
 }
 
 /// Another council has taken over the claim, so this one must not rise above it. In the same generation, this node has

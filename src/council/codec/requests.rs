@@ -161,7 +161,7 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     r.check(is_seeking || !only_reads);
     r.check(cluster != 0 || !is_asking);
     let removal = knows_removal.then(|| read_term(r));
-    let told = Inquiry {
+    Inquiry {
         cluster,
         from,
         age_ms,
@@ -172,9 +172,8 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         knows_seeker,
         removal,
         reading,
-        founder: 0,
-    };
-    Inquiry { founder: if told.has_founder() { r.u64() } else { 0 }, ..told }
+        founder: r.u64(),
+    }
 }
 
 fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
@@ -291,9 +290,7 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         if let Some(term) = inquiry.removal {
             put_term(b, term);
         }
-        if inquiry.has_founder() {
-            put_ids(b, [inquiry.founder]);
-        }
+        put_ids(b, [inquiry.founder]);
         true
     })
 }

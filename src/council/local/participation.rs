@@ -32,6 +32,8 @@ pub(crate) struct Participation {
     pub(crate) unreplaced_mark: Option<ClaimMark>,
     /// The latest generation in the marks and ends that the node has read.
     pub(crate) marked_generation: u16,
+    /// The generation in the last mark of its origin, if that names no other recovery; otherwise 0.
+    pub(crate) own_marked_generation: u16,
     /// The greatest last term in the ends that it has read.
     pub(crate) ended_term: Term,
     /// That end has shown the latest generation, and no mark has done so since.
@@ -62,6 +64,7 @@ impl Participation {
         has_new_recovery: false,
         unreplaced_mark: None,
         marked_generation: 0,
+        own_marked_generation: 0,
         ended_term: Term::ZERO,
         is_end_latest: false,
         successor_term: Term::ZERO,

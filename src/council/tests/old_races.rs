@@ -147,6 +147,39 @@ fn voter_takes_over_after_a_partition_in_which_it_has_reached_no_quorum() {
     assert_eq!(race.node().role(), Role::Candidate);
 }
 
+#[test]
+fn candidate_does_not_become_the_leader_of_a_term_that_the_race_has_left_behind() {
+    let mut race = Race::new(0);
+    race.next_term();
+    race.next_term();
+    race.write();
+    let now = race.cluster.now();
+    race.node().start_election(&now);
+    let term = race.node().record().term;
+    let report = Some(race.cluster.node(2).promises.report(now.mono));
+    race.send(2, term, Body::Voted { report });
+    for _ in 0..5 {
+        race.next_term();
+    }
+    race.write();
+    assert_eq!(race.node().role(), Role::Candidate);
+    race.next_term();
+    let last = race.term;
+    assert!(race.node().role() == Role::Candidate && race.node().record().term > last);
+}
+
+#[test]
+fn voter_leaves_a_vote_that_it_has_just_stored_time_to_elect_its_candidate() {
+    let mut race = Race::new(1);
+    for _ in 0..3 {
+        race.next_term();
+    }
+    race.write();
+    let term = race.node().record().term;
+    race.ask_for_vote(1, race.term);
+    assert_eq!((race.node().record().term, race.node().record().voted_for), (term, 2));
+}
+
 /// Otherwise this node could depose each leader that the old voters elect among themselves.
 #[test]
 fn heartbeat_ends_the_race_even_if_its_term_is_over() {

@@ -157,7 +157,7 @@ impl Announcements {
         announcement: Announcement,
     ) {
         let Announcement { cluster, id, leader_id, .. } = announcement;
-        if !announcement.is_intention() {
+        if !announcement.is_intention() && !protocols.council.leaves_to_claim(cluster, id.term) {
             protocols.council.note_announced_version(id);
         }
         let is_leaderless = leader_id == NOBODY;

@@ -48,8 +48,8 @@ fn outside_an_inquiry_only_a_leader_that_has_missed_the_recovery_gives_way() {
 
 /// The voters cannot read the claim, so they ask all members to do so.
 #[test]
-fn member_without_a_vote_reads_the_mark_of_another_recovery_for_the_voters() {
-    for (recovery, ends) in [(5, true), (0, false)] {
+fn member_without_a_vote_reads_the_mark_for_the_voters() {
+    for (later, recovery, ends) in [(1, 5, true), (1, 0, true), (0, 0, false)] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
         let at = cluster.start(4, None);
         cluster.hosts[at].node.set_checks_end(true);
@@ -58,9 +58,12 @@ fn member_without_a_vote_reads_the_mark_of_another_recovery_for_the_voters() {
         cluster.run_until("a reading", |cluster| cluster.hosts[0].node.end_check_since().is_some());
         let member = &mut cluster.hosts[0].node;
         assert!(!member.council().has_vote());
-        member.handle_own_claim(cluster.now, mark(member, 1, recovery));
+        member.handle_own_claim(cluster.now, mark(member, later, recovery));
         cluster.run_while_voters_doubt(ends, 3_000);
-        assert!(cluster.hosts.iter().all(|host| host.node.council().ended().is_some() == ends));
+        let has_ended = |host: &Host| host.node.council().ended().is_some();
+        assert!(cluster.hosts[1..].iter().all(|host| has_ended(host) == ends));
+        // The record of the member may lack a generation, so it acts only on another recovery by itself.
+        assert_eq!(has_ended(&cluster.hosts[0]), recovery != 0);
     }
 }
 

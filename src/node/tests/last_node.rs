@@ -5,7 +5,7 @@ use super::*;
 use crate::council::EndedCouncil;
 
 /// The id of a node that may hold the founding claim.
-const CLAIMANT: u64 = crate::node_id(0x1234_5678_9abc_def0, false);
+pub(super) const CLAIMANT: u64 = crate::node_id(0x1234_5678_9abc_def0, false);
 
 impl Cluster {
     /// Host 1 founds a council. It has the id [`CLAIMANT`].

@@ -266,6 +266,8 @@ impl FoundingClaim {
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
         let result = self.result.take();
+        let is_too_early =
+            result.is_some_and(|it| it.answer.is_ok() && it.started_at < council_since);
         match &result {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
@@ -310,6 +312,7 @@ impl FoundingClaim {
             || is_marked_late
             || is_late && !node.knows_council()
             || gives_next
+            || is_too_early && self.is_awaited
     }
 
     /// The run that began at `started_at` has just succeeded.
@@ -369,6 +372,8 @@ impl FoundingClaim {
             self.known.give_up_leaderless(now, node);
         }
         let is_done = match self.known.standing {
+            // The node has learned of its council during the run, and has not compared the entry with it.
+            _ if occasion.is_none() && node.council().claimant().is_some() => false,
             // The node has not tried to make the claim again, so its absence shows no end.
             _ if entry == NO_ENTRY && kind != RESTORE && node.council().claimant().is_some() => {
                 false
