@@ -230,10 +230,7 @@ impl Council {
     /// A vote may arrive when this node already asks for pre-votes again. It still counts, because the term is the
     /// same.
     pub(super) fn receive_vote(&mut self, now: &Now, message: &Message, report: Option<&Report>) {
-        if report.is_none()
-            && self.is_taking_over(now.mono)
-            && self.is_old_candidate(message.from.id)
-        {
+        if report.is_none() && self.ignores_refusal(now.mono, message.from.id) {
             return;
         }
         if message.term > self.record.term {

@@ -4,9 +4,10 @@
 use super::local::Participation;
 use super::relation::is_recovered;
 use super::{
-    Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant,
-    has_origin_of_claim,
+    Council, EndedCouncil, Inquiry, NOBODY, Now, Record, Role, Rule, Term, Version,
+    cluster_of_claimant, has_origin_of_claim,
 };
+use crate::time::Instant;
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xfe00_0000;
@@ -147,23 +148,41 @@ impl Council {
             && ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(self.mark()))
     }
 
-    /// Handles the `founder` in a claim that a member has read in the present inquiry. The elected node may be unable
-    /// to read the claim, and that member may be gone before it has compared the claim with this council.
-    pub(crate) fn handle_told_claim(&mut self, now: &Now, founder: u64) -> MarkOutcome {
-        if !self.believes_told_claim(now) || !self.is_replaced_in(founder) {
-            return MarkOutcome::None;
+    /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
+    /// the claim, and that member may be gone by the time of the election.
+    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry) {
+        let founder = told.founder;
+        // A member that knows this council judges the claim of another founder itself, and may know more about it.
+        let is_of_other = told.cluster == 0
+            && founder != NOBODY
+            && !self.has_claimant(founder)
+            && self.is_marked(founder);
+        let believes =
+            self.inquiry.is_news(now) && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
+        if believes && (is_of_other || self.is_replaced_in(founder)) {
+            self.note_mark(founder);
+            self.inquiry.told_founder = founder;
         }
-        self.note_mark(founder);
-        if self.role == Role::Leader {
+    }
+
+    /// The driver has read the claim itself, and judges it.
+    pub(crate) const fn forget_told_claim(&mut self) {
+        self.inquiry.told_founder = NOBODY;
+    }
+
+    /// The founder that [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected.
+    pub(crate) fn told_founder(&self) -> Option<u64> {
+        let decides = self.role == Role::Leader && self.inquiry.is_open();
+        Some(self.inquiry.told_founder).filter(|founder| decides && *founder != NOBODY)
+    }
+
+    /// Like [`handle_mark`](Self::handle_mark), for the [told](Self::told_founder) `founder`.
+    pub(crate) fn handle_told_mark(&mut self, now: &Now, founder: u64) -> MarkOutcome {
+        if self.is_replaced_in(founder) {
             self.judge_mark(now, ClaimMark::in_claim(founder), true)
         } else {
             MarkOutcome::None
         }
-    }
-
-    /// Whether this node takes the claim that a member tells of for a present one.
-    pub(crate) fn believes_told_claim(&self, now: &Now) -> bool {
-        self.inquiry.is_news(now.mono) && !self.only_answers() && self.follows(Rule::JudgeToldClaim)
     }
 
     /// Whether the last claim of this origin has shown this very council in a later generation. The disk of this node

@@ -78,12 +78,14 @@ impl Council {
         if !(are_quorum || is_needed && self.needs_more_votes(candidate)) {
             return false;
         }
+        // This node may have reached no quorum before the race, and cannot ask again during it.
+        let may_win = are_quorum && version <= self.record.state.id;
         let race = &mut self.old_race;
         if is_needed && matches!(message.body, Body::Vote { .. }) {
             (race.favourite, race.favourite_until) = (candidate, now.mono + HOLD);
         }
         let has_favourite = now.mono < race.favourite_until;
-        if !is_needed || has_favourite {
+        if may_win || has_favourite {
             race.count(message.term);
         }
         if !race.is_attempt_due() || message.term <= self.record.term {
@@ -93,7 +95,7 @@ impl Council {
         if !self.is_durable() || self.has_fresh_vote_for_other(now.mono, candidate) {
             true
         } else if !has_favourite {
-            !is_needed && self.takes_over(now, candidate)
+            may_win && self.takes_over(now, candidate)
         } else if candidate == self.old_race.favourite {
             if is_needed {
                 self.votes_ahead(now, message, version)
@@ -152,6 +154,11 @@ impl Council {
         self.record.term == self.old_race.own_term
             && self.election.candidate_since().is_some_and(|since| now.since(since) < HOLD)
             && !self.acts_as_absent()
+    }
+
+    /// Whether this candidate ignores a refusal of the `voter`. Its higher term would only cost another write.
+    pub(super) fn ignores_refusal(&self, now: Instant, voter: u64) -> bool {
+        self.is_old_candidate(voter) && (self.is_taking_over(now) || self.is_left_behind(now))
     }
 
     /// Stores a vote for the candidate in a term that the race will not reach during the write. Returns `false` if this

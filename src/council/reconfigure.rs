@@ -183,10 +183,11 @@ impl Council {
         let for_peers = self.peers.iter().map(|peer| peer.shortest_lease_ms).max().unwrap_or(0);
         let for_peers = Duration::from_millis(for_peers.into());
         let for_clocks = for_peers.max(self.shortest_lease_for_clock(now)?);
-        // A voter that has not answered yet may need a bounded clock, and have a wider window.
+        // If some voter needs a bounded clock, one that has not answered yet may have a wider window.
         let state = &self.record.state;
         let is_unheard = |it: &Voter| self.peers.get(it.id).is_some_and(|peer| peer.number == 0);
-        let is_unknown = state.configuration.voters().any(is_unheard);
+        let is_unknown =
+            for_clocks > Duration::ZERO && state.configuration.voters().any(is_unheard);
         Some(for_network.max(if is_unknown { state.constants.lease() } else { for_clocks }))
     }
 

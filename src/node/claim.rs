@@ -2,9 +2,10 @@
 //! methods. The section "Ending" of `docs/council.md` has the rules.
 
 use super::Node;
+use super::protocols::Protocols;
 use crate::council::{
-    ClaimMark, EndedCouncil, Inquiry, MarkOutcome, NOBODY, Past, Relation, Role, Term,
-    has_origin_of_claim, is_recovered,
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, has_origin_of_claim,
+    is_recovered,
 };
 use crate::time::Instant;
 
@@ -195,6 +196,7 @@ impl<const N: usize> Node<N> {
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
         self.claim_checks.note_founder(founder);
+        self.protocols.council.forget_told_claim();
         self.protocols.council.note_mark(founder);
     }
 
@@ -228,25 +230,21 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Handles the claim that a member has read in an inquiry.
-    pub(super) fn handle_told_claim(&mut self, now: Instant, told: &Inquiry) {
+    /// Lets an elected node give way to the claim that a member has read in the inquiry.
+    pub(super) fn judge_told_claim(&mut self, now: Instant) {
+        let Some(founder) = self.protocols.council.told_founder() else { return };
         let clocks = self.protocols.clocks(now);
-        let council = &mut self.protocols.council;
-        if let MarkOutcome::Replaced(own) = council.handle_told_claim(&clocks, told.founder) {
+        let Protocols { council, swim, .. } = &mut self.protocols;
+        if let MarkOutcome::Replaced(own) = council.handle_told_mark(&clocks, founder) {
             self.note_ended_council(now, own, own.cluster);
             return;
         }
-        // A member that knows this council judges the claim of another founder itself, and may know more about it.
-        let decides = told.cluster == 0
-            && council.role() == Role::Leader
-            && council.believes_told_claim(&clocks)
-            && !council.has_reading();
-        if decides
-            && told.founder != NOBODY
-            && self.is_marked(told.founder)
-            && self.has_origin_of_claim()
-        {
-            self.handle_claimed_founder(now, told.founder, true);
+        // The claim of another founder may be from a backup of the store. Only readers that know this council can tell,
+        // so they get their time first.
+        let awaits_readers = council.is_checking_end()
+            || council.may_wait_for_seeds(now) && swim.seekers().next().is_some();
+        if !awaits_readers && !council.has_reading() {
+            self.handle_claimed_founder(now, founder, true);
         }
     }
 

@@ -247,6 +247,7 @@ impl<const N: usize> Node<N> {
             // A task may have found that the voters for which an elected node waits are gone.
             self.handle_council_timeout(now);
         }
+        self.judge_told_claim(now);
         self.inquiry_rounds.handle_timeout(&mut self.protocols, now);
         // Membership is last, because a task may have told it to leave.
         self.protocols.swim.handle_timeout(now);

@@ -124,7 +124,7 @@ impl<const N: usize> Node<N> {
             }
         }
         if is_accepted {
-            self.handle_told_claim(now, told);
+            self.protocols.council.note_told_claim(now, told);
         }
         is_accepted
     }

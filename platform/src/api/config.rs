@@ -41,8 +41,8 @@ impl fmt::Display for TooShort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
             "lease_ms is too short for the voters to elect a leader: it must be at least four round trips between \
-             them and, with --require-clockbound, four times the width of each voter's time window. It cannot \
-             fall before the leader has heard all voters; ",
+             them and, with --require-clockbound, four times the width of each voter's time window, so \
+             the leader has to have heard them all; ",
         )?;
         match self.shortest {
             Some(lease) => {

@@ -46,6 +46,8 @@ pub(crate) struct OpenInquiry {
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
     has_reading: bool,
+    /// The founder in a claim that a member has read, if that claim may end the council; [`NOBODY`] = none.
+    pub(crate) told_founder: u64,
     /// The last candidate of the first release for which this node holds the inquiry; [`NOBODY`] = none.
     old_candidate: u64,
 }
@@ -63,6 +65,7 @@ impl OpenInquiry {
         has_failed: false,
         is_uncompared: false,
         has_reading: false,
+        told_founder: NOBODY,
         old_candidate: NOBODY,
     };
 

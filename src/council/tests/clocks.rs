@@ -180,8 +180,10 @@ fn forced_recovery_waits_for_the_clock_that_the_node_needs() {
 }
 
 #[test]
-fn leader_keeps_the_lease_until_it_has_heard_each_voter() {
+fn leader_that_needs_a_clock_keeps_the_lease_until_it_has_heard_each_voter() {
     let mut cluster = Cluster::with_three_voters(3);
+    cluster.clock_window_ns = Some(1_000_000);
+    cluster.nodes.iter_mut().for_each(|node| node.settings.require_clock = true);
     cluster.cut = List::from([1]);
     cluster.run_until_led_by(&[2, 3]);
     let leader = cluster.leaders()[0];

@@ -74,6 +74,14 @@ impl Race {
     }
 }
 
+fn five_voters() -> Cluster {
+    let mut cluster = Cluster::founded(5);
+    let now = cluster.now();
+    cluster.node(1).change_voters(&now, &voters(&[1, 2, 3, 4, 5])).unwrap();
+    cluster.run(1_000);
+    cluster
+}
+
 fn requests_to(sent: &[Message], id: u64) -> usize {
     sent.iter().filter(|it| it.to.id == id && matches!(it.body, Body::Vote { .. })).count()
 }
@@ -124,11 +132,7 @@ fn slow_voter_votes_ahead_for_an_old_voter_with_a_newer_version() {
 /// Node 4 or node 5 has to vote, too, and may have a slower disk.
 #[test]
 fn voter_that_votes_ahead_leaves_other_voters_time_for_the_same_term() {
-    let mut cluster = Cluster::founded(5);
-    let now = cluster.now();
-    cluster.node(1).change_voters(&now, &voters(&[1, 2, 3, 4, 5])).unwrap();
-    cluster.run(1_000);
-    let mut race = Race::among(cluster, 1);
+    let mut race = Race::among(five_voters(), 1);
     race.run_until_the_attempt();
     let term = race.node().record().term;
     assert!(term > race.term && term.number().is_multiple_of(32), "{term:?}");
@@ -147,6 +151,19 @@ fn voter_takes_over_after_a_partition_in_which_it_has_reached_no_quorum() {
     assert_eq!(race.node().role(), Role::Candidate);
 }
 
+/// The disks of the old voters are too slow for them to ask for votes.
+#[test]
+fn one_of_five_voters_takes_over_after_a_partition() {
+    let mut race = Race::among(five_voters(), 0);
+    race.node().note_first_release(|_| true);
+    for _ in 0..3 {
+        race.node().election.lacks_quorum = true;
+        race.term = race.term.next();
+        race.send(2, race.term, Body::PreVote { id: race.version });
+    }
+    assert_eq!(race.node().role(), Role::Candidate);
+}
+
 #[test]
 fn candidate_does_not_become_the_leader_of_a_term_that_the_race_has_left_behind() {
     let mut race = Race::new(0);
@@ -162,7 +179,8 @@ fn candidate_does_not_become_the_leader_of_a_term_that_the_race_has_left_behind(
         race.next_term();
     }
     race.write();
-    assert_eq!(race.node().role(), Role::Candidate);
+    race.send(1, race.term, Body::Voted { report: None });
+    assert_eq!((race.node().role(), race.node().record().term), (Role::Candidate, term));
     race.next_term();
     let last = race.term;
     assert!(race.node().role() == Role::Candidate && race.node().record().term > last);

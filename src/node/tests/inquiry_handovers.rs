@@ -343,9 +343,41 @@ fn elected_node_gives_way_to_the_claim_that_a_new_machine_has_read() {
     for case in ["recovery", "later generation", "other founder"] {
         let mut cluster = returning_beside_a_new_machine();
         read_on_the_new_machine(&mut cluster, case);
-        cluster.run(2_000);
+        cluster.run(1_500);
+        cluster.remove(1);
+        for _ in 0..150 {
+            cluster.run(100);
+            assert_eq!(cluster.leader(), None, "{case}");
+        }
         assert!(cluster.hosts[0].node.council().ended().is_some(), "{case}");
     }
+}
+
+/// The store is from a backup, and the driver of the voter replaces the claim.
+#[test]
+fn own_reading_overrules_another_founder_that_a_new_machine_has_read() {
+    let mut cluster = returning_beside_a_new_machine();
+    read_on_the_new_machine(&mut cluster, "other founder");
+    cluster.run(4_000);
+    cluster.hosts[0].node.pass_end_check(cluster.now);
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+}
+
+/// The reader is gone before the voters have stored their votes.
+#[test]
+fn voters_with_slow_disks_remember_the_mark_until_one_is_elected() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.restart_for_the_first_host();
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(4));
+    cluster.run_until("an inquiry", |it| it.hosts[0].node.inquires_since().is_some());
+    cluster.run(1_500);
+    assert!(!is_elected(&cluster));
+    let council = &mut cluster.hosts[0].node.protocols.council;
+    let Record { cluster: id, term, .. } = *council.record();
+    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    let told = Inquiry { cluster: 0, founder, ..council.inquiry(cluster.now).unwrap() };
+    council.note_told_claim(cluster.now, &told);
+    cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
 }
 
 /// A member has been in the later generation, and tells of it before the first election.
