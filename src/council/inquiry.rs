@@ -32,7 +32,7 @@ pub struct Inquiry {
     pub removal: Option<Term>,
     /// How far the sender has got with its reading of the founding claim.
     pub reading: Reading,
-    /// The founder in the claim that the sender has read in this inquiry; 0 = none.
+    /// The founder in the claim that the sender has read in this inquiry, or just before it; 0 = none.
     pub founder: u64,
 }
 

@@ -156,6 +156,7 @@ impl Council {
         let is_of_other = told.cluster == 0
             && founder != NOBODY
             && !self.has_claimant(founder)
+            && cluster_of_claimant(founder) != self.participation.predecessor
             && self.is_marked(founder);
         let believes =
             self.inquiry.is_news(now) && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
@@ -165,14 +166,21 @@ impl Council {
         }
     }
 
+    /// See [`Node::set_predecessor`](crate::Node::set_predecessor).
+    pub(crate) fn set_predecessor(&mut self, ended: Option<EndedCouncil>) {
+        self.participation.predecessor = ended.map_or(0, |it| cluster_of_claimant(it.cluster));
+    }
+
     /// The driver has read the claim itself, and judges it.
     pub(crate) const fn forget_told_claim(&mut self) {
         self.inquiry.told_founder = NOBODY;
     }
 
-    /// The founder that [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected.
+    /// The founder that [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected, or holds its
+    /// inquiry for an old candidate.
     pub(crate) fn told_founder(&self) -> Option<u64> {
-        let decides = self.role == Role::Leader && self.inquiry.is_open();
+        let decides = self.role == Role::Leader && self.inquiry.is_open()
+            || self.inquires_for_old_candidate();
         Some(self.inquiry.told_founder).filter(|founder| decides && *founder != NOBODY)
     }
 

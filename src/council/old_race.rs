@@ -75,11 +75,12 @@ impl Council {
             self.election.lacks_quorum = false;
         }
         let is_needed = self.needs_old_candidate(candidate, version);
-        if !(are_quorum || is_needed && self.needs_more_votes(candidate)) {
+        if is_needed && !are_quorum && !self.needs_more_votes(candidate) {
+            // A vote in advance is enough.
             return false;
         }
         // This node may have reached no quorum before the race, and cannot ask again during it.
-        let may_win = are_quorum && version <= self.record.state.id;
+        let may_win = !is_needed || are_quorum && version <= self.record.state.id;
         let race = &mut self.old_race;
         if is_needed && matches!(message.body, Body::Vote { .. }) {
             (race.favourite, race.favourite_until) = (candidate, now.mono + HOLD);

@@ -230,6 +230,12 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Tells the node which council has `ended` before its own, if the driver knows that from the founding claim. If a
+    /// member reads the claim of that council again, the store is from a backup, and this node keeps its council.
+    pub fn set_predecessor(&mut self, ended: Option<EndedCouncil>) {
+        self.protocols.council.set_predecessor(ended);
+    }
+
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
         let Some(founder) = self.protocols.council.told_founder() else { return };
@@ -239,12 +245,14 @@ impl<const N: usize> Node<N> {
             self.note_ended_council(now, own, own.cluster);
             return;
         }
-        // The claim of another founder may be from a backup of the store. Only readers that know this council can tell,
-        // so they get their time first.
-        let awaits_readers = council.is_checking_end()
-            || council.may_wait_for_seeds(now) && swim.seekers().next().is_some();
-        if !awaits_readers && !council.has_reading() {
-            self.handle_claimed_founder(now, founder, true);
+        // The claim of another founder may be from a backup of the store. Only a reader knows the predecessor, so any
+        // other node gives the readers their time first.
+        let awaits_readers = !council.checks_end()
+            && council.may_wait_for_seeds(now)
+            && swim.seekers().next().is_some();
+        let own = council.council_of_other_founder(founder, true);
+        if let Some(own) = own.filter(|_| !awaits_readers && !council.has_reading()) {
+            self.note_ended_council(now, own, founder);
         }
     }
 

@@ -26,6 +26,9 @@ const SLOW_BATCH: u32 = 2;
 /// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
 
+/// A member tells of a reading that began this long before an inquiry. It may be gone before it can read again.
+const RECENT_READING: Duration = Duration::from_secs(3);
+
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
     /// When the last reading of the claim by this node began.
@@ -81,9 +84,13 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    /// The founder in the last reading, if that began at `since` or later; otherwise 0.
+    /// The founder in the last reading, if that began after `since` or just before it; otherwise 0.
     pub(super) fn founder_since(&self, now: Instant, since: Option<Instant>) -> u64 {
-        if since.is_some_and(|since| self.read_at(now) >= since) { self.founder } else { NOBODY }
+        if since.is_some_and(|since| self.read_at(now) + RECENT_READING >= since) {
+            self.founder
+        } else {
+            NOBODY
+        }
     }
 
     pub(super) const fn note_founder(&mut self, founder: u64) {

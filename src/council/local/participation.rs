@@ -34,6 +34,8 @@ pub(crate) struct Participation {
     pub(crate) marked_generation: u16,
     /// The generation in the last mark of its origin, if that names no other recovery; otherwise 0.
     pub(crate) own_marked_generation: u16,
+    /// The first cluster id of the origin that has had the claim before this one; 0 = none is known.
+    pub(crate) predecessor: u64,
     /// The greatest last term in the ends that it has read.
     pub(crate) ended_term: Term,
     /// That end has shown the latest generation, and no mark has done so since.
@@ -65,6 +67,7 @@ impl Participation {
         unreplaced_mark: None,
         marked_generation: 0,
         own_marked_generation: 0,
+        predecessor: 0,
         ended_term: Term::ZERO,
         is_end_latest: false,
         successor_term: Term::ZERO,

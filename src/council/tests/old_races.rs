@@ -164,6 +164,18 @@ fn one_of_five_voters_takes_over_after_a_partition() {
     assert_eq!(race.node().role(), Role::Candidate);
 }
 
+/// Node 4 lacks the newest version, and gives the old voters its pre-vote.
+#[test]
+fn voter_takes_over_from_old_voters_that_are_a_quorum_only_with_a_helper() {
+    let mut race = Race::among(five_voters(), 0);
+    race.node().election.lacks_quorum = false;
+    for _ in 0..3 {
+        race.term = race.term.next();
+        race.send(2, race.term, Body::PreVote { id: race.version });
+    }
+    assert_eq!(race.node().role(), Role::Candidate);
+}
+
 #[test]
 fn candidate_does_not_become_the_leader_of_a_term_that_the_race_has_left_behind() {
     let mut race = Race::new(0);

@@ -3,7 +3,7 @@
 use super::last_node::CLAIMANT;
 use super::old_elections::{is_elected, term, with_an_old_voter};
 use super::*;
-use crate::council::{ClaimMark, Inquiry, Reading, Version};
+use crate::council::{ClaimMark, EndedCouncil, Inquiry, Reading, Version};
 
 impl Cluster {
     /// All hosts restart, and only the first one may become a candidate.
@@ -353,13 +353,14 @@ fn elected_node_gives_way_to_the_claim_that_a_new_machine_has_read() {
     }
 }
 
-/// The store is from a backup, and the driver of the voter replaces the claim.
+/// The store is from a backup.
 #[test]
-fn own_reading_overrules_another_founder_that_a_new_machine_has_read() {
+fn elected_node_ignores_the_claim_of_its_predecessor_that_a_new_machine_has_read() {
     let mut cluster = returning_beside_a_new_machine();
+    let node = &mut cluster.hosts[0].node;
+    let Record { cluster: id, term, .. } = *node.council().record();
+    node.set_predecessor(Some(EndedCouncil { cluster: id ^ 1 << 32, term }));
     read_on_the_new_machine(&mut cluster, "other founder");
-    cluster.run(4_000);
-    cluster.hosts[0].node.pass_end_check(cluster.now);
     cluster.run_until("a leader", |it| it.leader() == Some(0));
 }
 

@@ -257,6 +257,7 @@ impl FoundingClaim {
             return false;
         }
         self.known.note_council(node.council());
+        node.set_predecessor(self.known.predecessor);
         let was_lost = self.known.former_voters.is_council_lost();
         self.known.former_voters.update(now, node);
         let is_newly_lost = self.known.former_voters.is_council_lost() && !was_lost;
