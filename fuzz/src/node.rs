@@ -7,7 +7,7 @@
 //! - lets time pass;
 //! - calls a method of the node or of its peer, such as `join` or `leave`;
 //! - restarts the peer with another protocol version;
-//! - restarts both nodes as voters of a council. Its third voter never runs.
+//! - restarts both nodes as voters of a council. Its third voter never runs. The two may need bounded clocks.
 //!
 //! After each step, the harness checks the node:
 //!
@@ -162,7 +162,7 @@ struct World<'p> {
 }
 
 fn start(address: Address, name: &str, seed: u64, now: Instant) -> Box<Node<ROWS>> {
-    start_with((1, PROTOCOL), None, address, name, seed, now)
+    start_with((1, PROTOCOL), None, false, address, name, seed, now)
 }
 
 /// Starts a node. `protocols` are the lowest and the highest protocol version that it supports. With a `record`, it
@@ -170,6 +170,7 @@ fn start(address: Address, name: &str, seed: u64, now: Instant) -> Box<Node<ROWS
 fn start_with(
     protocols: (u8, u8),
     record: Option<&Record>,
+    needs_clock: bool,
     address: Address,
     name: &str,
     seed: u64,
@@ -180,6 +181,7 @@ fn start_with(
     config.cluster = CLUSTER;
     config.id = seed;
     config.record = record;
+    config.require_clock = needs_clock;
     config.epoch = 1_000_000 + seed;
     let mut node = Box::new(Node::EMPTY);
     node.init(&config, [seed as u8; 32], seed, now).expect("the configuration is valid");
@@ -431,15 +433,24 @@ impl<'p> World<'p> {
                 choice @ 0xfc..=0xfd => {
                     let later = (PROTOCOL + 1, PROTOCOL + 1);
                     let protocols = if choice == 0xfc { later } else { (1, 1) };
-                    self.peer.node = start_with(protocols, None, PEER, "peer", 3, self.now);
+                    self.peer.node = start_with(protocols, None, false, PEER, "peer", 3, self.now);
                     self.hand_out_keys(false);
                     let _ = self.peer.node.join(self.now, OWN);
                     self.exchange();
                 }
-                0xfb => {
+                // Both nodes restart as voters. With 0xf9, they need bounded clocks.
+                choice @ (0xf9 | 0xfb) => {
                     let voter = |at: usize, name| {
                         let (id, address) = VOTERS[at];
-                        start_with((1, 1), Some(&record(id)), address, name, id, self.now)
+                        start_with(
+                            (1, 1),
+                            Some(&record(id)),
+                            choice == 0xf9,
+                            address,
+                            name,
+                            id,
+                            self.now,
+                        )
                     };
                     (self.own, self.peer) =
                         (Whole::new(OWN, voter(0, "own")), Whole::new(PEER, voter(1, "peer")));
