@@ -121,8 +121,8 @@ impl Council {
     }
 
     /// Rule 9: the shortest lease that this node's bounded clock allows: four times the width of its window. Twice the
-    /// width would be enough, but the window may grow. Returns zero if the node does not
-    /// need a bounded clock. Returns `None` if it needs one and has none.
+    /// width would be enough, but the window may grow. Returns zero if the node does not need a bounded clock. Returns
+    /// `None` if it needs one and has none.
     pub(crate) fn shortest_lease_for_clock(&self, now: &Now) -> Option<Duration> {
         if !self.settings.require_clock {
             return Some(Duration::ZERO);
