@@ -36,6 +36,25 @@ pub struct Inquiry {
     pub founder: u64,
 }
 
+impl Inquiry {
+    /// The section of the node `from` in the council `cluster`, without any news.
+    pub(crate) const fn without_news(cluster: u64, from: u64) -> Self {
+        Self {
+            cluster,
+            from,
+            age_ms: 0,
+            is_asking: false,
+            is_seeking: false,
+            only_reads: false,
+            reads_claim: false,
+            knows_seeker: false,
+            removal: None,
+            reading: Reading::None,
+            founder: 0,
+        }
+    }
+}
+
 /// How far a node has got with its reading of the founding claim in an inquiry. A greater value is nearer to an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reading {
@@ -212,20 +231,16 @@ impl Council {
         }
     }
 
-    /// What this node tells others, apart from who is seeking; `None` if it takes part in no inquiry.
+    /// The section that this node sends; `None` if it takes part in no inquiry. The caller adds the founder that it has
+    /// read, and the flags about seeking.
     pub(crate) fn inquiry(&self, now: Instant) -> Option<Inquiry> {
         self.inquiry.is_open().then(|| Inquiry {
-            cluster: self.record.cluster,
-            from: self.settings.me.id,
             age_ms: self.inquiry.age(now).as_millis() as u32,
             is_asking: self.role == Role::Leader || self.election.candidate_since().is_some(),
-            is_seeking: false,
-            only_reads: false,
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
-            knows_seeker: false,
             removal: self.removal_clock(),
             reading: self.inquiry.reading(now),
-            founder: 0,
+            ..Inquiry::without_news(self.record.cluster, self.settings.me.id)
         })
     }
 

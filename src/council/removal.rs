@@ -3,7 +3,7 @@
 //! that, in a term of the present time. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::{NEWS_TIME, Removal, RemovalStage};
-use super::{Council, Inquiry, Now, Reading, Role, Rule, Term};
+use super::{Council, Inquiry, Now, Role, Rule, Term};
 use crate::time::Instant;
 
 impl Council {
@@ -54,17 +54,9 @@ impl Council {
     /// What this node tells of the removal outside an inquiry.
     pub(crate) fn removal_news(&self) -> Inquiry {
         Inquiry {
-            cluster: self.record.cluster,
-            from: self.settings.me.id,
-            age_ms: 0,
-            is_asking: false,
-            is_seeking: false,
-            only_reads: false,
             reads_claim: true,
-            knows_seeker: false,
             removal: Some(self.least_term),
-            reading: Reading::None,
-            founder: 0,
+            ..Inquiry::without_news(self.record.cluster, self.settings.me.id)
         }
     }
 

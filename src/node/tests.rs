@@ -54,6 +54,7 @@ mod shutdown_faults;
 mod slow_disks;
 mod slow_elections;
 mod tokens;
+mod told_claims;
 mod traces;
 mod transfers;
 mod unrelated_councils;

@@ -1,13 +1,12 @@
 //! Nodes leave, stop or give up their votes during an inquiry.
 
-use super::last_node::CLAIMANT;
 use super::old_elections::{is_elected, term, with_an_old_voter};
 use super::*;
-use crate::council::{ClaimMark, EndedCouncil, Inquiry, Reading, Version};
+use crate::council::{Inquiry, Reading};
 
 impl Cluster {
     /// All hosts restart, and only the first one may become a candidate.
-    fn restart_for_the_first_host(&mut self) {
+    pub(super) fn restart_for_the_first_host(&mut self) {
         let hosts: List<u8> = self.hosts.iter().map(|it| it.address.octets()[15]).collect();
         hosts.into_iter().for_each(|host| self.restart_host(host));
         for host in &mut self.hosts[1..] {
@@ -289,146 +288,6 @@ fn elected_node_keeps_the_only_reader_in_each_quorum_while_a_voter_is_absent() {
     cluster.hosts[1].node.leave(cluster.now);
     cluster.run(7_000);
     assert_eq!(cluster.voters(0), [1, 2, 3]);
-}
-
-/// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
-/// the claim.
-fn returning_beside_a_new_machine() -> Cluster {
-    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
-    cluster.start(1, None);
-    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
-    cluster.found_at_once(0);
-    cluster.id = None;
-    cluster.run(20_000);
-    cluster.restart_host(1);
-    cluster.hosts[0].node.set_checks_end(true);
-    cluster.start(2, None);
-    cluster.hosts[1].node.set_checks_end(true);
-    cluster.run_until("a check", |it| it.hosts[1].node.end_check_since().is_some());
-    assert!(!cluster.hosts[1].node.knows_council());
-    cluster
-}
-
-/// The new machine reads a claim of this kind.
-fn read_on_the_new_machine(cluster: &mut Cluster, case: &str) {
-    let council = cluster.hosts[0].node.council();
-    let Record { cluster: id, term, .. } = *council.record();
-    let later = term.next_generation().unwrap();
-    let founder = match case {
-        "confirms" => council.mark().written_into(id),
-        "removal" => council.mark().written_after_removal(id),
-        "recovery" => ClaimMark::of(id | 5, later).written_into(id),
-        "later generation" => ClaimMark::of(id, later).written_into(id),
-        _ => council.mark().written_into(id ^ 1 << 32),
-    };
-    let node = &mut cluster.hosts[1].node;
-    node.note_founder_in_claim(founder);
-    node.pass_end_check(cluster.now);
-}
-
-#[test]
-fn reading_of_a_new_machine_allows_a_handover_only_if_it_confirms_the_council() {
-    for case in ["confirms", "removal", "recovery", "later generation", "other founder"] {
-        let mut cluster = returning_beside_a_new_machine();
-        cluster.hosts[0].node.leave(cluster.now);
-        read_on_the_new_machine(&mut cluster, case);
-        cluster.run(3_000);
-        assert_eq!(cluster.hosts[1].node.council().has_vote(), case == "confirms", "{case}");
-    }
-}
-
-/// The new machine may be gone before it learns of the council.
-#[test]
-fn elected_node_gives_way_to_the_claim_that_a_new_machine_has_read() {
-    for case in ["recovery", "later generation", "other founder"] {
-        let mut cluster = returning_beside_a_new_machine();
-        read_on_the_new_machine(&mut cluster, case);
-        cluster.run(1_500);
-        cluster.remove(1);
-        for _ in 0..150 {
-            cluster.run(100);
-            assert_eq!(cluster.leader(), None, "{case}");
-        }
-        assert!(cluster.hosts[0].node.council().ended().is_some(), "{case}");
-    }
-}
-
-/// The store is from a backup.
-#[test]
-fn elected_node_ignores_the_claim_of_its_predecessor_that_a_new_machine_has_read() {
-    let mut cluster = returning_beside_a_new_machine();
-    let node = &mut cluster.hosts[0].node;
-    let Record { cluster: id, term, .. } = *node.council().record();
-    node.set_predecessor(Some(EndedCouncil { cluster: id ^ 1 << 32, term }));
-    read_on_the_new_machine(&mut cluster, "other founder");
-    cluster.run_until("a leader", |it| it.leader() == Some(0));
-}
-
-/// The reader is gone before the voters have stored their votes.
-#[test]
-fn voters_with_slow_disks_remember_the_mark_until_one_is_elected() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    cluster.restart_for_the_first_host();
-    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(4));
-    cluster.run_until("an inquiry", |it| it.hosts[0].node.inquires_since().is_some());
-    cluster.run(1_500);
-    assert!(!is_elected(&cluster));
-    let council = &mut cluster.hosts[0].node.protocols.council;
-    let Record { cluster: id, term, .. } = *council.record();
-    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let told = Inquiry { cluster: 0, founder, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(cluster.now, &told);
-    cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
-}
-
-/// A member has been in the later generation, and tells of it before the first election.
-#[test]
-fn founder_from_a_snapshot_does_not_rise_into_the_generation_of_the_mark() {
-    let mut cluster = returning_beside_a_new_machine();
-    cluster.restart_host(1);
-    let node = &mut cluster.hosts[1].node;
-    let Record { cluster: id, term, .. } = *node.council().record();
-    let later = Version { term: term.next_generation().unwrap().next(), seq: 0 };
-    let addresses = [address(2)].into_iter().collect();
-    let told = Announcement { cluster: id, leader_id: 0, id: later, promise_ms: 1_500, addresses };
-    node.handle_announcement(cluster.now, address(2), told);
-    cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
-    assert_eq!(cluster.hosts[1].node.council().record().term.generation(), term.generation());
-}
-
-/// The trace would let a new machine replace the claim, although the council may live with other voters.
-#[test]
-fn voter_from_a_snapshot_leaves_no_trace_if_its_council_has_a_later_generation() {
-    for (case, leaves_trace) in [("recovery", true), ("later generation", false)] {
-        let mut cluster = returning_beside_a_new_machine();
-        read_on_the_new_machine(&mut cluster, case);
-        cluster.run(2_000);
-        let lease = cluster.hosts[0].node.last_lease_of_forgotten_council();
-        assert_eq!(lease.is_some(), leaves_trace, "{case}");
-    }
-}
-
-#[test]
-fn rules_for_a_claim_that_replaces_the_council_are_needed() {
-    assert_needed(
-        Rule::JudgeToldClaim,
-        elected_node_gives_way_to_the_claim_that_a_new_machine_has_read,
-    );
-    assert_needed(
-        Rule::NoTraceWhenOutrun,
-        voter_from_a_snapshot_leaves_no_trace_if_its_council_has_a_later_generation,
-    );
-}
-
-/// Its first reading may have shown that this council is replaced.
-#[test]
-fn new_machine_reads_the_claim_again_when_it_learns_of_the_council() {
-    let mut cluster = returning_beside_a_new_machine();
-    cluster.hosts.iter_mut().for_each(|host| host.node.pass_end_check(cluster.now));
-    cluster.run_until("the council", |it| it.hosts[1].node.knows_council());
-    cluster.run(300);
-    let told = cluster.hosts[1].node.council().inquiry(cluster.now).unwrap();
-    assert_eq!(told.reading, Reading::UnderWay);
 }
 
 /// The new election asks the slow store again.

@@ -1,7 +1,8 @@
 //! A node of the first release leads only after an inquiry, and in a term of the present time.
 
+use super::told_claims::tell_of_a_recovery;
 use super::*;
-use crate::council::{ClaimMark, Inquiry};
+use crate::council::ClaimMark;
 
 /// Host 2 runs the first release. Host 1 can read the claim, and has missed a version. Both return, and host 3 is lost.
 /// Afterwards, host 2 has the position 0, and host 1 has begun its inquiry.
@@ -120,11 +121,7 @@ fn voter_forgets_a_recovered_council_before_it_elects_the_old_candidate() {
 fn voter_forgets_a_council_that_it_is_told_is_recovered_before_it_elects_the_old_candidate() {
     let mut cluster = returning_with_an_old_candidate();
     cluster.run(1_500);
-    let council = &mut cluster.hosts[1].node.protocols.council;
-    let Record { cluster: id, term, .. } = *council.record();
-    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let told = Inquiry { cluster: 0, founder, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(cluster.now, &told);
+    tell_of_a_recovery(&mut cluster, 1);
     cluster.run(1_000);
     assert!(cluster.hosts[1].node.council().ended().is_some());
 }

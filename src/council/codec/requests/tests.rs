@@ -85,17 +85,10 @@ fn all() -> Vec<Content> {
         })
     }));
     all.push(Content::Inquiry(Inquiry {
-        cluster: 0,
-        from: 9,
-        age_ms: 0,
-        is_asking: false,
-        is_seeking: false,
-        only_reads: false,
         reads_claim: true,
-        knows_seeker: false,
-        removal: None,
         reading: Reading::Done,
         founder: 7 << 32 | 5,
+        ..Inquiry::without_news(0, 9)
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
     all.extend([(0, true), (22_000, false)].map(|(age_ms, is_final)| {
