@@ -15,7 +15,7 @@ pub struct Incarnation {
     /// When this life (one run of the node) began, in Unix milliseconds; below 2^42.
     pub epoch: u64,
     /// Rises when the member refutes a statement about itself (SWIM section 4.2), or changes its details, such as its
-    /// tags. Begins at 0 in each life, and stays below 2^31.
+    /// tags. With the epoch 0, it also rises once after the join. Begins at 0 in each life, and stays below 2^31.
     pub refutation: u32,
 }
 

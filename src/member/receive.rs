@@ -289,6 +289,7 @@ impl<const N: usize> Swim<N> {
             self.queue_datagram(slot, Flags::SEND_DETAILS);
         }
         self.compare_digest(slot, header.digest, header.partial);
+        self.supersede_earlier_life();
     }
 
     fn receive_section(

@@ -38,7 +38,20 @@ impl<const N: usize> Swim<N> {
         self.refute(heard);
     }
 
+    /// Takes the next incarnation once if an earlier life may have had the present one, so that all members ask for the
+    /// details of this life. The node first waits until it knows what the members say about its address. Otherwise, it
+    /// would just repeat the second incarnation of the earlier life.
+    pub(super) fn supersede_earlier_life(&mut self) {
+        // A partial node does not reconcile. But the members that have filled its table have also answered its header.
+        let is_informed = self.reconciliation.is_synced || self.is_partial();
+        if self.introductions.may_repeat_incarnation && is_informed && !self.is_leaving() {
+            self.introductions.may_repeat_incarnation = false;
+            self.set_incarnation(self.own_row().incarnation.next());
+        }
+    }
+
     fn refute(&mut self, heard: Incarnation) {
+        self.introductions.may_repeat_incarnation = false;
         self.stats.refutations = self.stats.refutations.wrapping_add(1);
         self.set_incarnation(heard.next());
     }

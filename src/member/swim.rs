@@ -109,6 +109,7 @@ impl<const N: usize> Swim<N> {
         let Token(life) = self.random.draw_token();
         self.setup = Setup::new(config, life, now);
         self.envelope.set_cluster(config.cluster);
+        self.introductions.may_repeat_incarnation = config.epoch == 0;
 
         let incarnation = Incarnation { epoch: config.epoch, refutation: 0 };
         // The table is empty and has at least one place, so this row gets slot 0.

@@ -24,6 +24,9 @@ pub(crate) struct Introductions {
     /// Two nodes that use the same address refute each other. To limit this traffic, this node does not refute the
     /// other one before this instant.
     pub(crate) refute_other_node_after: Instant,
+    /// Whether an earlier life at this address may have had the incarnation of this node. A node without a clock begins
+    /// each life with the same incarnation.
+    pub(crate) may_repeat_incarnation: bool,
     /// Until this instant, this node founds no council, because a datagram has announced an existing one. The datagram
     /// was plain, or sealed with another key than the datagrams of this node.
     pub(crate) has_other_council_until: Instant,
@@ -41,6 +44,7 @@ impl Introductions {
         last_with_new_details: None,
         last_to_stop: None,
         refute_other_node_after: Instant::ZERO,
+        may_repeat_incarnation: false,
         has_other_council_until: Instant::ZERO,
         other_council_source: Address::NONE,
         other_council_key: None,

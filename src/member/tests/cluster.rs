@@ -167,6 +167,27 @@ fn node_without_a_clock_is_known_by_its_new_details_after_a_quick_restart() {
     }
 }
 
+/// Host 4 has no seeds after its restarts, so it sends no hello: the members find it by their probes.
+#[test]
+fn node_without_a_clock_is_known_by_its_new_details_even_if_no_member_gets_its_hello() {
+    let mut world = World::new();
+    for host in 1..=4 {
+        let peer = world.start(host, 0);
+        world.peers[peer].node.join(world.now, address(1)).unwrap();
+    }
+    world.run_ms(20_000);
+    for tags in ["firmware=2", "firmware=3", "firmware=4"] {
+        world.peers.last_mut().unwrap().up = false;
+        world.start_with(4, 0, |config| config.tags = tags);
+        world.run_ms(10_000);
+        assert!(world.is_one_view(4));
+        for at in 0..3 {
+            let member = world.peers[at].node.member(address(4)).unwrap();
+            assert_eq!((member.tags, member.state), (tags, State::Alive), "at {at}");
+        }
+    }
+}
+
 #[test]
 fn member_that_has_left_is_not_declared_failed_when_it_stops() {
     let mut world = World::cluster(5);

@@ -25,7 +25,7 @@ fn add_double(world: &mut World, epoch: u64) {
         let state = world.state(at, 2);
         assert!(state.is_some_and(State::is_live), "the address stays one live member");
         assert_eq!(world.view(at).len(), 5);
-        assert_eq!(world.own_incarnation(at).refutation, 0, "no other member is suspected");
+        assert_eq!(world.peers[at].node.stats().refutations, 0, "no other member is suspected");
     }
 }
 

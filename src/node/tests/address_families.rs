@@ -219,7 +219,6 @@ fn node_that_has_taken_the_address_of_a_moved_voter_stays_a_member() {
     // The third member leads, so it has the vote of the first member, and has found that member at its new address.
     assert_eq!(cluster.members[2].node.council().role(), Role::Leader);
     // No rumour has said that the second member has left: that member would have refuted it.
-    let incarnation = cluster.members[1].node.status().own.incarnation;
-    assert_eq!(incarnation.refutation, 0);
+    assert_eq!(cluster.members[1].node.stats().refutations, 0);
     assert_eq!(cluster.members[2].node.status().alive, 3);
 }
