@@ -4,7 +4,7 @@ use midge::wire::{Datagram, PartSection, Section, kind};
 use midge::{Address, lock, message};
 
 /// All types of sections, with their names.
-pub const SECTIONS: [(u8, &str); 37] = [
+pub const SECTIONS: [(u8, &str); 38] = [
     (kind::PING, "ping"),
     (kind::ACK, "ack"),
     (kind::PING_REQ, "ping-req"),
@@ -31,6 +31,7 @@ pub const SECTIONS: [(u8, &str); 37] = [
     (kind::ENDED, "ended"),
     (kind::CLAIM_CHECK, "claim check"),
     (kind::SHORTEST_LEASE, "shortest-lease"),
+    (kind::PREDECESSOR, "predecessor"),
     (kind::LOCK_REQUEST, "lock-request"),
     (kind::LOCK_ANSWER, "lock-answer"),
     (kind::LOCK_GRANT, "lock-grant"),
@@ -115,6 +116,7 @@ fn is_valid_council_section(section: &PartSection<'_>) -> bool {
         || section.ended().is_some()
         || section.claim_check().is_some()
         || section.shortest_lease_ms().is_some()
+        || section.predecessor().is_some()
 }
 
 /// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list

@@ -153,6 +153,19 @@ impl Council {
         true
     }
 
+    /// A member has told of a claim that ends this council. Returns `false` if this node has to believe that at once.
+    pub(crate) fn doubt_told_claim(&mut self, now: Instant) -> bool {
+        let sign_at = self.inquires_since().unwrap_or(now);
+        let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
+        let under_way = self.end_check_since().filter(|_| self.awaits_claim(now));
+        let doubts = self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour);
+        if let Some(since) = under_way {
+            // That reading has begun in the inquiry, so it still counts.
+            self.inquiry.keep_claim_since(since);
+        }
+        doubts
+    }
+
     /// When this node believes the end that it doubts, unless the claim has named its council by then.
     pub(crate) fn doubts_until(&self) -> Option<Instant> {
         self.doubt.is_open().then_some(self.doubt.until)

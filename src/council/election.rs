@@ -43,6 +43,18 @@ impl Council {
         version: Version,
         is_transfer: bool,
     ) -> bool {
+        self.may_store_vote(now, message, version, is_transfer)
+            && !self.delays_old_candidate(now.mono, message.from.id)
+    }
+
+    /// Like [`would_vote`](Self::would_vote), but an inquiry may still keep this node from sending the vote.
+    pub(super) fn may_store_vote(
+        &self,
+        now: &Now,
+        message: &Message,
+        version: Version,
+        is_transfer: bool,
+    ) -> bool {
         let (candidate, term) = (message.from.id, message.term);
         let own = &self.record;
         let has_vote_left =
@@ -51,7 +63,6 @@ impl Council {
             && (version >= own.state.id || !self.follows(Rule::VoteForCurrent))
             && !self.has_other_founders(version)
             && (is_transfer || !self.hears_another_leader(now, candidate))
-            && !self.delays_old_candidate(now.mono, candidate)
             && self.may_vote(now)
     }
 
@@ -78,7 +89,9 @@ impl Council {
         if version < self.record.state.id {
             self.stop_giving_way(now);
         }
-        self.update_reach(now.mono, message.from.id);
+        if self.role == Role::PreCandidate {
+            self.update_reach(now.mono, message.from.id);
+        }
         self.raise_old_founder(now, message, version);
         let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
         let would_vote = self.would_vote(now, message, version, false) && can_store_vote;
@@ -133,6 +146,10 @@ impl Council {
         accepted: Version,
     ) {
         let voter = message.from.id;
+        if self.probes_reach() {
+            self.peers.receive_pre_vote(now.mono, voter, accepted);
+            return self.update_reach(now.mono, voter);
+        }
         // Rule 11: a late answer of a removed voter must not raise the term.
         if self.role != Role::PreCandidate || self.peers.get(voter).is_none() {
             return;
@@ -399,6 +416,7 @@ impl Council {
         // itself made to other leaders.
         let own = self.promises.report(now.mono);
         self.wait_for_promises(now, &own);
+        self.wait_for_slewed_clocks(now.mono);
         self.election.win();
         // If this node led before, a client may still rely on it. Its new voters may not know the promises from then.
         let is_to_me = own.holder == self.settings.me.id;

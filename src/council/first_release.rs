@@ -3,7 +3,7 @@
 //! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
 use super::local::Peer;
-use super::{Council, LONGEST_WRITE, NOBODY, Term, Version, Voter};
+use super::{Council, LONGEST_WRITE, NOBODY, Role, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
 /// After this many terms without a leader, this node assumes that a voter of the first release has a slow disk.
@@ -64,6 +64,13 @@ impl Council {
         self.peers.note_first_release(runs_it);
     }
 
+    /// Tells a node that does not lead which of the other voters gossip does not show as alive.
+    pub(crate) fn note_dead_voters(&mut self, seems_dead: impl Fn(&Voter) -> bool) {
+        if self.role != Role::Leader {
+            self.peers.note_dead(seems_dead);
+        }
+    }
+
     /// Whether this node knows that a peer runs the first release.
     pub(super) fn has_old_peer(&self) -> bool {
         self.peers.iter().any(|peer| peer.runs_first_release)
@@ -78,7 +85,7 @@ impl Council {
             LeaderlessTerms { since, count, last_at: now, is_contested: false, has_given_way };
     }
 
-    fn terms_in_vain(&self) -> u8 {
+    pub(super) fn terms_in_vain(&self) -> u8 {
         let LeaderlessTerms { since, count, .. } = self.leaderless_terms;
         if since == self.committed.term { count } else { 0 }
     }
@@ -114,8 +121,9 @@ impl Council {
             && now < self.leaderless_terms.last_at + HOLD + HEAD_START;
         // A founder of the first release would begin its tokens at 1.
         let prefers_others = holds_term || self.is_founding();
-        prefers_others && !self.needs_old_candidate(candidate, version)
-            || self.prefers_inquiry(now, version > self.record.state.id)
+        let is_needed = self.needs_old_candidate(candidate, version)
+            && !self.has_better_candidate(now, version);
+        prefers_others && !is_needed || self.prefers_inquiry(now, version > self.record.state.id)
     }
 
     /// Whether the council may have ended or been replaced. A voter of the first release would lead without an

@@ -7,7 +7,6 @@ use super::{
     Council, EndedCouncil, Inquiry, NOBODY, Now, Record, Role, Rule, Term, Version,
     cluster_of_claimant, has_origin_of_claim,
 };
-use crate::time::Instant;
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xfe00_0000;
@@ -150,25 +149,20 @@ impl Council {
 
     /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
     /// the claim, and that member may be gone by the time of the election.
-    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry) {
+    pub(crate) fn note_told_claim(&mut self, told: &Inquiry) {
         let founder = told.founder;
         // A member that knows this council judges the claim of another founder itself, and may know more about it.
         let is_of_other = told.cluster == 0
             && founder != NOBODY
             && !self.has_claimant(founder)
-            && cluster_of_claimant(founder) != self.participation.predecessor
+            && !self.is_of_predecessor(founder)
             && self.is_marked(founder);
         let believes =
-            self.inquiry.is_news(now) && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
+            self.inquiry.is_open() && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
         if believes && (is_of_other || self.is_replaced_in(founder)) {
             self.note_mark(founder);
             self.inquiry.told_founder = founder;
         }
-    }
-
-    /// See [`Node::set_predecessor`](crate::Node::set_predecessor).
-    pub(crate) fn set_predecessor(&mut self, ended: Option<EndedCouncil>) {
-        self.participation.predecessor = ended.map_or(0, |it| cluster_of_claimant(it.cluster));
     }
 
     /// The driver has read the claim itself, and judges it.

@@ -94,7 +94,7 @@ impl Council {
 
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
     pub(super) fn update_reach(&mut self, now: Instant, heard: u64) {
-        if !self.has_old_peer() || self.role != Role::PreCandidate {
+        if !self.has_old_peer() || self.role != Role::PreCandidate && !self.probes_reach() {
             return;
         }
         let time = self.record.state.constants.lease().times(2).max(SHORTEST_ASKING_TIME);
@@ -160,6 +160,7 @@ impl Council {
     pub(super) fn delays_old_candidate(&self, now: Instant, candidate: u64) -> bool {
         self.inquiry.old_candidate() == Some(candidate)
             && (self.awaits_claim(now)
+                || self.doubt.is_open()
                 || self.awaits_news(now)
                 || now < self.awaits_clocks_until()
                 || self.is_behind_successor())

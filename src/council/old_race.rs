@@ -4,7 +4,7 @@
 
 use super::first_release::HOLD;
 use super::local::Answer;
-use super::{Body, Council, LONG_DISK_STALL, Message, NOBODY, Now, Rule, Term, Version};
+use super::{Body, Council, LONG_DISK_STALL, Message, NOBODY, Now, Role, Rule, Term, Version};
 use crate::time::Instant;
 
 /// This node steps in when the old voters have asked for this many terms without a leader.
@@ -12,6 +12,9 @@ const TERMS_OF_A_RACE: u8 = 3;
 
 /// After each attempt, it leaves them twice as many terms, but it doubles the number this many times at most.
 const DOUBLINGS: u8 = 4;
+
+/// A voter that has seen a newer version than its own waits as if it had made this many attempts more.
+const ATTEMPTS_OF_OTHERS: u8 = 2;
 
 /// The old voters begin fewer terms than this while a disk stores one vote.
 const TERMS_AHEAD: u64 = 32;
@@ -31,6 +34,14 @@ pub(super) struct OldRace {
     favourite: u64,
     /// That candidate may be gone by this time, unless it asks again.
     favourite_until: Instant,
+    /// When an old candidate has last asked for a vote; [`Instant::ZERO`] = none has.
+    asked_at: Instant,
+    /// The newest version that a candidate has shown.
+    newest: Version,
+    /// The same for the candidates of later releases.
+    newest_of_later: Version,
+    /// A write of this node has taken a lease or longer.
+    has_stalled: bool,
 }
 
 impl OldRace {
@@ -41,6 +52,10 @@ impl OldRace {
         attempts: 0,
         favourite: NOBODY,
         favourite_until: Instant::ZERO,
+        asked_at: Instant::ZERO,
+        newest: Version::ZERO,
+        newest_of_later: Version::ZERO,
+        has_stalled: false,
     };
 
     fn count(&mut self, term: Term) {
@@ -63,6 +78,7 @@ impl Council {
     /// Call this with each request for a pre-vote or a vote. Returns whether it has handled the request.
     pub(super) fn ends_old_race(&mut self, now: &Now, message: &Message, version: Version) -> bool {
         let candidate = message.from.id;
+        self.observe_candidate(now.mono, message, version);
         if self.has_voted_ahead(now.mono) && self.guards_vote_ahead(now.mono, message) {
             return true;
         }
@@ -89,7 +105,8 @@ impl Council {
         if may_win || has_favourite {
             race.count(message.term);
         }
-        if !race.is_attempt_due() || message.term <= self.record.term {
+        let is_due = race.is_attempt_due() || is_needed && self.cannot_wait(now.mono, candidate);
+        if !is_due || message.term <= self.record.term {
             return false;
         }
         // Each further term would keep the disk busy, or undo a vote that may yet elect another candidate.
@@ -106,6 +123,50 @@ impl Council {
         } else {
             self.has_slow_disk()
         }
+    }
+
+    /// Notes what a request shows of the race.
+    fn observe_candidate(&mut self, now: Instant, message: &Message, version: Version) {
+        let is_old = self.is_old_candidate(message.from.id);
+        let (race, state) = (&mut self.old_race, &self.record.state);
+        race.newest = race.newest.max(version);
+        race.has_stalled |= self.participation.unsaved_for >= state.constants.lease();
+        if !is_old {
+            race.newest_of_later = race.newest_of_later.max(version);
+        } else if matches!(message.body, Body::Vote { .. }) {
+            race.asked_at = now;
+        }
+        if is_old && version <= state.id && self.probes_reach() {
+            self.peers.send_to_all();
+        }
+    }
+
+    /// Whether this node asks for pre-votes only to find out whether it reaches a quorum again. The race restarts its
+    /// election timeout.
+    pub(super) fn probes_reach(&self) -> bool {
+        self.role == Role::Follower && self.election.lacks_quorum && self.follows(Rule::ProbeReach)
+    }
+
+    /// Whether this node votes ahead at once, because the `candidate` cannot win without its slow disk. A vote in the
+    /// present term would come too late.
+    fn cannot_wait(&self, now: Instant, candidate: u64) -> bool {
+        let race = &self.old_race;
+        race.attempts == 0
+            && race.has_stalled
+            && race.favourite == candidate
+            && now < race.favourite_until
+            && !self.has_quorum(&|id| self.peers.get(id).is_some_and(|it| !it.gossip.seems_dead))
+            && self.follows(Rule::VoteAheadAtOnce)
+    }
+
+    /// Whether the old voters seem too slow to ask for votes, while a candidate of a later release has this `version`,
+    /// too. Then their terms only keep that one from winning.
+    pub(super) fn has_better_candidate(&self, now: Instant, version: Version) -> bool {
+        let OldRace { asked_at, newest_of_later, .. } = self.old_race;
+        newest_of_later >= version
+            && self.terms_in_vain() >= TERMS_OF_A_RACE
+            && (asked_at == Instant::ZERO || now.since(asked_at) >= HOLD)
+            && self.follows(Rule::PreferLaterCandidate)
     }
 
     /// Whether the disk has just stored a vote for an old voter other than the `candidate`.
@@ -132,7 +193,13 @@ impl Council {
     /// Becomes a candidate in a term that no old voter has reached, so each of them has a vote left. It needs no
     /// pre-votes: the race shows that a quorum hears no leader. Returns `false` if this node may not do so.
     fn takes_over(&mut self, now: &Now, candidate: u64) -> bool {
+        // This node could displace a voter with the newest version, and may be unable to win.
+        let OldRace { newest, terms, attempts, .. } = self.old_race;
+        let awaits_others = newest > self.record.state.id
+            && terms < TERMS_OF_A_RACE << (attempts + ATTEMPTS_OF_OTHERS)
+            && self.follows(Rule::NewestTakesOverFirst);
         let may_ask = self.may_become_candidate()
+            && !awaits_others
             && self.may_vote(now)
             && !self.hears_another_leader(now, candidate)
             && self.follows(Rule::TakeOverOldRace);
@@ -165,8 +232,8 @@ impl Council {
     /// Stores a vote for the candidate in a term that the race will not reach during the write. Returns `false` if this
     /// node would not vote for it, or can vote in time.
     fn votes_ahead(&mut self, now: &Now, message: &Message, version: Version) -> bool {
-        let votes = self.has_slow_disk()
-            && self.would_vote(now, message, version, false)
+        let votes = (self.has_slow_disk() || self.old_race.has_stalled)
+            && self.may_store_vote(now, message, version, false)
             && self.follows(Rule::VoteAheadOfOldRace);
         if votes {
             // Other voters that vote ahead round to the same term.
@@ -193,9 +260,12 @@ impl Council {
         if message.from.id != self.record.voted_for {
             return message.term <= term;
         }
+        // Voters of the first release do not vote ahead.
         let may_others_write = self.needs_more_votes(message.from.id)
+            && self.peers.iter().any(|it| !it.runs_first_release && !it.gossip.seems_dead)
             && now < self.leaderless_terms.last_at() + LONG_DISK_STALL;
-        if message.term < term && self.is_durable() && !may_others_write {
+        let is_ready = self.is_durable() && !self.delays_old_candidate(now, message.from.id);
+        if message.term < term && is_ready && !may_others_write {
             let asks_for_vote = matches!(message.body, Body::Vote { .. });
             let refusal = if asks_for_vote { Answer::Vote(false) } else { Answer::PreVote(false) };
             self.reply(message, term.previous(), refusal);

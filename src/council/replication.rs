@@ -51,8 +51,8 @@ impl Council {
             number: lease.last_heartbeat(),
             id: newest,
             committed: self.committed,
-            promise: carry(Rule::CarryPromise, promise),
-            floor: carry(Rule::CarryFloor, floor),
+            promise: carry(Rule::CarryPromise, self.promise_for(to, promise)),
+            floor: carry(Rule::CarryFloor, self.promise_for(to, floor)),
             stand: transfer.is_some_and(|transfer| transfer.to == to),
             state: lacks_newest.then(|| self.record.state.clone()),
         }
@@ -193,7 +193,7 @@ impl Council {
         }
         let number =
             if self.follows(Rule::AckOfNumber) { ack.number } else { lease.last_heartbeat() };
-        let promised = lease.extends_to(number);
+        let promised = self.lease_end_from(message.from.id, number);
         let quick = self.record.state.constants.election_timeout().scale(1, 2);
         let is_prompt =
             ack.id == self.record.state.id && now.mono.since(self.leadership.proposed_at) < quick;
@@ -247,8 +247,8 @@ impl Council {
         let to = self.peers.take_due(may_send)?;
         let (id, term) = (state.id, self.record.term);
         let (term, body) = match self.role {
-            Role::Follower => return None,
-            Role::PreCandidate => (term.next(), Body::PreVote { id }),
+            Role::Follower if !self.probes_reach() => return None,
+            Role::Follower | Role::PreCandidate => (term.next(), Body::PreVote { id }),
             Role::Candidate => (term, Body::Vote { id, transfer: self.election.is_transfer() }),
             Role::Leader => (term, Body::Append(self.append_for(now, to.id))),
         };

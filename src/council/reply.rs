@@ -22,7 +22,7 @@ impl Council {
             Answer::PreVote(granted) => Body::PreVoted { granted, id: self.record.state.id },
             Answer::Vote(false) => Body::Voted { report: None },
             Answer::Vote(true) | Answer::VoteAndPreVote => {
-                Body::Voted { report: Some(self.promises.report(now.mono)) }
+                Body::Voted { report: Some(self.report_for(now.mono, reply.to.id)) }
             }
             Answer::Ack { number, bounded, .. } => {
                 let (id, resigns) =

@@ -169,6 +169,20 @@ pub enum Rule {
     TryOldMemberInTime,
     /// An elected node gives way to a claim that a member has read in the inquiry.
     JudgeToldClaim,
+    /// It first doubts that end, because a later reading may refute it.
+    DoubtToldClaim,
+    /// The members tell each other which council has given the claim back before theirs.
+    SharePredecessor,
+    /// Promises get margins while a voter may run the first release, whose clock a time service can slew.
+    AllowForSlewing,
+    /// During a race of old voters, a voter that has reached no quorum asks whether it does again.
+    ProbeReach,
+    /// A slow voter without which an old candidate cannot win votes ahead at the first request.
+    VoteAheadAtOnce,
+    /// A voter stops helping an old candidate that never asks for votes, if a later release can win instead.
+    PreferLaterCandidate,
+    /// A voter that lacks the newest version leaves the first attempts to end a race to the others.
+    NewestTakesOverFirst,
     /// A voter leaves no trace if the claim shows its council in a later generation.
     NoTraceWhenOutrun,
 }

@@ -41,7 +41,7 @@ impl Council {
             term: self.record.term,
             holder: self.settings.me.id,
             told: if keeps_client_lease {
-                self.remaining_client_lease(now)
+                self.with_margin_for_successor(self.remaining_client_lease(now))
             } else {
                 RemainingPromise::NONE
             },

@@ -124,6 +124,11 @@ impl<const N: usize> Swim<N> {
         self.is_known_to_lack(address, LOCKS_PROTOCOL)
     }
 
+    /// Whether a member is known to speak a later protocol than that of the first release.
+    pub(crate) fn runs_later_release(&self, address: Address) -> bool {
+        self.find(&address).is_some_and(|slot| self.row(slot).protocol_high >= LOCKS_PROTOCOL)
+    }
+
     /// Whether a live member may speak only the protocol of the first release.
     pub(crate) fn has_first_release_member(&self) -> bool {
         self.table.protocol() < LOCKS_PROTOCOL

@@ -2,7 +2,6 @@
 //! methods. The section "Ending" of `docs/council.md` has the rules.
 
 use super::Node;
-use super::protocols::Protocols;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, has_origin_of_claim,
     is_recovered,
@@ -230,30 +229,29 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Tells the node which council has `ended` before its own, if the driver knows that from the founding claim. If a
-    /// member reads the claim of that council again, the store is from a backup, and this node keeps its council.
-    pub fn set_predecessor(&mut self, ended: Option<EndedCouncil>) {
-        self.protocols.council.set_predecessor(ended);
+    /// Tells the node of a council that has `ended` before its own. If the last node of that council has given the
+    /// claim back, it becomes the [predecessor](crate::council::Council::predecessor), unless that has a greater term.
+    pub fn note_predecessor(&mut self, ended: EndedCouncil) {
+        self.protocols.council.note_predecessor(ended);
     }
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
         let Some(founder) = self.protocols.council.told_founder() else { return };
         let clocks = self.protocols.clocks(now);
-        let Protocols { council, swim, .. } = &mut self.protocols;
-        if let MarkOutcome::Replaced(own) = council.handle_told_mark(&clocks, founder) {
-            self.note_ended_council(now, own, own.cluster);
-            return;
-        }
-        // The claim of another founder may be from a backup of the store. Only a reader knows the predecessor, so any
-        // other node gives the readers their time first.
-        let awaits_readers = !council.checks_end()
-            && council.may_wait_for_seeds(now)
-            && swim.seekers().next().is_some();
-        let own = council.council_of_other_founder(founder, true);
-        if let Some(own) = own.filter(|_| !awaits_readers && !council.has_reading()) {
+        let council = &mut self.protocols.council;
+        let own = match council.handle_told_mark(&clocks, founder) {
+            MarkOutcome::Replaced(own) => Some(own),
+            _ => council.council_of_other_founder(founder, true).filter(|_| !council.has_reading()),
+        };
+        let Some(own) = own else { return };
+        // An operator may have removed the claim since that reading, so a later one may refute it. But each reading
+        // refutes a doubt if the mark only has a later generation.
+        if council.holds_claim(founder) || !council.doubt_told_claim(now) {
             self.note_ended_council(now, own, founder);
         }
+        self.protocols.council.forget_told_claim();
+        self.follow_council(now);
     }
 
     /// A reading that began at `read_at` has named the council of this node. So it may tell a voter of a former one.

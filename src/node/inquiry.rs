@@ -179,8 +179,10 @@ impl InquiryRounds {
             // A seeker goes on reporting without being asked, because the questions may be lost.
             protocols.swim.set_mark(address, Mark::Inquirer, false);
         }
+        let predecessor = protocols.council.predecessor_to_tell();
         protocols.swim.start_datagram(&address, out)
             && leader::encode_inquiry(&inquiry, &mut out.builder)
+            && predecessor.is_none_or(|it| leader::encode_predecessor(&it, &mut out.builder))
     }
 
     fn is_receiver<const N: usize>(

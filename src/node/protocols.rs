@@ -5,7 +5,7 @@ use super::seed_wait::SeedWait;
 use crate::address::Address;
 use crate::config::{Config, ConfigError, node_id};
 use crate::council::{Constants, Council, NOBODY, Now, Relation, Rules, Settings, Term, Voter};
-use crate::member::{Member, Swim};
+use crate::member::{Member, State, Swim};
 use crate::time::{Duration, Instant};
 use crate::wire::Token;
 
@@ -69,6 +69,14 @@ impl<const N: usize> Protocols<N> {
     /// Tells the council which voters run the first release.
     pub(super) fn note_first_release_voters(&mut self) {
         self.council.note_first_release(|voter| self.swim.runs_first_release(voter.address));
+        self.council.note_slewed_clocks(|voter| !self.swim.runs_later_release(voter.address));
+    }
+
+    /// Tells the council which voters gossip does not show as alive.
+    pub(super) fn note_dead_voters(&mut self) {
+        let is_alive = |it: Member<'_>| it.state == State::Alive;
+        self.council
+            .note_dead_voters(|voter| !self.swim.member(voter.address).is_some_and(is_alive));
     }
 
     /// Whether this node has just been paused. The membership shows that, because it always has a timer.

@@ -109,6 +109,9 @@ impl<const N: usize> Node<N> {
                     .map(|ms| council.note_shortest_lease(from, ms))
                     .is_some()
             }
+            kind::PREDECESSOR => {
+                section.predecessor().map(|it| self.note_predecessor(it)).is_some()
+            }
             _ => self.handle_message(now, from, section),
         }
     }
@@ -124,7 +127,7 @@ impl<const N: usize> Node<N> {
             }
         }
         if is_accepted {
-            self.protocols.council.note_told_claim(now, told);
+            self.protocols.council.note_told_claim(told);
         }
         is_accepted
     }
@@ -220,6 +223,7 @@ impl<const N: usize> Node<N> {
         }
         self.protocols.council.set_unsaved_for(self.reports.unsaved_for(now));
         self.protocols.note_first_release_voters();
+        self.protocols.note_dead_voters();
         if is_heartbeat {
             self.protocols.council.repeat_doubted_end();
         }

@@ -57,6 +57,9 @@ pub const CLAIM_CHECK: u8 = 44;
 /// Council: sent after an [`APPEND_ACK`] by a node that needs a bounded clock. Contains the shortest lease that this
 /// clock allows.
 pub const SHORTEST_LEASE: u8 = 45;
+/// Council: sent after an [`APPEND`] with a replicated state, or after an [`INQUIRY`]. Names the last council that has
+/// given the founding claim back.
+pub const PREDECESSOR: u8 = 46;
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -85,7 +88,7 @@ pub const MESSAGE_ACK: u8 = 59;
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=SHORTEST_LEASE;
+pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=PREDECESSOR;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

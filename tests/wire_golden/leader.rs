@@ -118,6 +118,10 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             }),
         ),
         ("shortest_lease", OwnedSection::ShortestLease(960)),
+        (
+            "predecessor",
+            OwnedSection::Predecessor(EndedCouncil { cluster: 7 << 32, term: term(7) }),
+        ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -185,6 +189,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
         any::<u32>().prop_map(OwnedSection::ShortestLease),
+        (1..=u64::MAX, any_term())
+            .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
         (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..7_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [

@@ -72,6 +72,7 @@ pub(crate) enum OwnedSection {
     Ended(council::ToldEnd),
     ClaimCheck(council::ClaimCheck),
     ShortestLease(u32),
+    Predecessor(council::EndedCouncil),
     Unknown(u8, Vec<u8>),
 }
 
@@ -107,6 +108,7 @@ impl OwnedSection {
             Self::Ended(..) => kind::ENDED,
             Self::ClaimCheck(..) => kind::CLAIM_CHECK,
             Self::ShortestLease(_) => kind::SHORTEST_LEASE,
+            Self::Predecessor(_) => kind::PREDECESSOR,
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -148,9 +150,11 @@ impl OwnedSection {
         let ended = section.ended().map(Self::Ended);
         let check = section.claim_check().map(Self::ClaimCheck);
         let lease = section.shortest_lease_ms().map(Self::ShortestLease);
-        let mut results = [message, beacon, ask, answer, from, inquiry, ended, check, lease]
-            .into_iter()
-            .flatten();
+        let before = section.predecessor().map(Self::Predecessor);
+        let mut results =
+            [message, beacon, ask, answer, from, inquiry, ended, check, lease, before]
+                .into_iter()
+                .flatten();
         let decoded = results.next();
         assert_eq!(results.next(), None, "two decoders accept one section");
         decoded
@@ -196,6 +200,7 @@ impl OwnedSection {
             Self::Ended(told) => leader::encode_ended(told, builder),
             Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
             Self::ShortestLease(ms) => leader::encode_shortest_lease(*ms, builder),
+            Self::Predecessor(ended) => leader::encode_predecessor(ended, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }

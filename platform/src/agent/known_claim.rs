@@ -136,6 +136,24 @@ impl KnownClaim {
         }
     }
 
+    /// Call this in each round of the loop. The node tells the members of the predecessor, and may have heard of a
+    /// later one.
+    pub(super) fn exchange_predecessor<const N: usize>(&mut self, node: &mut Node<N>) {
+        if let Some(own) = self.predecessor {
+            node.note_predecessor(own);
+        }
+        let Some(latest) = node.council().predecessor() else { return };
+        // An inferred end only has a generation.
+        let is_earlier = |own: EndedCouncil| {
+            !own.is_inferred()
+                || own.cluster == latest.cluster
+                || own.term.generation() < latest.term.generation()
+        };
+        if self.predecessor.is_none_or(is_earlier) {
+            self.predecessor = Some(latest);
+        }
+    }
+
     /// Whether the entry names another founder than the first one that this node has read for this council.
     fn has_other_founder(&self, council: &Council) -> bool {
         ![0, self.entry.founder].contains(&self.first_founder(council))
@@ -171,11 +189,7 @@ impl KnownClaim {
 
     /// Whether the entry is that of the `ended` council, although this node has inferred its end from an earlier one.
     fn names_forgotten(&self, ended: Option<EndedCouncil>) -> bool {
-        ended.is_some_and(|it| {
-            it.is_inferred()
-                && it.is_founded_by(self.entry.founder)
-                && !self.entry.replaces(it.mark())
-        })
+        ended.is_some_and(|it| it.is_inferred() && it.is_named_by(self.entry.founder))
     }
 
     /// Whether the entry has the id of a founder, and nothing shows whether that one has founded this node's council.
@@ -455,8 +469,7 @@ impl KnownClaim {
     /// Whether this `founder` is known to have no council: that has ended, or the founder is this node, which has
     /// joined `council` instead of founding one.
     fn has_no_council(&self, founder: u64, council: &Council) -> bool {
-        self.is_unused_offer(founder, council)
-            || self.predecessor.is_some_and(|it| it.is_founded_by(founder))
+        self.is_unused_offer(founder, council) || council.is_of_predecessor(founder)
     }
 
     /// Whether `founder` is the id that this node has offered, and `council` has another founder.

@@ -44,7 +44,10 @@ const CONSTANTS_BYTES: usize = 4 * 3 + 1;
 const STATE_BYTES: usize = 2 * VOTERS_BYTES + CONSTANTS_BYTES + 1 + TERM_BYTES + 8 + PROMISE_BYTES;
 
 const _: () = assert!(VERSION_BYTES + STATE_BYTES <= 600, "the replicated state is too long");
-const _: () = assert!(header::BYTES_MAX + SECTION_BYTES_MAX <= MTU_BYTES);
+/// The section that may follow an append: its type and length, a cluster id, and a term.
+const PREDECESSOR_BYTES: usize = 2 + 8 + TERM_BYTES;
+
+const _: () = assert!(header::BYTES_MAX + SECTION_BYTES_MAX + PREDECESSOR_BYTES <= MTU_BYTES);
 
 /// Bits of an append's flags; the others are 0.
 mod flag {

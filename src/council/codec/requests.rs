@@ -92,6 +92,12 @@ impl PartSection<'_> {
     pub fn shortest_lease_ms(&self) -> Option<u32> {
         self.read_as(kind::SHORTEST_LEASE, |r| r.varint())
     }
+
+    /// The last council that has given the founding claim back; `None` if the section names none.
+    #[must_use]
+    pub fn predecessor(&self) -> Option<EndedCouncil> {
+        self.read_as(kind::PREDECESSOR, read_ended_council)
+    }
 }
 
 /// Reads a section to check whether it is valid. If not, [`Reader::failure`] then says why.
@@ -104,6 +110,7 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::ENDED => drop(read_ended(r)),
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
         kind::SHORTEST_LEASE => drop(r.varint()),
+        kind::PREDECESSOR => drop(read_ended_council(r)),
         _ => drop(read_constants(r)),
     }
 }
@@ -176,10 +183,16 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     }
 }
 
-fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
+fn read_ended_council(r: &mut Reader<'_>) -> EndedCouncil {
     let ended = EndedCouncil { cluster: r.u64(), term: read_term(r) };
+    r.check(ended.cluster != 0);
+    ended
+}
+
+fn read_ended(r: &mut Reader<'_>) -> ToldEnd {
+    let ended = read_ended_council(r);
     let leases_ms = r.varint();
-    r.check(ended.cluster != 0 && leases_ms <= PROMISE_MS_MAX);
+    r.check(leases_ms <= PROMISE_MS_MAX);
     let (age_ms, last) = (r.varint(), r.varint());
     ToldEnd { ended, leases_ms, age_ms, is_final: last & 1 == 1, id: last >> 1 }
 }
@@ -303,6 +316,15 @@ pub fn encode_ended(told: &ToldEnd, builder: &mut Builder<'_>) -> bool {
         b.put_varint(told.leases_ms);
         b.put_varint(told.age_ms);
         b.put_varint(told.id << 1 | u32::from(told.is_final));
+        true
+    })
+}
+
+/// Appends the last council that has given the founding claim back, or returns `false` if there is no room.
+pub fn encode_predecessor(ended: &EndedCouncil, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::PREDECESSOR, |b| {
+        put_ids(b, [ended.cluster]);
+        put_term(b, ended.term);
         true
     })
 }

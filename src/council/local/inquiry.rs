@@ -203,6 +203,11 @@ impl OpenInquiry {
         (self.needs_claim, self.claim_since, self.has_failed) = (true, now, false);
     }
 
+    /// A reading that began `since` then counts, although this node has asked anew.
+    pub(crate) const fn keep_claim_since(&mut self, since: Instant) {
+        self.claim_since = since;
+    }
+
     /// Like [`ask_for_claim`](Self::ask_for_claim), but only in an open inquiry, and only once.
     pub(crate) fn ask_once_for_claim(&mut self, now: Instant) {
         if self.is_open && self.claim_since == Instant::ZERO {

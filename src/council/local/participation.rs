@@ -1,7 +1,7 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
-use crate::council::{ClaimMark, FORMER_COUNCILS, FormerCouncil, Past, Term};
+use crate::council::{ClaimMark, EndedCouncil, FORMER_COUNCILS, FormerCouncil, Past, Term};
 use crate::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -34,8 +34,8 @@ pub(crate) struct Participation {
     pub(crate) marked_generation: u16,
     /// The generation in the last mark of its origin, if that names no other recovery; otherwise 0.
     pub(crate) own_marked_generation: u16,
-    /// The first cluster id of the origin that has had the claim before this one; 0 = none is known.
-    pub(crate) predecessor: u64,
+    /// See [`Council::predecessor`](crate::council::Council::predecessor); [`EndedCouncil::NONE`] = none is known.
+    pub(crate) predecessor: EndedCouncil,
     /// The greatest last term in the ends that it has read.
     pub(crate) ended_term: Term,
     /// That end has shown the latest generation, and no mark has done so since.
@@ -67,7 +67,7 @@ impl Participation {
         unreplaced_mark: None,
         marked_generation: 0,
         own_marked_generation: 0,
-        predecessor: 0,
+        predecessor: EndedCouncil::NONE,
         ended_term: Term::ZERO,
         is_end_latest: false,
         successor_term: Term::ZERO,

@@ -46,6 +46,8 @@ pub(crate) struct Peer {
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
     pub(crate) runs_first_release: bool,
+    /// It runs the first release, or its release is not known.
+    pub(crate) may_be_slewed: bool,
     /// It has stored the last version that it has acknowledged well within an election timeout.
     pub(crate) writes_quickly: bool,
     /// It has lately not answered this leader as a member, which a peer that only writes to its disk would do.
@@ -103,6 +105,7 @@ impl Peer {
             is_leaving: false,
             gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
             runs_first_release: false,
+            may_be_slewed: false,
             writes_quickly: false,
             is_silent: false,
             is_elsewhere: false,
@@ -172,8 +175,16 @@ impl Peers {
         self.peers.iter_mut().for_each(|peer| peer.gossip = gossip(&peer.voter));
     }
 
+    pub(crate) fn note_dead(&mut self, seems_dead: impl Fn(&Voter) -> bool) {
+        self.peers.iter_mut().for_each(|peer| peer.gossip.seems_dead = seems_dead(&peer.voter));
+    }
+
     pub(crate) fn note_first_release(&mut self, runs_it: impl Fn(&Voter) -> bool) {
         self.peers.iter_mut().for_each(|peer| peer.runs_first_release = runs_it(&peer.voter));
+    }
+
+    pub(crate) fn note_slewed_clocks(&mut self, may_be_slewed: impl Fn(&Voter) -> bool) {
+        self.peers.iter_mut().for_each(|peer| peer.may_be_slewed = may_be_slewed(&peer.voter));
     }
 
     pub(crate) fn relocate(&mut self, voter: &Voter) {

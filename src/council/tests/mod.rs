@@ -9,6 +9,7 @@ mod elections;
 mod leases;
 mod messages;
 mod old_races;
+mod slewed_clocks;
 mod transfers;
 mod voters;
 

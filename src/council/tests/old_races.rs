@@ -48,11 +48,15 @@ impl Race {
         self.send(from, term, Body::Vote { id: self.version, transfer: false })
     }
 
+    fn ask_for_next_vote(&mut self, from: u64) -> List<Message> {
+        self.term = self.term.next();
+        self.ask_for_vote(from, self.term)
+    }
+
     /// Node 2 asks for votes in its next term. Returns the answers.
     fn next_term(&mut self) -> List<Message> {
         self.run(700);
-        self.term = self.term.next();
-        self.ask_for_vote(2, self.term)
+        self.ask_for_next_vote(2)
     }
 
     fn write(&mut self) {
@@ -224,8 +228,99 @@ fn heartbeat_ends_the_race_even_if_its_term_is_over() {
     }
 }
 
+/// A request shows only that datagrams travel one way.
+#[test]
+fn voter_finds_out_during_the_race_that_it_reaches_a_quorum_again() {
+    let mut race = Race::among(five_voters(), 0);
+    race.node().election.lacks_quorum = true;
+    race.ask_for_next_vote(2);
+    let is_probe = |it: &&Message| matches!(it.body, Body::PreVote { .. });
+    assert_eq!(race.ask_for_next_vote(2).iter().filter(is_probe).count(), 4);
+    let refusal = Body::PreVoted { granted: false, id: race.version };
+    race.send(2, race.term, refusal.clone());
+    race.send(1, race.term, Body::PreVote { id: race.version });
+    assert!(race.node().election.lacks_quorum);
+    race.send(1, race.term, refusal);
+    assert!(!race.node().election.lacks_quorum);
+}
+
+/// Nodes 4 and 5 are down, so no other voter writes a vote ahead.
+#[test]
+fn stalled_voter_without_which_nobody_wins_votes_ahead_at_the_first_request() {
+    for (last_live, votes_ahead) in [(3, true), (4, false)] {
+        let mut race = Race::among(five_voters(), 1);
+        race.node().note_dead_voters(|voter| voter.id > last_live);
+        race.node().set_unsaved_for(Constants::DEFAULT.lease());
+        race.send(2, race.term.next(), Body::PreVote { id: race.version });
+        race.node().set_unsaved_for(Duration::ZERO);
+        race.ask_for_next_vote(2);
+        let term = race.node().record().term;
+        assert_eq!(term > race.term, votes_ahead);
+        if votes_ahead {
+            race.write();
+            assert_eq!(race.ask_for_next_vote(2)[0].term, term.previous());
+            assert_eq!(votes(&race.ask_for_vote(2, term)), [true]);
+        }
+    }
+}
+
+/// Node 1 is too slow to ask for votes. Node 2 runs a later release here, and does not reach node 1.
+#[test]
+fn voter_stops_helping_a_slow_old_candidate_if_another_one_can_win() {
+    for has_other in [true, false] {
+        let mut race = Race::new(1);
+        race.cluster.slow_disks.clear();
+        race.node().note_first_release(|voter| voter.id == 1);
+        for _ in 0..3 {
+            race.term = race.term.next();
+            let (now, term) = (race.cluster.now(), race.term);
+            race.node().enter_term(&now, term);
+        }
+        race.run(5_000);
+        let request = Body::PreVote { id: race.version };
+        if has_other {
+            race.send(2, race.term, request.clone());
+        }
+        // After an absence, the old candidate first has to wait for the other voters.
+        race.send(1, race.term.next(), request.clone());
+        race.run(4_000);
+        assert_eq!(votes(&race.send(1, race.term.next(), request)), [!has_other]);
+    }
+}
+
+/// Node 1 lacks the newest version, like node 3. Node 2 has it.
+#[test]
+fn voter_that_lacks_the_newest_version_leaves_the_first_attempts_to_the_others() {
+    let mut race = Race::among(five_voters(), 0);
+    let newer = Version { seq: race.version.seq + 1, ..race.version };
+    race.send(2, race.term.next(), Body::PreVote { id: newer });
+    let terms = (1..20).find(|_| {
+        race.node().election.lacks_quorum = false;
+        race.term = race.term.next();
+        race.send(1, race.term, Body::PreVote { id: race.version });
+        race.node().role() == Role::Candidate
+    });
+    assert_eq!(terms, Some(12));
+}
+
 #[test]
 fn rules_of_the_race_are_needed() {
+    mutation::assert_needed(
+        Rule::ProbeReach,
+        voter_finds_out_during_the_race_that_it_reaches_a_quorum_again,
+    );
+    mutation::assert_needed(
+        Rule::VoteAheadAtOnce,
+        stalled_voter_without_which_nobody_wins_votes_ahead_at_the_first_request,
+    );
+    mutation::assert_needed(
+        Rule::PreferLaterCandidate,
+        voter_stops_helping_a_slow_old_candidate_if_another_one_can_win,
+    );
+    mutation::assert_needed(
+        Rule::NewestTakesOverFirst,
+        voter_that_lacks_the_newest_version_leaves_the_first_attempts_to_the_others,
+    );
     mutation::assert_needed(
         Rule::TakeOverOldRace,
         voter_takes_over_and_keeps_the_old_voters_waiting_during_its_write,

@@ -120,10 +120,11 @@ fn voter_forgets_a_recovered_council_before_it_elects_the_old_candidate() {
 #[test]
 fn voter_forgets_a_council_that_it_is_told_is_recovered_before_it_elects_the_old_candidate() {
     let mut cluster = returning_with_an_old_candidate();
-    cluster.run(1_500);
     tell_of_a_recovery(&mut cluster, 1);
-    cluster.run(1_000);
-    assert!(cluster.hosts[1].node.council().ended().is_some());
+    cluster.run_until("the end", |it| {
+        assert!(!is_elected(it));
+        it.hosts[1].node.council().ended().is_some()
+    });
 }
 
 #[test]

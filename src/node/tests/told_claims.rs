@@ -11,7 +11,7 @@ pub(super) fn tell_of_a_recovery(cluster: &mut Cluster, at: usize) {
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let told = Inquiry { cluster: 0, founder, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(cluster.now, &told);
+    council.note_told_claim(&told);
 }
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
@@ -82,19 +82,68 @@ fn elected_node_ignores_the_claim_of_its_predecessor_that_a_new_machine_has_read
     let mut cluster = returning_beside_a_new_machine();
     let node = &mut cluster.hosts[0].node;
     let Record { cluster: id, term, .. } = *node.council().record();
-    node.set_predecessor(Some(EndedCouncil { cluster: id ^ 1 << 32, term }));
+    node.note_predecessor(EndedCouncil { cluster: id ^ 1 << 32, term });
     read_on_the_new_machine(&mut cluster, "other founder");
     cluster.run_until("a leader", |it| it.leader() == Some(0));
 }
 
-/// The reader is gone before the voters have stored their votes.
+/// That council may have returned after a removal of the claim, and may live.
+#[test]
+fn claim_of_a_council_whose_end_is_only_inferred_does_not_count_as_a_backup() {
+    let mut cluster = returning_beside_a_new_machine();
+    let node = &mut cluster.hosts[0].node;
+    let Record { cluster: id, term, .. } = *node.council().record();
+    node.note_predecessor(EndedCouncil { cluster: id ^ 1 << 32, term }.inferred());
+    read_on_the_new_machine(&mut cluster, "other founder");
+    cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
+}
+
+/// An operator has removed the claim right after the reading of the new machine, and the voter's command is slow.
+#[test]
+fn own_reading_refutes_the_claim_that_a_new_machine_has_read() {
+    for case in ["recovery", "other founder"] {
+        let mut cluster = returning_beside_a_new_machine();
+        let since = cluster.hosts[0].node.end_check_since().unwrap();
+        read_on_the_new_machine(&mut cluster, case);
+        cluster.run(5_000);
+        let node = &mut cluster.hosts[0].node;
+        assert!(node.council().past().doubts_end, "{case}: the doubt outlasts a restart");
+        assert_eq!(node.end_check_since(), Some(since), "{case}: the first reading counts");
+        let id = node.council().record().cluster;
+        node.note_claim_read_at(since);
+        node.handle_own_claim(cluster.now, node.council().mark().written_into(id));
+        node.dismiss_told_end(cluster.now);
+        node.pass_end_check(cluster.now);
+        cluster.run_until("a leader", |it| it.leader() == Some(0));
+    }
+}
+
+#[test]
+fn new_voters_and_new_machines_learn_of_the_predecessor() {
+    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    cluster.id = None;
+    let ended = Some(EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() });
+    cluster.hosts[0].node.note_predecessor(ended.unwrap());
+    cluster.start(2, None);
+    cluster.start(3, None);
+    cluster.run_until("three voters", |it| it.hosts.iter().all(|it| it.node.council().has_vote()));
+    assert!(cluster.hosts.iter().all(|host| host.node.council().predecessor() == ended));
+
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.hosts[0].node.note_predecessor(ended.unwrap());
+    cluster.run(500);
+    assert_eq!(cluster.hosts[1].node.council().predecessor(), ended);
+}
+
+/// The reader tells them at the very start of the inquiry, and is gone before they have stored their votes.
 #[test]
 fn voters_with_slow_disks_remember_the_mark_until_one_is_elected() {
     let mut cluster = Cluster::founded_with_the_claim(1_000);
     cluster.restart_for_the_first_host();
     cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(4));
     cluster.run_until("an inquiry", |it| it.hosts[0].node.inquires_since().is_some());
-    cluster.run(1_500);
     assert!(!is_elected(&cluster));
     tell_of_a_recovery(&mut cluster, 0);
     cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
@@ -121,7 +170,7 @@ fn voter_from_a_snapshot_leaves_no_trace_if_its_council_has_a_later_generation()
     for (case, leaves_trace) in [("recovery", true), ("later generation", false)] {
         let mut cluster = returning_beside_a_new_machine();
         read_on_the_new_machine(&mut cluster, case);
-        cluster.run(2_000);
+        cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
         let lease = cluster.hosts[0].node.last_lease_of_forgotten_council();
         assert_eq!(lease.is_some(), leaves_trace, "{case}");
     }
@@ -133,6 +182,8 @@ fn rules_for_a_claim_that_replaces_the_council_are_needed() {
         Rule::JudgeToldClaim,
         elected_node_gives_way_to_the_claim_that_a_new_machine_has_read,
     );
+    assert_needed(Rule::DoubtToldClaim, own_reading_refutes_the_claim_that_a_new_machine_has_read);
+    assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
     assert_needed(
         Rule::NoTraceWhenOutrun,
         voter_from_a_snapshot_leaves_no_trace_if_its_council_has_a_later_generation,

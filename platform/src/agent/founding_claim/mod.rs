@@ -251,13 +251,13 @@ impl FoundingClaim {
         node: &mut Node<N>,
         council_since: Instant,
     ) -> bool {
+        self.known.exchange_predecessor(node);
         if !self.is_used {
             self.log_end(now, node);
             self.warn_of_missing_command(node);
             return false;
         }
         self.known.note_council(node.council());
-        node.set_predecessor(self.known.predecessor);
         let was_lost = self.known.former_voters.is_council_lost();
         self.known.former_voters.update(now, node);
         let is_newly_lost = self.known.former_voters.is_council_lost() && !was_lost;

@@ -60,6 +60,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("news", id.into());
     } else if let Some(lease_ms) = section.shortest_lease_ms() {
         output.number("lease_ms", lease_ms.into());
+    } else if let Some(ended) = section.predecessor() {
+        output.hex("cluster", ended.cluster, 16);
+        output.number("term", ended.term.token());
     } else if let Some(check) = section.claim_check() {
         output.hex("cluster", check.cluster, 16);
         output.number("age_ms", check.age_ms.into());

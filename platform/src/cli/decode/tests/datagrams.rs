@@ -22,8 +22,8 @@ fn every_golden_datagram_is_decoded() {
     seen.dedup();
     let kinds = "a number,ack,answer,append,append-ack,ask,beacon,buckets,challenge,\
                  change-from,claim-check,details,ended,hello,inquiry,message-accept,message-ack,message-chunk,\
-                 message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,refused,\
-                 rumours,shortest-lease,vote,voted";
+                 message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,\
+                 predecessor,refused,rumours,shortest-lease,vote,voted";
     assert_eq!(seen.join(","), kinds);
     // The text has one line for each datagram, section and row.
     let (_, text) = run(vectors().as_bytes(), None, false);
@@ -122,6 +122,7 @@ fn council_announcements_and_requests_show_all_fields() {
         ),
         ("ended, cluster 0000000700000000", ", term 7, leases_ms 100, age_ms 5, final yes, news 0"),
         ("shortest-lease, lease_ms 960", ""),
+        ("predecessor, cluster 0000000700000000", ", term 7"),
         ("claim-check, cluster 0000000700000000", ", age_ms 5, step answer"),
         (
             "change-from, lease_ms 2000",

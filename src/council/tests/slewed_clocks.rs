@@ -1,0 +1,80 @@
+//! Some nodes stand for voters of the first release. All clocks are right here, so the tests compute what a slewed one
+//! would make of each span.
+
+use super::*;
+
+const LEASE: Duration = Constants::DEFAULT.lease();
+
+/// How long a span lasts if the clock that counts it is 10% fast.
+fn on_fast_clock(span: Duration) -> Duration {
+    span.scale(10, 11)
+}
+
+/// How long a span lasts if the clock that counts it is 10% slow.
+fn on_slow_clock(span: Duration) -> Duration {
+    span.scale(10, 9)
+}
+
+#[test]
+fn promise_of_a_voter_with_a_fast_clock_outlasts_the_lease() {
+    for promise_ms in [3_000, 2_000] {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.run(4_000);
+        let now = cluster.now();
+        let constants = Constants { promise_ms, ..Constants::DEFAULT };
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.node(1).note_slewed_clocks(|_| true);
+        cluster.run(3_000);
+        let now = cluster.now();
+        cluster.node(1).start_round(&now).unwrap();
+        cluster.run(1);
+        let lease = cluster.node(1).claim(&now).unwrap().mono.since(now.mono);
+        let hold = cluster.node(2).promises.report(now.mono).value.hold;
+        assert!(on_fast_clock(hold) > lease, "{promise_ms}: {hold:?}, {lease:?}");
+        // With room for the margin, clients get as much time as ever.
+        assert_eq!(lease == constants.shortened(LEASE), promise_ms == 3_000);
+    }
+}
+
+/// Node 1 leads with a slow clock, and is cut off. Node 2 follows it. The `informed` node runs a later release, and
+/// the other one counts the promise on a fast clock.
+#[test]
+fn successor_waits_for_a_leader_with_a_slow_clock() {
+    for informed in [2, 3] {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.node(informed).note_slewed_clocks(|_| true);
+        let now = cluster.now();
+        cluster.node(1).start_round(&now).unwrap();
+        cluster.run(1);
+        cluster.cut = List::from([1]);
+        cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
+        let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+        assert!(on_fast_clock(waited) > on_slow_clock(LEASE), "{informed}: {waited:?}");
+    }
+}
+
+#[test]
+fn successor_waits_for_a_client_lease_whichever_clock_is_slewed() {
+    for informed in [1, 2] {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.node(informed).note_slewed_clocks(|_| true);
+        let now = cluster.now();
+        cluster.node(1).grant_client_lease(&now, 1_000).unwrap();
+        cluster.node(1).transfer(&now, 2).unwrap();
+        let waited = cluster.run_until_led_by(&[2]);
+        let needed = on_slow_clock(Duration::from_secs(1));
+        assert!(Duration::from_millis(waited) > needed, "{informed}: {waited}");
+        assert!(waited < 1_500, "{informed}: the release still shortens the wait");
+    }
+}
+
+#[test]
+fn margins_are_needed() {
+    for test in [
+        promise_of_a_voter_with_a_fast_clock_outlasts_the_lease,
+        successor_waits_for_a_leader_with_a_slow_clock,
+        successor_waits_for_a_client_lease_whichever_clock_is_slewed,
+    ] {
+        mutation::assert_needed(Rule::AllowForSlewing, test);
+    }
+}
