@@ -165,6 +165,7 @@ impl Council {
             return;
         }
         self.promises.forget(now, &self.record.state.constants);
+        self.note_long_promise(now.mono, self.record.state.constants.promise());
         self.limit_promises(now);
     }
 

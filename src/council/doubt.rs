@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
-use super::{Council, EndedCouncil, Rule, Term};
+use super::{Council, EndedCouncil, Rule, Term, ToldClaim};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -14,6 +14,10 @@ pub(crate) const TELLING_TIME: Duration = Duration::from_secs(60);
 /// A voter that cannot read the claim doubts an end for this long, and as long again after each answer of a member
 /// that is reading it.
 const ANSWER_TIME: Duration = Duration::from_millis(1_500);
+
+/// A voter doubts a claim that a member has read for this long. A new machine learns of the council only when the
+/// elected node has waited for [`CLAIM_TIME`], and may then make a missing claim again.
+const TOLD_CLAIM_TIME: Duration = Duration::from_secs(14);
 
 /// A voter that has restarted during its doubt has this long to hear of a lease.
 const ABSTAINING_TIME: Duration = Duration::from_secs(10);
@@ -147,23 +151,51 @@ impl Council {
         } else if !self.has_vote() || !self.follows(Rule::AskForClaim) {
             return false;
         }
-        let until = now + if reads { CLAIM_TIME } else { ANSWER_TIME };
-        let (news, news_at) = (rumour.id, rumour.sign_at);
-        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, news, news_at, told: 0 };
+        self.open_doubt(now, rumour, if reads { CLAIM_TIME } else { ANSWER_TIME });
         true
     }
 
-    /// A member has told of a claim that ends this council. Returns `false` if this node has to believe that at once.
-    pub(crate) fn doubt_told_claim(&mut self, now: Instant) -> bool {
-        let sign_at = self.inquires_since().unwrap_or(now);
-        let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
-        let under_way = self.end_check_since().filter(|_| self.awaits_claim(now));
-        let doubts = self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour);
-        if let Some(since) = under_way {
-            // That reading has begun in the inquiry, so it still counts.
-            self.inquiry.keep_claim_since(since);
+    /// A member has told of a claim that ends this council, from a reading that has ended at `sign_at`. Returns `false`
+    /// if this node has to believe that at once.
+    pub(crate) fn doubt_told_claim(&mut self, now: Instant, sign_at: Instant) -> bool {
+        let reads = self.participation.checks_end;
+        if !reads && !self.has_vote() || !self.follows(Rule::DoubtToldClaim) {
+            return false;
         }
-        doubts
+        self.inquiry.told_claim = ToldClaim::NONE;
+        if self.doubt.has_news() {
+            self.doubt.rumour.sign_at = self.doubt.rumour.sign_at.max(sign_at);
+        } else {
+            let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
+            self.open_doubt(now, rumour, TOLD_CLAIM_TIME);
+        }
+        if reads {
+            self.inquiry.ask_for_claim_since(now, sign_at);
+        }
+        true
+    }
+
+    fn open_doubt(&mut self, now: Instant, rumour: Rumour, time: Duration) {
+        self.doubt = Doubt {
+            rumour,
+            opened_at: now,
+            until: now + time,
+            news: rumour.id,
+            news_at: rumour.sign_at,
+            told: 0,
+            ..self.doubt
+        };
+    }
+
+    /// Whether another node has had a sign of this council's end after this instant.
+    pub(crate) fn has_news_of_end_since(&self, at: Instant) -> bool {
+        at < self.inquiry.told_claim.read_at
+            || self.doubt.has_news() && at < self.doubt.rumour.sign_at
+    }
+
+    /// Whether a reading that began after this instant has named this council.
+    pub(super) fn is_confirmed_since(&self, at: Instant) -> bool {
+        at < self.doubt.confirmed_at
     }
 
     /// When this node believes the end that it doubts, unless the claim has named its council by then.

@@ -262,9 +262,19 @@ impl Council {
         } else if report.is_none()
             && self.role == Role::Candidate
             && message.term == self.record.term
+            && !self.can_win_without(message.from.id)
         {
             self.end_hold(now);
         }
+    }
+
+    /// Whether the `voter` refuses because its version is newer, and the voters without such a version are a quorum.
+    /// Then its refusal shows no split vote.
+    fn can_win_without(&self, voter: u64) -> bool {
+        let is_newer = |id| self.peers.get(id).is_some_and(|it| it.accepted > self.record.state.id);
+        is_newer(voter)
+            && self.is_elected_by(&|id| !is_newer(id))
+            && self.follows(Rule::HoldDespiteNewerVoter)
     }
 
     /// Rules 8 and 12: this node may not lead until the voter's promises to other leaders end.

@@ -85,7 +85,7 @@ impl Council {
             LeaderlessTerms { since, count, last_at: now, is_contested: false, has_given_way };
     }
 
-    pub(super) fn terms_in_vain(&self) -> u8 {
+    fn terms_in_vain(&self) -> u8 {
         let LeaderlessTerms { since, count, .. } = self.leaderless_terms;
         if since == self.committed.term { count } else { 0 }
     }
@@ -121,8 +121,8 @@ impl Council {
             && now < self.leaderless_terms.last_at + HOLD + HEAD_START;
         // A founder of the first release would begin its tokens at 1.
         let prefers_others = holds_term || self.is_founding();
-        let is_needed = self.needs_old_candidate(candidate, version)
-            && !self.has_better_candidate(now, version);
+        let is_needed =
+            self.needs_old_candidate(candidate, version) && !self.has_better_candidate(now);
         prefers_others && !is_needed || self.prefers_inquiry(now, version > self.record.state.id)
     }
 

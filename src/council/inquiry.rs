@@ -34,6 +34,8 @@ pub struct Inquiry {
     pub reading: Reading,
     /// The founder in the claim that the sender has read in this inquiry, or just before it; 0 = none.
     pub founder: u64,
+    /// How many milliseconds ago that reading has ended; 0 without a founder.
+    pub founder_age_ms: u32,
 }
 
 impl Inquiry {
@@ -51,6 +53,7 @@ impl Inquiry {
             removal: None,
             reading: Reading::None,
             founder: 0,
+            founder_age_ms: 0,
         }
     }
 }

@@ -7,6 +7,7 @@ use super::{
     Council, EndedCouncil, Inquiry, NOBODY, Now, Record, Role, Rule, Term, Version,
     cluster_of_claimant, has_origin_of_claim,
 };
+use crate::time::{Duration, Instant};
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xfe00_0000;
@@ -85,6 +86,11 @@ impl ClaimMark {
         self.generation
     }
 
+    /// Whether both marks are of the same forced recovery, or both of none.
+    pub(super) const fn has_recovery_of(self, other: Self) -> bool {
+        self.recovery == other.recovery
+    }
+
     /// Whether a council with the mark `own` has lost the claim to this mark. Of two councils in one generation, the
     /// one that has marked the claim first keeps it.
     #[must_use]
@@ -100,6 +106,18 @@ impl EndedCouncil {
         let is_of_successor = |mark: ClaimMark| mark.replaces(own) && mark.recovery != own.recovery;
         self.is_founded_by(founder) && !ClaimMark::in_claim(founder).is_some_and(is_of_successor)
     }
+}
+
+/// A claim that another member has read, and that may end this node's council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ToldClaim {
+    pub(crate) founder: u64,
+    /// When that reading has ended.
+    pub(crate) read_at: Instant,
+}
+
+impl ToldClaim {
+    pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO };
 }
 
 /// What the node has to do after the council has handled a mark.
@@ -149,7 +167,7 @@ impl Council {
 
     /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
     /// the claim, and that member may be gone by the time of the election.
-    pub(crate) fn note_told_claim(&mut self, told: &Inquiry) {
+    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry) {
         let founder = told.founder;
         // A member that knows this council judges the claim of another founder itself, and may know more about it.
         let is_of_other = told.cluster == 0
@@ -161,24 +179,24 @@ impl Council {
             self.inquiry.is_open() && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
         if believes && (is_of_other || self.is_replaced_in(founder)) {
             self.note_mark(founder);
-            self.inquiry.told_founder = founder;
+            let read_at = now - Duration::from_millis(told.founder_age_ms.into());
+            if read_at >= self.inquiry.told_claim.read_at {
+                self.inquiry.told_claim = ToldClaim { founder, read_at };
+            }
         }
     }
 
-    /// The driver has read the claim itself, and judges it.
-    pub(crate) const fn forget_told_claim(&mut self) {
-        self.inquiry.told_founder = NOBODY;
-    }
-
-    /// The founder that [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected, or holds its
-    /// inquiry for an old candidate.
-    pub(crate) fn told_founder(&self) -> Option<u64> {
+    /// What [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected, or holds its inquiry for an
+    /// old candidate. Returns `None` if a later reading has named this council.
+    pub(crate) fn told_claim(&self) -> Option<ToldClaim> {
         let decides = self.role == Role::Leader && self.inquiry.is_open()
             || self.inquires_for_old_candidate();
-        Some(self.inquiry.told_founder).filter(|founder| decides && *founder != NOBODY)
+        let told = self.inquiry.told_claim;
+        (decides && told.founder != NOBODY && !self.is_confirmed_since(told.read_at))
+            .then_some(told)
     }
 
-    /// Like [`handle_mark`](Self::handle_mark), for the [told](Self::told_founder) `founder`.
+    /// Like [`handle_mark`](Self::handle_mark), for the [told](Self::told_claim) `founder`.
     pub(crate) fn handle_told_mark(&mut self, now: &Now, founder: u64) -> MarkOutcome {
         if self.is_replaced_in(founder) {
             self.judge_mark(now, ClaimMark::in_claim(founder), true)

@@ -88,7 +88,7 @@ pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;
 pub(crate) use local::{Gossip, NEWS_TIME};
 pub use mark::ClaimMark;
-pub(crate) use mark::{MarkOutcome, unmarked};
+pub(crate) use mark::{MarkOutcome, ToldClaim, unmarked};
 pub use message::{Ack, Append, Body, Message};
 pub use past::{Exit, FORMER_COUNCILS, FormerCouncil, Past};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
@@ -119,6 +119,7 @@ use local::{
 };
 use old_race::OldRace;
 use recovery::OtherPromise;
+use slewed_clocks::LongPromise;
 
 /// The former name of [`replicated`].
 #[deprecated = "use replicated"]
@@ -211,6 +212,7 @@ pub struct Council {
     doubt: Doubt,
     leaderless_terms: LeaderlessTerms,
     old_race: OldRace,
+    long_promise: LongPromise,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -247,6 +249,7 @@ impl Council {
         doubt: Doubt::NONE,
         leaderless_terms: LeaderlessTerms::NONE,
         old_race: OldRace::NONE,
+        long_promise: LongPromise::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

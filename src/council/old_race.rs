@@ -38,8 +38,8 @@ pub(super) struct OldRace {
     asked_at: Instant,
     /// The newest version that a candidate has shown.
     newest: Version,
-    /// The same for the candidates of later releases.
-    newest_of_later: Version,
+    /// The last candidate of a later release that has shown this version; [`NOBODY`] = none has.
+    later_candidate: u64,
     /// A write of this node has taken a lease or longer.
     has_stalled: bool,
 }
@@ -54,7 +54,7 @@ impl OldRace {
         favourite_until: Instant::ZERO,
         asked_at: Instant::ZERO,
         newest: Version::ZERO,
-        newest_of_later: Version::ZERO,
+        later_candidate: NOBODY,
         has_stalled: false,
     };
 
@@ -129,11 +129,13 @@ impl Council {
     fn observe_candidate(&mut self, now: Instant, message: &Message, version: Version) {
         let is_old = self.is_old_candidate(message.from.id);
         let (race, state) = (&mut self.old_race, &self.record.state);
-        race.newest = race.newest.max(version);
+        if version > race.newest {
+            (race.newest, race.later_candidate) = (version, NOBODY);
+        }
         race.has_stalled |= self.participation.unsaved_for >= state.constants.lease();
-        if !is_old {
-            race.newest_of_later = race.newest_of_later.max(version);
-        } else if matches!(message.body, Body::Vote { .. }) {
+        if !is_old && version == race.newest {
+            race.later_candidate = message.from.id;
+        } else if is_old && matches!(message.body, Body::Vote { .. }) {
             race.asked_at = now;
         }
         if is_old && version <= state.id && self.probes_reach() {
@@ -159,12 +161,11 @@ impl Council {
             && self.follows(Rule::VoteAheadAtOnce)
     }
 
-    /// Whether the old voters seem too slow to ask for votes, while a candidate of a later release has this `version`,
-    /// too. Then their terms only keep that one from winning.
-    pub(super) fn has_better_candidate(&self, now: Instant, version: Version) -> bool {
-        let OldRace { asked_at, newest_of_later, .. } = self.old_race;
-        newest_of_later >= version
-            && self.terms_in_vain() >= TERMS_OF_A_RACE
+    /// Whether the old voters seem too slow to ask for votes, while a live candidate of a later release has the newest
+    /// version. Then their terms only keep that one from winning.
+    pub(super) fn has_better_candidate(&self, now: Instant) -> bool {
+        let OldRace { asked_at, later_candidate, .. } = self.old_race;
+        self.peers.get(later_candidate).is_some_and(|peer| !peer.gossip.seems_dead)
             && (asked_at == Instant::ZERO || now.since(asked_at) >= HOLD)
             && self.follows(Rule::PreferLaterCandidate)
     }

@@ -21,10 +21,13 @@ impl Council {
         Some(self.participation.predecessor).filter(|ended| ended.cluster != 0)
     }
 
-    /// Whether the `founder` in a founding claim is that of the [predecessor](Self::predecessor).
+    /// Whether the `founder` in a founding claim is that of the [predecessor](Self::predecessor). If a forced recovery
+    /// has made that one, the voters of the council before it know of no end, and may hold the claim again.
     #[must_use]
     pub fn is_of_predecessor(&self, founder: u64) -> bool {
-        self.predecessor().is_some_and(|ended| ended.is_named_by(founder))
+        let mark = EndedCouncil::of_claim(founder).mark();
+        self.predecessor()
+            .is_some_and(|it| it.is_named_by(founder) && mark.has_recovery_of(it.mark()))
     }
 
     /// A council whose end is only inferred may return, and hold the claim again. So it does not count.

@@ -78,7 +78,11 @@ impl Council {
             self.enter_term(now, message.term);
         }
         let had_vote = self.has_vote();
+        let lease = self.record.state.constants.lease();
         let is_new = append.state.as_ref().is_some_and(|s| self.accept_state(message.cluster, s));
+        if self.record.state.constants.lease() < lease {
+            self.note_long_promise(now.mono, lease);
+        }
         if self.record.state.id >= append.committed {
             self.committed = self.committed.max(append.committed);
         }
@@ -193,7 +197,7 @@ impl Council {
         }
         let number =
             if self.follows(Rule::AckOfNumber) { ack.number } else { lease.last_heartbeat() };
-        let promised = self.lease_end_from(message.from.id, number);
+        let promised = self.acknowledged_end(number);
         let quick = self.record.state.constants.election_timeout().scale(1, 2);
         let is_prompt =
             ack.id == self.record.state.id && now.mono.since(self.leadership.proposed_at) < quick;

@@ -183,6 +183,8 @@ pub enum Rule {
     PreferLaterCandidate,
     /// A voter that lacks the newest version leaves the first attempts to end a race to the others.
     NewestTakesOverFirst,
+    /// A candidate goes on waiting for slow old voters if a voter with a newer version refuses it.
+    HoldDespiteNewerVoter,
     /// A voter leaves no trace if the claim shows its council in a later generation.
     NoTraceWhenOutrun,
 }

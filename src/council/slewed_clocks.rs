@@ -2,12 +2,28 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
-use super::{Council, LeaseEnd, RemainingPromise, Report, Rule, Voter};
+use super::{Council, LeaseEnd, Promise, Release, RemainingPromise, Report, Rule, Voter};
 use crate::time::{Duration, Instant};
 
 /// A span of 1 on a fast clock lasts at least 10/11, and on a slow one at most 10/9. This margin covers both errors.
 fn margin(span: Duration) -> Duration {
     span.scale(1, 4)
+}
+
+/// A promise that was longer than the present lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct LongPromise {
+    span: Duration,
+    /// By this time, it is over on each clock.
+    until: Instant,
+}
+
+impl LongPromise {
+    pub(super) const NONE: Self = Self { span: Duration::ZERO, until: Instant::ZERO };
+
+    fn span_at(self, now: Instant) -> Duration {
+        if now < self.until { self.span } else { Duration::ZERO }
+    }
 }
 
 impl Council {
@@ -17,8 +33,9 @@ impl Council {
         self.peers.note_slewed_clocks(|voter| follows && may_be_slewed(voter));
     }
 
+    /// This node may have missed the version in which the node `id` has got its vote.
     fn may_be_slewed(&self, id: u64) -> bool {
-        self.peers.get(id).is_some_and(|peer| peer.may_be_slewed)
+        self.peers.get(id).map_or(self.has_slewed_peer(), |peer| peer.may_be_slewed)
     }
 
     fn has_slewed_peer(&self) -> bool {
@@ -34,12 +51,12 @@ impl Council {
         RemainingPromise { hold: promise.hold.scale(10, 9).min(longest), ..promise }
     }
 
-    /// Until when this leader relies on the node `id`, which has acknowledged the heartbeat `number`. That is less than
-    /// a lease if the longest promise leaves no room for the margin.
-    pub(super) fn lease_end_from(&self, id: u64, number: u64) -> Option<LeaseEnd> {
+    /// Until when this leader relies on a voter that has acknowledged the heartbeat `number`. That is less than a lease
+    /// if the longest promise leaves no room for the margin. Any voter may restart with the first release.
+    pub(super) fn acknowledged_end(&self, number: u64) -> Option<LeaseEnd> {
         let (lease, constants) = (&self.leadership.lease, &self.record.state.constants);
         let mut end = lease.extends_to(number)?;
-        if self.may_be_slewed(id) {
+        if self.has_slewed_peer() {
             let longest = constants.shortened(constants.promise().scale(9, 10));
             end.mono = end.mono.min(lease.sent_at(number)? + longest);
         }
@@ -52,29 +69,48 @@ impl Council {
         RemainingPromise { hold, ..rest }
     }
 
-    /// The report of this voter to the `candidate`. One of the first release adds no margin by itself.
-    pub(super) fn report_for(&self, now: Instant, candidate: u64) -> Report {
-        let is_slewed =
-            self.peers.get(candidate).map_or(self.has_slewed_peer(), |it| it.may_be_slewed);
-        let lease = if is_slewed { self.record.state.constants.lease() } else { Duration::ZERO };
-        self.promises.report(now - margin(lease))
+    /// A leader may still rely on a promise of this `span`, although the lease is shorter now.
+    pub(super) fn note_long_promise(&mut self, now: Instant, span: Duration) {
+        let span = span.max(self.long_promise.span_at(now));
+        self.long_promise = LongPromise { span, until: now + span + margin(span) };
     }
 
-    /// Makes this elected node wait longer than the reports say. After a release, only client leases are left.
-    pub(super) fn wait_for_slewed_clocks(&mut self, now: Instant) {
-        if !self.has_slewed_peer() || self.is_founding() {
-            return;
+    /// The margin for the longest promise on which a leader may rely now.
+    fn margin_of_lease(&self, now: Instant) -> Duration {
+        margin(self.record.state.constants.lease().max(self.long_promise.span_at(now)))
+    }
+
+    /// The release in this node's version, if its leader may have counted the client leases on a slewed clock.
+    fn slewed_release(&self) -> Option<Release> {
+        let is_slewed =
+            |it: &Release| it.holder != self.settings.me.id && self.may_be_slewed(it.holder);
+        self.record.state.release.filter(is_slewed)
+    }
+
+    /// The report of this voter to the `candidate`. One of the first release adds no margin by itself.
+    pub(super) fn report_for(&self, now: Instant, candidate: u64) -> Report {
+        if !self.may_be_slewed(candidate) {
+            return self.promises.report(now);
         }
-        let mut earlier = self.election.earlier_leases();
-        let rest = earlier.until.since(now);
-        let span = if self.predecessor_has_released() {
-            rest
-        } else {
-            self.record.state.constants.lease()
-        };
-        if span > Duration::ZERO {
-            earlier.until = now + rest + margin(span);
-            self.election.add_earlier_leases(earlier);
+        let margin = self.margin_of_lease(now);
+        let mut report = self.promises.report(now - margin);
+        if let Some(release) =
+            self.slewed_release().filter(|it| it.cancels(report.holder, report.term))
+        {
+            // The release cancels the promise with its margin, but not the floor.
+            let hold = (release.told.hold + margin).min(report.value.hold);
+            report.floor.hold = report.floor.hold.max(hold);
+        }
+        report
+    }
+
+    /// Makes this elected node wait longer than the reports say. A release by a later agent needs no margin.
+    pub(super) fn wait_for_slewed_clocks(&mut self, now: Instant) {
+        let is_exact = self.predecessor_has_released() && self.slewed_release().is_none();
+        if self.has_slewed_peer() && !self.is_founding() && !is_exact {
+            let earlier = self.election.earlier_leases();
+            let until = earlier.until.max(now) + self.margin_of_lease(now);
+            self.election.add_earlier_leases(Promise { until, ..earlier });
         }
     }
 }

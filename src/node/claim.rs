@@ -3,8 +3,8 @@
 
 use super::Node;
 use crate::council::{
-    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, has_origin_of_claim,
-    is_recovered,
+    ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, ToldClaim,
+    has_origin_of_claim, is_recovered,
 };
 use crate::time::Instant;
 
@@ -194,8 +194,7 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        self.claim_checks.note_founder(founder);
-        self.protocols.council.forget_told_claim();
+        self.claim_checks.note_founder(self.now, founder);
         self.protocols.council.note_mark(founder);
     }
 
@@ -206,7 +205,12 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_founder_in_claim(founder);
-        self.take_reading_as_sign(now, self.claim_checks.read_at(now));
+        let read_at = self.claim_checks.read_at(now);
+        if self.protocols.council.has_news_of_end_since(read_at) {
+            // The other mark is not gone, but newer than this reading.
+            return;
+        }
+        self.take_reading_as_sign(now, read_at);
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
             if council.note_removed_claim(now) || !council.may_clear_removal() {
@@ -237,20 +241,21 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
-        let Some(founder) = self.protocols.council.told_founder() else { return };
+        let Some(ToldClaim { founder, read_at }) = self.protocols.council.told_claim() else {
+            return;
+        };
         let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
         let own = match council.handle_told_mark(&clocks, founder) {
             MarkOutcome::Replaced(own) => Some(own),
-            _ => council.council_of_other_founder(founder, true).filter(|_| !council.has_reading()),
+            _ => council.council_of_other_founder(founder, true),
         };
         let Some(own) = own else { return };
         // An operator may have removed the claim since that reading, so a later one may refute it. But each reading
         // refutes a doubt if the mark only has a later generation.
-        if council.holds_claim(founder) || !council.doubt_told_claim(now) {
+        if council.holds_claim(founder) || !council.doubt_told_claim(now, read_at) {
             self.note_ended_council(now, own, founder);
         }
-        self.protocols.council.forget_told_claim();
         self.follow_council(now);
     }
 

@@ -35,6 +35,10 @@ pub(super) struct ClaimChecks {
     read_at: Instant,
     /// The founder in that reading; 0 = none.
     founder: u64,
+    /// When that reading ended.
+    founder_at: Instant,
+    /// A new member that this node has to tell of the predecessor; [`Address::NONE`] = none.
+    newcomer: Address,
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
@@ -62,6 +66,8 @@ impl ClaimChecks {
     pub(super) const NONE: Self = Self {
         read_at: Instant::ZERO,
         founder: 0,
+        founder_at: Instant::ZERO,
+        newcomer: Address::NONE,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
         denied_at: Instant::ZERO,
@@ -84,17 +90,36 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    /// The founder in the last reading, if that began after `since` or just before it; otherwise 0.
-    pub(super) fn founder_since(&self, now: Instant, since: Option<Instant>) -> u64 {
-        if since.is_some_and(|since| self.read_at(now) + RECENT_READING >= since) {
-            self.founder
+    /// The founder in the last reading, and how many milliseconds ago that ended. Both are 0 unless the reading began
+    /// after `since`, or just before it.
+    pub(super) fn founder_since(&self, now: Instant, since: Option<Instant>) -> (u64, u32) {
+        let is_recent = since.is_some_and(|since| self.read_at(now) + RECENT_READING >= since);
+        if is_recent && self.founder != NOBODY {
+            (self.founder, age_ms(now, self.founder_at))
         } else {
-            NOBODY
+            (NOBODY, 0)
         }
     }
 
-    pub(super) const fn note_founder(&mut self, founder: u64) {
-        self.founder = founder;
+    pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
+        (self.founder, self.founder_at) = (founder, now.max(self.read_at));
+    }
+
+    pub(super) const fn note_newcomer(&mut self, member: Address) {
+        self.newcomer = member;
+    }
+
+    /// Encodes the predecessor for a new member; returns `false` if that is not due.
+    pub(super) fn encode_predecessor<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        out: &mut Outgoing<'_>,
+    ) -> bool {
+        let to = core::mem::replace(&mut self.newcomer, Address::NONE);
+        protocols.council.predecessor_to_tell().filter(|_| to != Address::NONE).is_some_and(|it| {
+            protocols.swim.start_datagram(&to, out)
+                && leader::encode_predecessor(&it, &mut out.builder)
+        })
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts

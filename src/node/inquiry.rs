@@ -134,14 +134,17 @@ impl InquiryRounds {
         self.next_at = now + PAUSE;
     }
 
-    /// What this node tells in the present round. `founder` is the one in its reading of the claim.
-    fn report(&self, council: &Council, now: Instant, founder: u64) -> Option<Inquiry> {
+    /// What this node tells in the present round.
+    fn report(&self, council: &Council, now: Instant, checks: &ClaimChecks) -> Option<Inquiry> {
+        let (founder, founder_age_ms) = checks.founder_since(now, council.inquires_since());
+
         let own = council.inquiry(now)?;
         Some(Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
             founder,
+            founder_age_ms,
             ..own
         })
     }
@@ -161,8 +164,7 @@ impl InquiryRounds {
         // The node may have learned of its council since the batch began.
         let clocks = protocols.clocks(now);
         protocols.council.update_inquiry(&clocks);
-        let founder = claim_checks.founder_since(now, protocols.council.inquires_since());
-        let inquiry = self.report(&protocols.council, now, founder);
+        let inquiry = self.report(&protocols.council, now, claim_checks);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);

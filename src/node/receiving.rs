@@ -3,7 +3,7 @@
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Body, Exit, FormerCouncil, Inquiry, Refused, SentRequest,
+    Announcement, Answered, Body, Exit, FormerCouncil, Inquiry, Refused, Role, SentRequest,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -127,7 +127,7 @@ impl<const N: usize> Node<N> {
             }
         }
         if is_accepted {
-            self.protocols.council.note_told_claim(told);
+            self.protocols.council.note_told_claim(now, told);
         }
         is_accepted
     }
@@ -259,6 +259,11 @@ impl<const N: usize> Node<N> {
         if let Some(member) = introduced {
             self.announcements.handle_introduction(&self.protocols, member);
             self.end_news.note_member(now, member);
+            // A leader of the first release knows no predecessor, so all members stand in for it.
+            let leads = self.protocols.council.role() == Role::Leader;
+            if leads || self.announcements.has_old_leader(&self.protocols) {
+                self.claim_checks.note_newcomer(member);
+            }
         }
         let is_shared = self.id_conflicts.check(&mut self.protocols, now, introduced);
         if is_shared == Some(true) {

@@ -29,6 +29,7 @@ const INQUIRY: Inquiry = Inquiry {
     removal: None,
     reading: Reading::None,
     founder: 0,
+    founder_age_ms: 0,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -99,6 +100,10 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             }),
         ),
         ("inquiry_removal", OwnedSection::Inquiry(Inquiry { removal: Some(term(7)), ..INQUIRY })),
+        (
+            "inquiry_founder",
+            OwnedSection::Inquiry(Inquiry { founder: 8, founder_age_ms: 5, ..INQUIRY }),
+        ),
         (
             "ended",
             OwnedSection::Ended(ToldEnd {
@@ -239,6 +244,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     removal,
                     reading,
                     founder: from.rotate_left(age_ms),
+                    founder_age_ms: age_ms.reverse_bits(),
                 })
             }),
     ]

@@ -168,6 +168,8 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     r.check(is_seeking || !only_reads);
     r.check(cluster != 0 || !is_asking);
     let removal = knows_removal.then(|| read_term(r));
+    let founder = r.u64();
+    let founder_age_ms = if founder == NOBODY { 0 } else { r.varint() };
     Inquiry {
         cluster,
         from,
@@ -179,7 +181,8 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         knows_seeker,
         removal,
         reading,
-        founder: r.u64(),
+        founder,
+        founder_age_ms,
     }
 }
 
@@ -304,6 +307,9 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
             put_term(b, term);
         }
         put_ids(b, [inquiry.founder]);
+        if inquiry.founder != NOBODY {
+            b.put_varint(inquiry.founder_age_ms);
+        }
         true
     })
 }

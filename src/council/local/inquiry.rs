@@ -2,7 +2,7 @@
 
 use super::attendance::{FAILURE_TIME, shortest_recovery, time_for_old_voters};
 use crate::council::replicated::Constants;
-use crate::council::{NOBODY, Reading};
+use crate::council::{NOBODY, Reading, ToldClaim};
 use crate::time::{Duration, Instant};
 
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
@@ -46,8 +46,7 @@ pub(crate) struct OpenInquiry {
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
     has_reading: bool,
-    /// The founder in a claim that a member has read, if that claim may end the council; [`NOBODY`] = none.
-    pub(crate) told_founder: u64,
+    pub(crate) told_claim: ToldClaim,
     /// The last candidate of the first release for which this node holds the inquiry; [`NOBODY`] = none.
     old_candidate: u64,
 }
@@ -65,7 +64,7 @@ impl OpenInquiry {
         has_failed: false,
         is_uncompared: false,
         has_reading: false,
-        told_founder: NOBODY,
+        told_claim: ToldClaim::NONE,
         old_candidate: NOBODY,
     };
 
@@ -203,9 +202,10 @@ impl OpenInquiry {
         (self.needs_claim, self.claim_since, self.has_failed) = (true, now, false);
     }
 
-    /// A reading that began `since` then counts, although this node has asked anew.
-    pub(crate) const fn keep_claim_since(&mut self, since: Instant) {
-        self.claim_since = since;
+    /// Asks the driver for a reading that begins at the instant `since` or later. One that is under way may count.
+    pub(crate) fn ask_for_claim_since(&mut self, now: Instant, since: Instant) {
+        self.ask_for_claim(now);
+        self.claim_since = self.claim_since.max(since);
     }
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but only in an open inquiry, and only once.

@@ -267,7 +267,7 @@ fn stalled_voter_without_which_nobody_wins_votes_ahead_at_the_first_request() {
 /// Node 1 is too slow to ask for votes. Node 2 runs a later release here, and does not reach node 1.
 #[test]
 fn voter_stops_helping_a_slow_old_candidate_if_another_one_can_win() {
-    for has_other in [true, false] {
+    for (has_other, is_alive) in [(true, true), (true, false), (false, true)] {
         let mut race = Race::new(1);
         race.cluster.slow_disks.clear();
         race.node().note_first_release(|voter| voter.id == 1);
@@ -281,10 +281,11 @@ fn voter_stops_helping_a_slow_old_candidate_if_another_one_can_win() {
         if has_other {
             race.send(2, race.term, request.clone());
         }
+        race.node().note_dead_voters(|voter| voter.id == 2 && !is_alive);
         // After an absence, the old candidate first has to wait for the other voters.
         race.send(1, race.term.next(), request.clone());
         race.run(4_000);
-        assert_eq!(votes(&race.send(1, race.term.next(), request)), [!has_other]);
+        assert_eq!(votes(&race.send(1, race.term.next(), request)), [!(has_other && is_alive)]);
     }
 }
 
@@ -303,8 +304,29 @@ fn voter_that_lacks_the_newest_version_leaves_the_first_attempts_to_the_others()
     assert_eq!(terms, Some(12));
 }
 
+/// Node 1 has an uncommitted version, and refuses at once. Node 2 needs a second to store its vote.
+#[test]
+fn candidate_waits_for_a_slow_old_voter_although_one_with_a_newer_version_refuses() {
+    let mut race = Race::new(1);
+    race.cluster.slow_disks.clear();
+    race.run(1_000);
+    race.send(1, race.term, Body::PreVoted { granted: false, id: race.version });
+    let now = race.cluster.now();
+    race.node().start_election(&now);
+    race.node().start_election(&now);
+    race.run(1);
+    let term = race.node().record().term;
+    race.send(1, term, Body::Voted { report: None });
+    race.run(10_000);
+    assert_eq!((race.node().role(), race.node().record().term), (Role::Candidate, term));
+}
+
 #[test]
 fn rules_of_the_race_are_needed() {
+    mutation::assert_needed(
+        Rule::HoldDespiteNewerVoter,
+        candidate_waits_for_a_slow_old_voter_although_one_with_a_newer_version_refuses,
+    );
     mutation::assert_needed(
         Rule::ProbeReach,
         voter_finds_out_during_the_race_that_it_reaches_a_quorum_again,

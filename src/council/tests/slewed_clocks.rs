@@ -23,7 +23,7 @@ fn promise_of_a_voter_with_a_fast_clock_outlasts_the_lease() {
         let now = cluster.now();
         let constants = Constants { promise_ms, ..Constants::DEFAULT };
         cluster.node(1).change_constants(&now, constants).unwrap();
-        cluster.node(1).note_slewed_clocks(|_| true);
+        cluster.node(1).note_slewed_clocks(|voter| voter.id == 2);
         cluster.run(3_000);
         let now = cluster.now();
         cluster.node(1).start_round(&now).unwrap();
@@ -36,15 +36,19 @@ fn promise_of_a_voter_with_a_fast_clock_outlasts_the_lease() {
     }
 }
 
-/// Node 1 leads with a slow clock, and is cut off. Node 2 follows it. The `informed` node runs a later release, and
-/// the other one counts the promise on a fast clock.
+/// Node 1 leads with a slow clock, may lower the lease, and is cut off. Node 2 follows it. The `informed` node runs a
+/// later release, and the other one counts the promise on a fast clock.
 #[test]
 fn successor_waits_for_a_leader_with_a_slow_clock() {
-    for informed in [2, 3] {
+    for (informed, lease_ms) in [(2, 2_000), (3, 2_000), (2, 200), (3, 200)] {
         let mut cluster = Cluster::with_three_voters(3);
         cluster.node(informed).note_slewed_clocks(|_| true);
         let now = cluster.now();
         cluster.node(1).start_round(&now).unwrap();
+        cluster.run(1);
+        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
+        let now = cluster.now();
+        cluster.node(1).change_constants(&now, constants).unwrap();
         cluster.run(1);
         cluster.cut = List::from([1]);
         cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
@@ -55,17 +59,29 @@ fn successor_waits_for_a_leader_with_a_slow_clock() {
 
 #[test]
 fn successor_waits_for_a_client_lease_whichever_clock_is_slewed() {
-    for informed in [1, 2] {
+    for informed in [1, 2, 3] {
         let mut cluster = Cluster::with_three_voters(3);
         cluster.node(informed).note_slewed_clocks(|_| true);
+        cluster.lost = |it| it.from.id == 1 && matches!(it.body, Body::Voted { .. });
         let now = cluster.now();
         cluster.node(1).grant_client_lease(&now, 1_000).unwrap();
         cluster.node(1).transfer(&now, 2).unwrap();
         let waited = cluster.run_until_led_by(&[2]);
         let needed = on_slow_clock(Duration::from_secs(1));
         assert!(Duration::from_millis(waited) > needed, "{informed}: {waited}");
-        assert!(waited < 1_500, "{informed}: the release still shortens the wait");
+        assert!(waited < 2_000, "{informed}: the release still shortens the wait");
     }
+}
+
+/// The clock of the leader is fast, so it takes the client lease for over.
+#[test]
+fn successor_waits_even_if_a_release_names_no_client_lease() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.node(2).note_slewed_clocks(|voter| voter.id == 1);
+    let now = cluster.now();
+    cluster.node(1).transfer(&now, 2).unwrap();
+    let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+    assert!(on_fast_clock(LEASE) + waited > LEASE, "{waited:?}");
 }
 
 #[test]
@@ -74,6 +90,7 @@ fn margins_are_needed() {
         promise_of_a_voter_with_a_fast_clock_outlasts_the_lease,
         successor_waits_for_a_leader_with_a_slow_clock,
         successor_waits_for_a_client_lease_whichever_clock_is_slewed,
+        successor_waits_even_if_a_release_names_no_client_lease,
     ] {
         mutation::assert_needed(Rule::AllowForSlewing, test);
     }

@@ -11,7 +11,7 @@ pub(super) fn tell_of_a_recovery(cluster: &mut Cluster, at: usize) {
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let told = Inquiry { cluster: 0, founder, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(&told);
+    council.note_told_claim(cluster.now, &told);
 }
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
@@ -87,35 +87,86 @@ fn elected_node_ignores_the_claim_of_its_predecessor_that_a_new_machine_has_read
     cluster.run_until("a leader", |it| it.leader() == Some(0));
 }
 
-/// That council may have returned after a removal of the claim, and may live.
+/// The voters of such a council know of no end. They may have returned after a removal of the claim.
 #[test]
-fn claim_of_a_council_whose_end_is_only_inferred_does_not_count_as_a_backup() {
-    let mut cluster = returning_beside_a_new_machine();
+fn claim_of_a_council_that_was_lost_does_not_count_as_a_backup() {
+    for case in ["inferred end", "end after a recovery"] {
+        let mut cluster = returning_beside_a_new_machine();
+        let node = &mut cluster.hosts[0].node;
+        let Record { cluster: id, term, .. } = *node.council().record();
+        node.note_predecessor(if case == "inferred end" {
+            EndedCouncil { cluster: id ^ 1 << 32, term }.inferred()
+        } else {
+            EndedCouncil { cluster: id ^ 1 << 32 | 5, term: term.next_generation().unwrap().next() }
+        });
+        read_on_the_new_machine(&mut cluster, "other founder");
+        cluster.run_until(case, |it| it.hosts[0].node.council().ended().is_some());
+    }
+}
+
+/// The voter's reading has begun at this instant, and has found its own claim.
+fn read_on_the_voter(cluster: &mut Cluster, began_at: Instant) {
     let node = &mut cluster.hosts[0].node;
-    let Record { cluster: id, term, .. } = *node.council().record();
-    node.note_predecessor(EndedCouncil { cluster: id ^ 1 << 32, term }.inferred());
-    read_on_the_new_machine(&mut cluster, "other founder");
-    cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
+    let founder = node.council().mark().written_into(node.council().record().cluster);
+    node.note_claim_read_at(began_at);
+    node.handle_own_claim(cluster.now, founder);
+    if node.end_check_since().is_some_and(|since| began_at >= since) {
+        node.dismiss_told_end(cluster.now);
+        node.pass_end_check(cluster.now);
+    }
 }
 
 /// An operator has removed the claim right after the reading of the new machine, and the voter's command is slow.
 #[test]
-fn own_reading_refutes_the_claim_that_a_new_machine_has_read() {
+fn later_reading_refutes_the_claim_that_a_new_machine_has_read() {
     for case in ["recovery", "other founder"] {
         let mut cluster = returning_beside_a_new_machine();
-        let since = cluster.hosts[0].node.end_check_since().unwrap();
         read_on_the_new_machine(&mut cluster, case);
+        cluster.run(10);
+        let began_at = cluster.now;
         cluster.run(5_000);
-        let node = &mut cluster.hosts[0].node;
-        assert!(node.council().past().doubts_end, "{case}: the doubt outlasts a restart");
-        assert_eq!(node.end_check_since(), Some(since), "{case}: the first reading counts");
-        let id = node.council().record().cluster;
-        node.note_claim_read_at(since);
-        node.handle_own_claim(cluster.now, node.council().mark().written_into(id));
-        node.dismiss_told_end(cluster.now);
-        node.pass_end_check(cluster.now);
+        assert!(cluster.hosts[0].node.council().past().doubts_end, "{case}: it outlasts a restart");
+        read_on_the_voter(&mut cluster, began_at);
         cluster.run_until("a leader", |it| it.leader() == Some(0));
     }
+}
+
+/// The claim has changed between the two readings. The voter has its answer before or after the news.
+#[test]
+fn earlier_reading_does_not_refute_the_claim_that_a_new_machine_has_read() {
+    for is_answer_late in [false, true] {
+        let mut cluster = returning_beside_a_new_machine();
+        let began_at = cluster.now;
+        cluster.run(100);
+        if !is_answer_late {
+            read_on_the_voter(&mut cluster, began_at);
+        }
+        read_on_the_new_machine(&mut cluster, "recovery");
+        cluster.run(1_000);
+        if is_answer_late {
+            let term = cluster.hosts[0].node.council().record().term;
+            read_on_the_voter(&mut cluster, began_at);
+            assert_eq!(cluster.hosts[0].node.council().record().term, term, "it overtakes no mark");
+        }
+        cluster.run_until("the end", |it| {
+            assert_eq!(it.leader(), None, "{is_answer_late}");
+            it.hosts[0].node.council().ended().is_some()
+        });
+    }
+}
+
+#[test]
+fn members_tell_a_new_one_of_the_predecessor_if_their_leader_is_of_the_first_release() {
+    let mut cluster = Cluster { first_release: List::from([1]), ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    cluster.start(2, None);
+    cluster.run(5_000);
+    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
+    cluster.hosts[1].node.note_predecessor(ended);
+    cluster.start(3, None);
+    cluster.run(2_000);
+    assert_eq!(cluster.hosts[2].node.council().predecessor(), Some(ended));
 }
 
 #[test]
@@ -124,17 +175,17 @@ fn new_voters_and_new_machines_learn_of_the_predecessor() {
     cluster.start(1, None);
     cluster.found_at_once(0);
     cluster.id = None;
-    let ended = Some(EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() });
-    cluster.hosts[0].node.note_predecessor(ended.unwrap());
+    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
+    cluster.hosts[0].node.note_predecessor(ended);
     cluster.start(2, None);
     cluster.start(3, None);
     cluster.run_until("three voters", |it| it.hosts.iter().all(|it| it.node.council().has_vote()));
-    assert!(cluster.hosts.iter().all(|host| host.node.council().predecessor() == ended));
+    assert!(cluster.hosts.iter().all(|host| host.node.council().predecessor() == Some(ended)));
 
     let mut cluster = returning_beside_a_new_machine();
-    cluster.hosts[0].node.note_predecessor(ended.unwrap());
+    cluster.hosts[0].node.note_predecessor(ended);
     cluster.run(500);
-    assert_eq!(cluster.hosts[1].node.council().predecessor(), ended);
+    assert_eq!(cluster.hosts[1].node.council().predecessor(), Some(ended));
 }
 
 /// The reader tells them at the very start of the inquiry, and is gone before they have stored their votes.
@@ -182,7 +233,10 @@ fn rules_for_a_claim_that_replaces_the_council_are_needed() {
         Rule::JudgeToldClaim,
         elected_node_gives_way_to_the_claim_that_a_new_machine_has_read,
     );
-    assert_needed(Rule::DoubtToldClaim, own_reading_refutes_the_claim_that_a_new_machine_has_read);
+    assert_needed(
+        Rule::DoubtToldClaim,
+        later_reading_refutes_the_claim_that_a_new_machine_has_read,
+    );
     assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
     assert_needed(
         Rule::NoTraceWhenOutrun,

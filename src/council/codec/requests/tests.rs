@@ -82,12 +82,14 @@ fn all() -> Vec<Content> {
             removal: is_seeking.then(|| term(300)),
             reading: if is_asking { Reading::Done } else { Reading::Failing },
             founder: 0,
+            founder_age_ms: 0,
         })
     }));
     all.push(Content::Inquiry(Inquiry {
         reads_claim: true,
         reading: Reading::Done,
         founder: 7 << 32 | 5,
+        founder_age_ms: u32::MAX,
         ..Inquiry::without_news(0, 9)
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
