@@ -184,9 +184,10 @@ impl Council {
         let usable = self.usable(now);
         let longest = usable.longest_promise(&constants);
         self.promises.limit(longest);
-        self.election.limit_earlier_leases(longest);
+        let longest_wait = self.with_room_for_margin(longest);
+        self.election.limit_earlier_leases(longest_wait);
         self.leadership.lease.drop_expired(&usable);
-        self.leadership.lease.limit(longest);
+        self.leadership.lease.limit(longest_wait);
         self.peers.limit_true_time(longest.true_ns);
     }
 }

@@ -15,9 +15,9 @@ pub(crate) const TELLING_TIME: Duration = Duration::from_secs(60);
 /// that is reading it.
 const ANSWER_TIME: Duration = Duration::from_millis(1_500);
 
-/// A voter doubts a claim that a member has read for this long. A new machine learns of the council only when the
+/// In an inquiry, a voter doubts a told claim for this long. A new machine learns of the council only when the
 /// elected node has waited for [`CLAIM_TIME`], and may then make a missing claim again.
-const TOLD_CLAIM_TIME: Duration = Duration::from_secs(14);
+const TIME_IN_INQUIRY: Duration = Duration::from_secs(14);
 
 /// A voter that has restarted during its doubt has this long to hear of a lease.
 const ABSTAINING_TIME: Duration = Duration::from_secs(10);
@@ -132,8 +132,10 @@ impl Council {
             return false;
         }
         let (reads, confirmed_at) = (self.participation.checks_end, self.doubt.confirmed_at);
+        let inquires = self.inquiry.is_open() && !self.only_answers();
         // The sender goes on telling, and this node must not stop leading again and again.
         let has_just_read = reads
+            && !inquires
             && confirmed_at != Instant::ZERO
             && now < confirmed_at + TELLING_TIME
             && self.end_check_since().is_none();
@@ -143,48 +145,44 @@ impl Council {
         {
             (self.doubt.news, self.doubt.news_at) = (rumour.id, rumour.sign_at);
         }
-        if self.doubt.has_news() || rumour.sign_at < confirmed_at || has_just_read {
+        if self.doubt.has_news() || self.is_confirmed_since(rumour.sign_at) || has_just_read {
             return true;
         }
         if reads {
-            self.inquiry.ask_anew_for_claim(now);
+            self.inquiry.ask_for_claim_since(now, if inquires { rumour.sign_at } else { now });
         } else if !self.has_vote() || !self.follows(Rule::AskForClaim) {
             return false;
         }
-        self.open_doubt(now, rumour, if reads { CLAIM_TIME } else { ANSWER_TIME });
+        // News without an id is a told claim. Its reader may know no council, and then answers no question yet.
+        let time = match (inquires && rumour.id == 0, reads) {
+            (true, _) => TIME_IN_INQUIRY,
+            (false, true) => CLAIM_TIME,
+            (false, false) => ANSWER_TIME,
+        };
+        let until = now + time;
+        let (news, news_at) = (rumour.id, rumour.sign_at);
+        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, news, news_at, told: 0 };
         true
     }
 
     /// A member has told of a claim that ends this council, from a reading that has ended at `sign_at`. Returns `false`
     /// if this node has to believe that at once.
     pub(crate) fn doubt_told_claim(&mut self, now: Instant, sign_at: Instant) -> bool {
-        let reads = self.participation.checks_end;
-        if !reads && !self.has_vote() || !self.follows(Rule::DoubtToldClaim) {
-            return false;
-        }
         self.inquiry.told_claim = ToldClaim::NONE;
-        if self.doubt.has_news() {
-            self.doubt.rumour.sign_at = self.doubt.rumour.sign_at.max(sign_at);
-        } else {
-            let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
-            self.open_doubt(now, rumour, TOLD_CLAIM_TIME);
+        if self.doubt.has_news() && self.doubt.rumour.sign_at < sign_at {
+            self.doubt.rumour.sign_at = sign_at;
+            if self.participation.checks_end {
+                self.inquiry.ask_for_claim_since(now, sign_at);
+            }
         }
-        if reads {
-            self.inquiry.ask_for_claim_since(now, sign_at);
-        }
-        true
+        let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
+        self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour)
     }
 
-    fn open_doubt(&mut self, now: Instant, rumour: Rumour, time: Duration) {
-        self.doubt = Doubt {
-            rumour,
-            opened_at: now,
-            until: now + time,
-            news: rumour.id,
-            news_at: rumour.sign_at,
-            told: 0,
-            ..self.doubt
-        };
+    /// A reading has named this council, but has begun too early to refute the doubt. The next one gets its time.
+    pub(crate) fn await_next_reading(&mut self, now: Instant) {
+        let latest = self.doubt.opened_at + TIME_IN_INQUIRY.times(2);
+        self.doubt.until = self.doubt.until.max(latest.min(now + CLAIM_TIME + ANSWER_TIME));
     }
 
     /// Whether another node has had a sign of this council's end after this instant.

@@ -184,6 +184,9 @@ impl Council {
     ) {
         let candidate = message.from.id;
         let granted = self.would_vote(now, message, version, is_transfer);
+        if granted && is_transfer {
+            self.note_transfer(now.mono, candidate, message.term);
+        }
         let disturbs_leader = !is_transfer && self.hears_another_leader(now, candidate);
         // The disk need not store a term in which this node has refused for its inquiry.
         let ignores_term = disturbs_leader || self.delays_old_candidate(now.mono, candidate);

@@ -85,7 +85,7 @@ impl Council {
             LeaderlessTerms { since, count, last_at: now, is_contested: false, has_given_way };
     }
 
-    fn terms_in_vain(&self) -> u8 {
+    pub(super) fn terms_in_vain(&self) -> u8 {
         let LeaderlessTerms { since, count, .. } = self.leaderless_terms;
         if since == self.committed.term { count } else { 0 }
     }

@@ -166,6 +166,7 @@ impl Council {
     pub(super) fn has_better_candidate(&self, now: Instant) -> bool {
         let OldRace { asked_at, later_candidate, .. } = self.old_race;
         self.peers.get(later_candidate).is_some_and(|peer| !peer.gossip.seems_dead)
+            && self.terms_in_vain() >= TERMS_OF_A_RACE
             && (asked_at == Instant::ZERO || now.since(asked_at) >= HOLD)
             && self.follows(Rule::PreferLaterCandidate)
     }

@@ -17,8 +17,11 @@ impl Council {
 
     /// This node has found the removal in the claim, or has been told of it. Returns whether that is news.
     pub(crate) fn note_removed_claim(&mut self, now: Instant) -> bool {
-        self.expect_outdated_end(now);
-        self.removal.learn(now)
+        let is_news = self.removal.learn(now);
+        if is_news {
+            self.expect_outdated_end(now);
+        }
+        is_news
     }
 
     /// The member `from` knows of a removal, and its clock shows the term `told`. Returns whether this node has to send

@@ -2,7 +2,7 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
-use super::{Council, LeaseEnd, Promise, Release, RemainingPromise, Report, Rule, Voter};
+use super::{Council, LeaseEnd, Promise, Release, RemainingPromise, Report, Rule, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// A span of 1 on a fast clock lasts at least 10/11, and on a slow one at most 10/9. This margin covers both errors.
@@ -56,7 +56,7 @@ impl Council {
     pub(super) fn acknowledged_end(&self, number: u64) -> Option<LeaseEnd> {
         let (lease, constants) = (&self.leadership.lease, &self.record.state.constants);
         let mut end = lease.extends_to(number)?;
-        if self.has_slewed_peer() {
+        if self.follows(Rule::AllowForSlewing) {
             let longest = constants.shortened(constants.promise().scale(9, 10));
             end.mono = end.mono.min(lease.sent_at(number)? + longest);
         }
@@ -87,21 +87,40 @@ impl Council {
         self.record.state.release.filter(is_slewed)
     }
 
-    /// The report of this voter to the `candidate`. One of the first release adds no margin by itself.
+    /// A leader has asked the `candidate` to take over. If this node has missed the release, a client may rely on that
+    /// leader for a whole lease.
+    pub(super) fn note_transfer(&mut self, now: Instant, candidate: u64, term: Term) {
+        let has_release = self.record.state.release.is_some_and(|it| it.term.next() == term);
+        if !has_release && self.may_be_slewed(candidate) {
+            self.note_long_promise(now, self.record.state.constants.lease());
+        }
+    }
+
+    /// The report of this voter to the `candidate`. One of the first release adds no margin by itself, and another
+    /// voter may have made a later promise than this one. So the floor covers each promise that can still last.
     pub(super) fn report_for(&self, now: Instant, candidate: u64) -> Report {
-        if !self.may_be_slewed(candidate) {
-            return self.promises.report(now);
+        let mut report = self.promises.report(now);
+        if !self.may_be_slewed(candidate) || self.is_founding() {
+            return report;
         }
-        let margin = self.margin_of_lease(now);
-        let mut report = self.promises.report(now - margin);
-        if let Some(release) =
-            self.slewed_release().filter(|it| it.cancels(report.holder, report.term))
-        {
-            // The release cancels the promise with its margin, but not the floor.
-            let hold = (release.told.hold + margin).min(report.value.hold);
-            report.floor.hold = report.floor.hold.max(hold);
-        }
+        let constants = &self.record.state.constants;
+        let longest = if self.predecessor_has_released() {
+            self.slewed_release()
+                .map_or(Duration::ZERO, |it| it.told.hold + self.margin_of_lease(now))
+        } else {
+            // No voter of the quorum has heard a leader for an election timeout.
+            let (lease, passed) = (constants.lease(), constants.election_timeout());
+            (now + lease + margin(lease) - passed).max(self.long_promise.until).since(now)
+        };
+        report.floor.hold = (report.floor.hold + margin(report.floor.hold)).max(longest);
         report
+    }
+
+    /// The `longest` wait of an elected node, with room for its margin.
+    pub(super) fn with_room_for_margin(&self, longest: Promise) -> Promise {
+        let promise = self.record.state.constants.promise();
+        let room = if self.has_slewed_peer() { margin(promise) } else { Duration::ZERO };
+        Promise { until: longest.until + room, ..longest }
     }
 
     /// Makes this elected node wait longer than the reports say. A release by a later agent needs no margin.

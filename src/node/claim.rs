@@ -208,7 +208,7 @@ impl<const N: usize> Node<N> {
         let read_at = self.claim_checks.read_at(now);
         if self.protocols.council.has_news_of_end_since(read_at) {
             // The other mark is not gone, but newer than this reading.
-            return;
+            return self.protocols.council.await_next_reading(now);
         }
         self.take_reading_as_sign(now, read_at);
         if ClaimMark::shows_removal(founder) {

@@ -37,8 +37,6 @@ pub(super) struct ClaimChecks {
     founder: u64,
     /// When that reading ended.
     founder_at: Instant,
-    /// A new member that this node has to tell of the predecessor; [`Address::NONE`] = none.
-    newcomer: Address,
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
@@ -67,7 +65,6 @@ impl ClaimChecks {
         read_at: Instant::ZERO,
         founder: 0,
         founder_at: Instant::ZERO,
-        newcomer: Address::NONE,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
         denied_at: Instant::ZERO,
@@ -103,23 +100,6 @@ impl ClaimChecks {
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
         (self.founder, self.founder_at) = (founder, now.max(self.read_at));
-    }
-
-    pub(super) const fn note_newcomer(&mut self, member: Address) {
-        self.newcomer = member;
-    }
-
-    /// Encodes the predecessor for a new member; returns `false` if that is not due.
-    pub(super) fn encode_predecessor<const N: usize>(
-        &mut self,
-        protocols: &mut Protocols<N>,
-        out: &mut Outgoing<'_>,
-    ) -> bool {
-        let to = core::mem::replace(&mut self.newcomer, Address::NONE);
-        protocols.council.predecessor_to_tell().filter(|_| to != Address::NONE).is_some_and(|it| {
-            protocols.swim.start_datagram(&to, out)
-                && leader::encode_predecessor(&it, &mut out.builder)
-        })
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts

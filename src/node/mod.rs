@@ -17,6 +17,7 @@
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
 //! - `link_check`: which voters the successor of a leader with a failed disk reaches
 //! - `removal_news`: how a leader learns that the founding claim was removed
+//! - `predecessor_news`: how the voters learn which council has given the claim back before theirs
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
 //! - `leadership`: the leader and the voters, as this node sees them
 //! - `recovery`: what to do when too few voters remain
@@ -48,6 +49,7 @@ mod membership;
 mod messages;
 mod moved_voters;
 mod parts;
+mod predecessor_news;
 mod protocols;
 mod quorum_check;
 mod receiving;
@@ -90,6 +92,7 @@ use link_check::LinkCheck;
 pub use locks::WithLocks;
 pub use messages::WithMessages;
 pub use parts::WithParts;
+use predecessor_news::PredecessorNews;
 use protocols::Protocols;
 pub use recovery::{RecoverError, RecoveryObstacle, VoterCounts};
 use removal_news::RemovalNews;
@@ -123,6 +126,7 @@ pub struct Node<const N: usize> {
     end_news: EndNews,
     claim_checks: ClaimChecks,
     removal_news: RemovalNews,
+    predecessor_news: PredecessorNews,
     link_check: LinkCheck,
     requests: Requests,
     answers: Answers,
@@ -154,6 +158,7 @@ impl<const N: usize> Node<N> {
         end_news: EndNews::NONE,
         claim_checks: ClaimChecks::NONE,
         removal_news: RemovalNews::NONE,
+        predecessor_news: PredecessorNews::NONE,
         link_check: LinkCheck::NONE,
         requests: Requests::NONE,
         answers: Answers::NONE,
@@ -192,6 +197,7 @@ impl<const N: usize> Node<N> {
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.inquiry_rounds = InquiryRounds::NONE;
         self.removal_news = RemovalNews::NONE;
+        self.predecessor_news = PredecessorNews::NONE;
         self.end_news = EndNews::after_start(&self.protocols.council);
         self.claim_checks = ClaimChecks::NONE;
         self.first_term = self.protocols.council.record().state.id.term;
@@ -312,6 +318,7 @@ impl<const N: usize> Node<N> {
         let parts = parts.min(self.inquiry_rounds.poll_timeout(&self.protocols));
         let parts =
             parts.min(self.removal_news.poll_timeout()).min(self.claim_checks.poll_timeout());
+        let parts = parts.min(self.predecessor_news.poll_timeout());
         let parts = parts.min(self.protocols.council.doubts_until().unwrap_or(Instant::FAR_FUTURE));
         Some(membership.min(council).min(parts))
     }

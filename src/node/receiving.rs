@@ -3,7 +3,7 @@
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Body, Exit, FormerCouncil, Inquiry, Refused, Role, SentRequest,
+    Announcement, Answered, Body, Exit, FormerCouncil, Inquiry, Refused, SentRequest,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -259,10 +259,8 @@ impl<const N: usize> Node<N> {
         if let Some(member) = introduced {
             self.announcements.handle_introduction(&self.protocols, member);
             self.end_news.note_member(now, member);
-            // A leader of the first release knows no predecessor, so all members stand in for it.
-            let leads = self.protocols.council.role() == Role::Leader;
-            if leads || self.announcements.has_old_leader(&self.protocols) {
-                self.claim_checks.note_newcomer(member);
+            if self.announcement().addresses.contains(&member) {
+                self.predecessor_news.begin(&self.protocols, now);
             }
         }
         let is_shared = self.id_conflicts.check(&mut self.protocols, now, introduced);

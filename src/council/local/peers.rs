@@ -233,8 +233,9 @@ impl Peers {
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.
     pub(crate) fn start_term(&mut self) {
         for peer in &mut self.peers {
-            let Peer { voter, gossip, transfers, runs_first_release, reading, .. } = *peer;
-            *peer = Peer { gossip, transfers, runs_first_release, reading, ..Peer::new(voter) };
+            let Peer { gossip, transfers, runs_first_release, may_be_slewed, reading, .. } = *peer;
+            let new = Peer::new(peer.voter);
+            *peer = Peer { gossip, transfers, runs_first_release, may_be_slewed, reading, ..new };
         }
     }
 

@@ -73,6 +73,45 @@ fn successor_waits_for_a_client_lease_whichever_clock_is_slewed() {
     }
 }
 
+/// Node 3 has heard no leader for a while, so it has neither the newest promise nor a release.
+#[test]
+fn voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease() {
+    for transfer in [false, true] {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.node(3).note_slewed_clocks(|_| true);
+        cluster.cut = List::from([3]);
+        cluster.run(10_000);
+        let id = cluster.version_of(2);
+        let request = cluster.message(2, 3, 1, Body::Vote { id, transfer });
+        let answers = cluster.deliver(3, &request).unwrap();
+        let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
+        let passed = if transfer { Duration::ZERO } else { Constants::DEFAULT.election_timeout() };
+        assert!(on_fast_clock(passed + report.floor.hold) > on_slow_clock(LEASE), "{transfer}");
+    }
+}
+
+/// The longest promise is no longer than the former lease.
+#[test]
+fn longest_promise_does_not_cut_the_margin_off() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    cluster.node(2).note_slewed_clocks(|voter| voter.id == 1);
+    for lease_ms in [3_000, 200] {
+        cluster.run(1_000);
+        let now = cluster.now();
+        cluster.node(1).start_round(&now).unwrap();
+        cluster.run(1);
+        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
+        let now = cluster.now();
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.run(1);
+    }
+    cluster.cut = List::from([1]);
+    cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
+    let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+    assert!(waited > on_slow_clock(Duration::from_secs(3)), "{waited:?}");
+}
+
 /// The clock of the leader is fast, so it takes the client lease for over.
 #[test]
 fn successor_waits_even_if_a_release_names_no_client_lease() {
@@ -89,6 +128,8 @@ fn margins_are_needed() {
     for test in [
         promise_of_a_voter_with_a_fast_clock_outlasts_the_lease,
         successor_waits_for_a_leader_with_a_slow_clock,
+        voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease,
+        longest_promise_does_not_cut_the_margin_off,
         successor_waits_for_a_client_lease_whichever_clock_is_slewed,
         successor_waits_even_if_a_release_names_no_client_lease,
     ] {

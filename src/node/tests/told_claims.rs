@@ -7,10 +7,15 @@ use crate::council::{ClaimMark, EndedCouncil, Inquiry, Reading, Version};
 
 /// A new machine tells the host at this position of the mark of a recovery.
 pub(super) fn tell_of_a_recovery(cluster: &mut Cluster, at: usize) {
+    tell_of_an_earlier_reading(cluster, at, 0);
+}
+
+fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, founder_age_ms: u32) {
     let council = &mut cluster.hosts[at].node.protocols.council;
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let told = Inquiry { cluster: 0, founder, ..council.inquiry(cluster.now).unwrap() };
+    let told =
+        Inquiry { cluster: 0, founder, founder_age_ms, ..council.inquiry(cluster.now).unwrap() };
     council.note_told_claim(cluster.now, &told);
 }
 
@@ -155,8 +160,71 @@ fn earlier_reading_does_not_refute_the_claim_that_a_new_machine_has_read() {
     }
 }
 
+/// The first reading has begun too early, and each takes 9 s.
 #[test]
-fn members_tell_a_new_one_of_the_predecessor_if_their_leader_is_of_the_first_release() {
+fn doubt_lasts_until_the_next_reading_if_the_first_one_has_named_the_council() {
+    let mut cluster = returning_beside_a_new_machine();
+    let mut began_at = cluster.now;
+    cluster.run(100);
+    read_on_the_new_machine(&mut cluster, "other founder");
+    for _ in 0..2 {
+        cluster.run_without_leader(9_000);
+        read_on_the_voter(&mut cluster, began_at);
+        began_at = cluster.now;
+    }
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+}
+
+/// All voters have read their own claim, or have made it again. Then a member tells the elected node of a newer one.
+#[test]
+fn all_voters_doubt_the_newer_claim_of_which_the_elected_node_is_told() {
+    for is_removed in [false, true] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.restart_for_the_first_host();
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        cluster.run_until("an election", is_elected);
+        cluster.run(500);
+        for host in &mut cluster.hosts {
+            let (mark, id) = (host.node.council().mark(), host.node.council().record().cluster);
+            let founder =
+                if is_removed { mark.written_after_removal(id) } else { mark.written_into(id) };
+            host.node.note_claim_read_at(cluster.now);
+            host.node.handle_own_claim(cluster.now, founder);
+            host.node.dismiss_told_end(cluster.now);
+            host.node.pass_end_check(cluster.now);
+        }
+        let mut told_at = None;
+        for step in 0..300 {
+            cluster.hosts.iter_mut().for_each(|host| host.node.wait_for_seeds(cluster.now));
+            cluster.run(10);
+            let elected =
+                cluster.hosts.iter().position(|it| it.node.council().role() == Role::Leader);
+            if let Some(at) = elected.filter(|_| step >= 200 && told_at.is_none()) {
+                // The member's reading has ended a second ago.
+                tell_of_an_earlier_reading(&mut cluster, at, 1_000);
+                told_at = Some(step);
+            }
+        }
+        assert!(cluster.hosts.iter().all(|it| it.node.council().past().doubts_end), "{is_removed}");
+        cluster.run_without_leader(20_000);
+    }
+}
+
+#[test]
+fn worker_tells_a_voter_of_the_predecessor_when_it_meets_that() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
+    cluster.run(5_000);
+    let worker = cluster.hosts.iter().position(|it| !it.node.council().has_vote()).unwrap();
+    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
+    cluster.hosts[worker].node.note_predecessor(ended);
+    cluster.restart_host(1);
+    cluster.run(10_000);
+    assert_eq!(cluster.hosts[cluster.position(1)].node.council().predecessor(), Some(ended));
+}
+
+#[test]
+fn members_tell_a_new_voter_of_the_predecessor_if_their_leader_is_of_the_first_release() {
     let mut cluster = Cluster { first_release: List::from([1]), ..Cluster::new() };
     cluster.start(1, None);
     cluster.found_at_once(0);
@@ -165,7 +233,8 @@ fn members_tell_a_new_one_of_the_predecessor_if_their_leader_is_of_the_first_rel
     let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
     cluster.hosts[1].node.note_predecessor(ended);
     cluster.start(3, None);
-    cluster.run(2_000);
+    cluster.run_until("a vote", |it| it.hosts[2].node.council().has_vote());
+    cluster.run(5_000);
     assert_eq!(cluster.hosts[2].node.council().predecessor(), Some(ended));
 }
 
