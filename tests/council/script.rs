@@ -436,7 +436,8 @@ fn older_version_is_not_accepted() {
 /// different times, so that some of the next elections are quick.
 fn slow_leader(rules: Rules) -> Verdict {
     for ms in 0..100 {
-        let constants = Constants { drift_ppm: 100_000, ..CONSTANTS };
+        // A leader also relies on less than the longest promise. This one is so long that only the lease counts.
+        let constants = Constants { drift_ppm: 100_000, promise_ms: 1_500, ..CONSTANTS };
         let mut stage = with_three(Stage::founded(3, rules, constants))?;
         let now_ns = stage.now_ns;
         for (node, drift_ppm) in stage.nodes.iter_mut().zip([-100_000, 100_000, 100_000]) {
