@@ -184,8 +184,8 @@ impl Council {
     ) {
         let candidate = message.from.id;
         let granted = self.would_vote(now, message, version, is_transfer);
-        if granted && is_transfer {
-            self.note_transfer(now.mono, candidate, message.term);
+        if granted {
+            self.note_candidate(now.mono, message, version, is_transfer);
         }
         let disturbs_leader = !is_transfer && self.hears_another_leader(now, candidate);
         // The disk need not store a term in which this node has refused for its inquiry.
@@ -204,7 +204,9 @@ impl Council {
             self.end_hold(now);
             self.resolve_split_vote(now, candidate, version);
         }
-        self.reply(message, self.record.term, Answer::Vote(granted));
+        if !(granted && self.withholds_vote(now.mono, candidate)) {
+            self.reply(message, self.record.term, Answer::Vote(granted));
+        }
     }
 
     /// A voter has not voted for this candidate. So it no longer waits for a voter of the first release.

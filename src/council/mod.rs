@@ -213,6 +213,8 @@ pub struct Council {
     leaderless_terms: LeaderlessTerms,
     old_race: OldRace,
     long_promise: LongPromise,
+    /// The last candidate for which this node has voted has a newer version.
+    lags_behind_candidate: bool,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -250,6 +252,7 @@ impl Council {
         leaderless_terms: LeaderlessTerms::NONE,
         old_race: OldRace::NONE,
         long_promise: LongPromise::NONE,
+        lags_behind_candidate: false,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

@@ -91,8 +91,11 @@ impl Council {
             // replaced by a forced recovery. So this node need not remember how long those could last.
             self.forget_other_promise();
         }
-        if is_new && !append.stand && self.has_release_of(message) {
-            self.let_successor_go_first(now);
+        if is_new && self.has_release_of(message) {
+            self.note_release(now.mono);
+            if !append.stand {
+                self.let_successor_go_first(now);
+            }
         }
         self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {

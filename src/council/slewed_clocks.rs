@@ -2,7 +2,10 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
-use super::{Council, LeaseEnd, Promise, Release, RemainingPromise, Report, Rule, Term, Voter};
+use super::{
+    Council, LeaseEnd, Message, PROMISE_MS_MAX, Promise, Release, RemainingPromise, Report, Rule,
+    Version, Voter,
+};
 use crate::time::{Duration, Instant};
 
 /// A span of 1 on a fast clock lasts at least 10/11, and on a slow one at most 10/9. This margin covers both errors.
@@ -71,8 +74,8 @@ impl Council {
 
     /// A leader may still rely on a promise of this `span`, although the lease is shorter now.
     pub(super) fn note_long_promise(&mut self, now: Instant, span: Duration) {
-        let span = span.max(self.long_promise.span_at(now));
-        self.long_promise = LongPromise { span, until: now + span + margin(span) };
+        let until = self.long_promise.until.max(now + span + margin(span));
+        self.long_promise = LongPromise { span: span.max(self.long_promise.span_at(now)), until };
     }
 
     /// The margin for the longest promise on which a leader may rely now.
@@ -87,13 +90,36 @@ impl Council {
         self.record.state.release.filter(is_slewed)
     }
 
-    /// A leader has asked the `candidate` to take over. If this node has missed the release, a client may rely on that
-    /// leader for a whole lease.
-    pub(super) fn note_transfer(&mut self, now: Instant, candidate: u64, term: Term) {
-        let has_release = self.record.state.release.is_some_and(|it| it.term.next() == term);
-        if !has_release && self.may_be_slewed(candidate) {
+    /// This voter has just got the release of its leader.
+    pub(super) fn note_release(&mut self, now: Instant) {
+        if let Some(release) = self.slewed_release() {
+            self.note_long_promise(now, release.told.hold);
+        }
+    }
+
+    /// This node votes for the sender of this `request`, which has this `version`. Call this before it enters the term.
+    pub(super) fn note_candidate(
+        &mut self,
+        now: Instant,
+        request: &Message,
+        version: Version,
+        is_transfer: bool,
+    ) {
+        self.lags_behind_candidate = version > self.record.state.id;
+        // If this node has missed the release, a client may rely on the former leader for a whole lease.
+        let has_release =
+            self.record.state.release.is_some_and(|it| it.term.next() == request.term);
+        let is_first_request = request.term > self.record.term;
+        if is_transfer && is_first_request && !has_release && self.may_be_slewed(request.from.id) {
             self.note_long_promise(now, self.record.state.constants.lease());
         }
+    }
+
+    /// Whether this voter does not send its vote yet. A `candidate` of the first release waits for the longest promise
+    /// at most, and its clock may be fast. It repeats its request.
+    pub(super) fn withholds_vote(&self, now: Instant, candidate: u64) -> bool {
+        let shortest_wait = self.record.state.constants.promise().scale(10, 11);
+        self.may_be_slewed(candidate) && now + shortest_wait < self.long_promise.until
     }
 
     /// The report of this voter to the `candidate`. One of the first release adds no margin by itself, and another
@@ -104,7 +130,10 @@ impl Council {
             return report;
         }
         let constants = &self.record.state.constants;
-        let longest = if self.predecessor_has_released() {
+        let longest = if self.lags_behind_candidate {
+            // The lease may have changed. The candidate shortens this to the longest promise of its own version.
+            Duration::from_millis(PROMISE_MS_MAX.into())
+        } else if self.predecessor_has_released() {
             self.slewed_release()
                 .map_or(Duration::ZERO, |it| it.told.hold + self.margin_of_lease(now))
         } else {

@@ -90,6 +90,53 @@ fn voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease() 
     }
 }
 
+/// The former leader may have had either lease, and node 3 knows only one of them.
+#[test]
+fn voter_that_has_missed_a_change_of_the_lease_makes_an_old_candidate_wait_for_both() {
+    for lease_ms in [200, 3_000] {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.run(4_000);
+        cluster.node(3).note_slewed_clocks(|_| true);
+        cluster.cut = List::from([3]);
+        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
+        let now = cluster.now();
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.run(5_000);
+        let id = cluster.version_of(2);
+        let request = cluster.message(2, 3, 1, Body::Vote { id, transfer: false });
+        let answers = cluster.deliver(3, &request).unwrap();
+        let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
+        assert!(on_fast_clock(report.floor.hold) > on_slow_clock(LEASE.max(constants.lease())));
+    }
+}
+
+/// The successor waits for the longest promise at most, which is no longer than the lease here.
+#[test]
+fn voter_delays_its_vote_if_an_old_successor_would_not_wait_for_a_client_lease() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    let constants = Constants { promise_ms: Constants::DEFAULT.lease_ms, ..Constants::DEFAULT };
+    let now = cluster.now();
+    cluster.node(1).change_constants(&now, constants).unwrap();
+    cluster.run(4_000);
+    cluster.node(3).note_slewed_clocks(|_| true);
+    cluster.lost = |it| it.from.id == 1 && matches!(it.body, Body::Voted { .. });
+    let now = cluster.now();
+    cluster.node(1).start_round(&now).unwrap();
+    cluster.run(1);
+    let now = cluster.now();
+    cluster.node(1).grant_client_lease(&now, 1_750).unwrap();
+    cluster.node(1).transfer(&now, 2).unwrap();
+    let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+    let (start, wait) = (Instant::ZERO, waited.min(constants.promise()));
+    let delay = (start + waited).since(start + wait);
+    assert!(
+        delay + on_fast_clock(wait) > on_slow_clock(Duration::from_millis(1_750)),
+        "{waited:?}"
+    );
+    assert!(waited < LEASE.scale(3, 2), "the transfer does not fail: {waited:?}");
+}
+
 /// The longest promise is no longer than the former lease.
 #[test]
 fn longest_promise_does_not_cut_the_margin_off() {
@@ -129,6 +176,8 @@ fn margins_are_needed() {
         promise_of_a_voter_with_a_fast_clock_outlasts_the_lease,
         successor_waits_for_a_leader_with_a_slow_clock,
         voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease,
+        voter_that_has_missed_a_change_of_the_lease_makes_an_old_candidate_wait_for_both,
+        voter_delays_its_vote_if_an_old_successor_would_not_wait_for_a_client_lease,
         longest_promise_does_not_cut_the_margin_off,
         successor_waits_for_a_client_lease_whichever_clock_is_slewed,
         successor_waits_even_if_a_release_names_no_client_lease,

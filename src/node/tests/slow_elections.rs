@@ -346,8 +346,12 @@ fn elected_node_without_a_commit_frees_a_voter_of_the_first_release_only_for_a_q
         cluster.hosts[2].disk_hangs = true;
         cluster.hosts[0].cut = is_third_dead;
         cluster.run(29_000);
-        assert_eq!(cluster.leader().is_some(), !is_third_dead);
         assert_eq!(cluster.hosts[2].node.council().role() == Role::Leader, is_third_dead);
+        let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
+        assert_eq!(is_elected(&cluster.hosts[1]), !is_third_dead);
+        // Host 1 has missed a version, so host 2 has to wait for the longest promise.
+        cluster.run(Constants::DEFAULT.promise_ms.into());
+        assert_eq!(cluster.leader().is_some(), !is_third_dead);
     }
 }
 
