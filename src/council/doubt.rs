@@ -100,6 +100,8 @@ pub(super) struct Doubt {
     pub(super) news: u32,
     /// When the sender of that news had its sign. Later news may have come since the doubt began.
     news_at: Instant,
+    /// The news is a claim that a member has read in an inquiry.
+    is_of_told_claim: bool,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -112,11 +114,17 @@ impl Doubt {
         confirmed_at: Instant::ZERO,
         news: 0,
         news_at: Instant::ZERO,
+        is_of_told_claim: false,
         told: 0,
     };
 
     pub(super) const fn is_open(&self) -> bool {
         self.rumour.ended.cluster != 0
+    }
+
+    /// Readings that are under way extend the doubt up to this instant.
+    fn latest_end(&self) -> Instant {
+        self.opened_at + if self.is_of_told_claim { TIME_IN_INQUIRY.times(2) } else { CLAIM_TIME }
     }
 
     /// Whether the doubt is open, and the news has come since the last restart.
@@ -154,14 +162,24 @@ impl Council {
             return false;
         }
         // News without an id is a told claim. Its reader may know no council, and then answers no question yet.
-        let time = match (inquires && rumour.id == 0, reads) {
+        let is_of_told_claim = inquires && rumour.id == 0;
+        let time = match (is_of_told_claim, reads) {
             (true, _) => TIME_IN_INQUIRY,
             (false, true) => CLAIM_TIME,
             (false, false) => ANSWER_TIME,
         };
         let until = now + time;
         let (news, news_at) = (rumour.id, rumour.sign_at);
-        self.doubt = Doubt { rumour, opened_at: now, until, confirmed_at, news, news_at, told: 0 };
+        self.doubt = Doubt {
+            rumour,
+            opened_at: now,
+            until,
+            confirmed_at,
+            news,
+            news_at,
+            is_of_told_claim,
+            told: 0,
+        };
         true
     }
 
@@ -277,17 +295,17 @@ impl Council {
         self.doubt.is_open() && !self.doubt.has_news()
     }
 
-    /// A member has written the claim of this council after a removal. Another node may still tell of an end that it
-    /// has inferred from the claim before.
-    pub(super) fn expect_outdated_end(&mut self, now: Instant) {
+    /// A member has written the claim of this council after a removal, at about this instant. Another node may
+    /// still tell of an end that it has inferred from the claim before.
+    pub(super) fn expect_outdated_end(&mut self, at: Instant) {
         if !self.doubt.is_open() {
-            self.doubt.confirmed_at = now;
+            self.doubt.confirmed_at = self.doubt.confirmed_at.max(at);
         }
     }
 
     /// Another member is reading the claim for this node.
     pub(crate) fn wait_for_reader(&mut self, now: Instant) {
-        let until = (now + ANSWER_TIME).min(self.doubt.opened_at + CLAIM_TIME);
+        let until = (now + ANSWER_TIME).min(self.doubt.latest_end());
         self.doubt.until = self.doubt.until.max(until);
     }
 

@@ -15,11 +15,12 @@ impl Council {
             && matches!(self.removal.stage, RemovalStage::Risen | RemovalStage::Settled)
     }
 
-    /// This node has found the removal in the claim, or has been told of it. Returns whether that is news.
-    pub(crate) fn note_removed_claim(&mut self, now: Instant) -> bool {
+    /// This node has found the removal in the claim, or has been told of it. The claim has named this council at
+    /// `named_at` or later; zero = unknown. Returns whether that is news.
+    pub(crate) fn note_removed_claim(&mut self, now: Instant, named_at: Instant) -> bool {
         let is_news = self.removal.learn(now);
         if is_news {
-            self.expect_outdated_end(now);
+            self.expect_outdated_end(named_at);
         }
         is_news
     }
@@ -32,7 +33,9 @@ impl Council {
         if !decides || !self.follows(Rule::ShareRemoval) {
             return false;
         }
-        let is_news = self.note_removed_claim(now);
+        // The sender's reading may have been slow. In an inquiry, a node that reads relies on its own one.
+        let is_reading = self.inquiry.is_open() && self.participation.checks_end;
+        let is_news = self.note_removed_claim(now, if is_reading { Instant::ZERO } else { now });
         if self.record.state.configuration.contains(from) {
             self.removal.note_clock(now, from, told);
         }

@@ -213,7 +213,7 @@ impl<const N: usize> Node<N> {
         self.take_reading_as_sign(now, read_at);
         if ClaimMark::shows_removal(founder) {
             let council = &mut self.protocols.council;
-            if council.note_removed_claim(now) || !council.may_clear_removal() {
+            if council.note_removed_claim(now, read_at) || !council.may_clear_removal() {
                 self.removal_news.begin(now);
             }
             self.follow_council(now);

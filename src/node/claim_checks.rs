@@ -87,11 +87,14 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    /// The founder in the last reading, and how many milliseconds ago that ended. Both are 0 unless the reading began
-    /// after `since`, or just before it.
-    pub(super) fn founder_since(&self, now: Instant, since: Option<Instant>) -> (u64, u32) {
-        let is_recent = since.is_some_and(|since| self.read_at(now) + RECENT_READING >= since);
-        if is_recent && self.founder != NOBODY {
+    /// The founder in the last reading, and how many milliseconds ago that ended. Both are 0 if this node knows a
+    /// council, and the reading began well before the inquiry: a leader may have followed since. A node without a
+    /// council reads again and again, so its last reading is the newest sign even if the store has failed since.
+    pub(super) fn founder_to_tell(&self, now: Instant, council: &Council) -> (u64, u32) {
+        let is_recent = |since| self.read_at(now) + RECENT_READING >= since;
+        let counts =
+            council.claimant().is_none() || council.inquires_since().is_some_and(is_recent);
+        if counts && self.founder != NOBODY {
             (self.founder, age_ms(now, self.founder_at))
         } else {
             (NOBODY, 0)

@@ -136,8 +136,7 @@ impl InquiryRounds {
 
     /// What this node tells in the present round.
     fn report(&self, council: &Council, now: Instant, checks: &ClaimChecks) -> Option<Inquiry> {
-        let (founder, founder_age_ms) = checks.founder_since(now, council.inquires_since());
-
+        let (founder, founder_age_ms) = checks.founder_to_tell(now, council);
         let own = council.inquiry(now)?;
         Some(Inquiry {
             is_seeking: self.is_busy(),

@@ -17,7 +17,7 @@
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
 //! - `link_check`: which voters the successor of a leader with a failed disk reaches
 //! - `removal_news`: how a leader learns that the founding claim was removed
-//! - `predecessor_news`: how the voters learn which council has given the claim back before theirs
+//! - `predecessor_news`: how the members learn which council has given the claim back before theirs
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
 //! - `leadership`: the leader and the voters, as this node sees them
 //! - `recovery`: what to do when too few voters remain

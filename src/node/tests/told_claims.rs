@@ -109,6 +109,14 @@ fn claim_of_a_council_that_was_lost_does_not_count_as_a_backup() {
     }
 }
 
+/// The first host forgets its council, and no node leads before that.
+fn run_until_the_end(cluster: &mut Cluster) {
+    cluster.run_until("the end", |it| {
+        assert_eq!(it.leader(), None);
+        it.hosts[0].node.council().ended().is_some()
+    });
+}
+
 /// The voter's reading has begun at this instant, and has found its own claim.
 fn read_on_the_voter(cluster: &mut Cluster, began_at: Instant) {
     let node = &mut cluster.hosts[0].node;
@@ -153,11 +161,53 @@ fn earlier_reading_does_not_refute_the_claim_that_a_new_machine_has_read() {
             read_on_the_voter(&mut cluster, began_at);
             assert_eq!(cluster.hosts[0].node.council().record().term, term, "it overtakes no mark");
         }
-        cluster.run_until("the end", |it| {
-            assert_eq!(it.leader(), None, "{is_answer_late}");
-            it.hosts[0].node.council().ended().is_some()
-        });
+        run_until_the_end(&mut cluster);
     }
+}
+
+/// The voter has made a missing claim again, and the answer is slow. Meanwhile a recovery has replaced that claim.
+#[test]
+fn slow_answer_with_a_removal_does_not_refute_a_later_reading() {
+    let mut cluster = returning_beside_a_new_machine();
+    let began_at = cluster.now;
+    cluster.run(3_000);
+    let node = &mut cluster.hosts[0].node;
+    let founder = node.council().mark().written_after_removal(node.council().record().cluster);
+    node.note_claim_read_at(began_at);
+    node.handle_own_claim(cluster.now, founder);
+    node.dismiss_told_end(cluster.now);
+    node.pass_end_check(cluster.now);
+    tell_of_an_earlier_reading(&mut cluster, 0, 1_000);
+    run_until_the_end(&mut cluster);
+}
+
+/// The store has failed for all nodes since that reading.
+#[test]
+fn new_machine_tells_of_its_last_reading_from_long_before_the_inquiry() {
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.hosts[1].node.note_claim_read_at(cluster.now - Duration::from_secs(15));
+    read_on_the_new_machine(&mut cluster, "recovery");
+    run_until_the_end(&mut cluster);
+}
+
+/// Only one voter has the command. Its first reading has begun too early, and each takes 9 s.
+#[test]
+fn voters_without_the_command_doubt_a_told_claim_for_as_long_as_the_reader() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.restart_for_the_first_host();
+    cluster.hosts[0].node.set_checks_end(true);
+    cluster.run_until("an election", is_elected);
+    let mut began_at = cluster.now;
+    cluster.run(500);
+    let elected = cluster.hosts.iter().position(|it| it.node.council().role() == Role::Leader);
+    tell_of_a_recovery(&mut cluster, elected.unwrap());
+    for _ in 0..2 {
+        cluster.run_without_leader(9_000);
+        assert!(cluster.hosts.iter().all(|it| it.node.council().past().doubts_end));
+        read_on_the_voter(&mut cluster, began_at);
+        began_at = cluster.now;
+    }
+    cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
 /// The first reading has begun too early, and each takes 9 s.
@@ -221,6 +271,19 @@ fn worker_tells_a_voter_of_the_predecessor_when_it_meets_that() {
     cluster.restart_host(1);
     cluster.run(10_000);
     assert_eq!(cluster.hosts[cluster.position(1)].node.council().predecessor(), Some(ended));
+}
+
+#[test]
+fn new_worker_learns_of_the_predecessor() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
+    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
+    cluster.hosts.iter_mut().for_each(|host| host.node.note_predecessor(ended));
+    cluster.run(10_000);
+    cluster.start(9, None);
+    cluster.run(10_000);
+    let council = cluster.hosts[cluster.position(9)].node.council();
+    assert_eq!((council.has_vote(), council.predecessor()), (false, Some(ended)));
 }
 
 #[test]
