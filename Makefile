@@ -24,11 +24,12 @@ STATIC_FLAGS := $(SYMBOLS) -Clink-arg=-Wl,-Map=$(STATIC).map
 # Chooses the portable code for encryption, instead of that for vector instructions.
 PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft\"
 
-# Flags of the smallest binaries. Flags that save less than a hundredth are left out.
+# Flags of the smallest binaries. docs/decisions/size.md says what they save, and which ones are left out.
 # - The standard library is built with the program, for size. A panic stops the process at once and
 #   without a message, so no text for messages is linked.
 # - musl-gcc links the program, without unwind tables, without a build id, and without padding between pages.
 # - Values are computed again, instead of kept in registers for later. Blocks are laid out for few jumps.
+# - The outliner turns repeated instructions into functions.
 # - A `match` becomes comparisons, because these are smaller than a table of addresses.
 # - The portable code for encryption is the smallest, and fast enough.
 # - `no_io_statics` removes the messages of std::io::Error, which the agent never prints.
@@ -39,6 +40,7 @@ TINY_FLAGS := $(SYMBOLS) -Zunstable-options -Cpanic=immediate-abort -Zlocation-d
 	-Clink-arg=-Wl,-z,noseparate-code -Clink-arg=-Wl,-z,norelro -Clink-arg=-Wl,--build-id=none \
 	-Clink-arg=-Wl,--no-eh-frame-hdr -Clink-arg=-Wl,-z,common-page-size=16 \
 	-Cllvm-args=-disable-machine-licm -Cllvm-args=-disable-machine-cse -Cllvm-args=-apply-ext-tsp-for-size \
+	-Cllvm-args=-enable-machine-outliner \
 	-Cjump-tables=no $(PORTABLE_CIPHER)
 BUILD_STD := -Zbuild-std=std,panic_abort -Zbuild-std-features=optimize_for_size
 
