@@ -185,7 +185,7 @@ impl Council {
         let candidate = message.from.id;
         let granted = self.would_vote(now, message, version, is_transfer);
         if granted {
-            self.note_candidate(now.mono, message, version, is_transfer);
+            self.note_candidate(now.mono, candidate, version);
         }
         let disturbs_leader = !is_transfer && self.hears_another_leader(now, candidate);
         // The disk need not store a term in which this node has refused for its inquiry.

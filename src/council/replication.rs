@@ -78,11 +78,8 @@ impl Council {
             self.enter_term(now, message.term);
         }
         let had_vote = self.has_vote();
-        let lease = self.record.state.constants.lease();
         let is_new = append.state.as_ref().is_some_and(|s| self.accept_state(message.cluster, s));
-        if self.record.state.constants.lease() < lease {
-            self.note_long_promise(now.mono, lease);
-        }
+        self.note_promise(now.mono, append.promise, is_new);
         if self.record.state.id >= append.committed {
             self.committed = self.committed.max(append.committed);
         }
@@ -91,11 +88,8 @@ impl Council {
             // replaced by a forced recovery. So this node need not remember how long those could last.
             self.forget_other_promise();
         }
-        if is_new && self.has_release_of(message) {
-            self.note_release(now.mono);
-            if !append.stand {
-                self.let_successor_go_first(now);
-            }
+        if is_new && !append.stand && self.has_release_of(message) {
+            self.let_successor_go_first(now);
         }
         self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
@@ -133,6 +127,7 @@ impl Council {
             record.state = state.clone();
         });
         self.founds_alone = false;
+        self.lags_behind_candidate = false;
         self.recovers_from = None;
         self.participation.is_replaced = false;
         self.participation.has_removed_itself = false;

@@ -2,9 +2,10 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
+use super::promise::ROUNDING;
 use super::{
-    Council, LeaseEnd, Message, PROMISE_MS_MAX, Promise, Release, RemainingPromise, Report, Rule,
-    Version, Voter,
+    Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise, Report, Rule, Version,
+    Voter,
 };
 use crate::time::{Duration, Instant};
 
@@ -23,6 +24,12 @@ pub(super) struct LongPromise {
 
 impl LongPromise {
     pub(super) const NONE: Self = Self { span: Duration::ZERO, until: Instant::ZERO };
+
+    /// No promise lasts longer than this `longest` one, which may have been lowered.
+    pub(super) fn limit(&mut self, now: Instant, longest: Duration) {
+        self.span = self.span.min(longest);
+        self.until = self.until.min(now + longest + margin(longest));
+    }
 
     fn span_at(self, now: Instant) -> Duration {
         if now < self.until { self.span } else { Duration::ZERO }
@@ -90,29 +97,24 @@ impl Council {
         self.record.state.release.filter(is_slewed)
     }
 
-    /// This voter has just got the release of its leader.
-    pub(super) fn note_release(&mut self, now: Instant) {
-        if let Some(release) = self.slewed_release() {
-            self.note_long_promise(now, release.told.hold);
+    /// This voter has got a heartbeat that asks for this `promise`. It may never have had the version with a longer
+    /// lease.
+    pub(super) fn note_promise(&mut self, now: Instant, promise: RemainingPromise, is_new: bool) {
+        let is_long = promise.hold > self.record.state.constants.lease() + ROUNDING;
+        if is_long || is_new && self.slewed_release().is_some() {
+            self.note_long_promise(now, promise.hold);
         }
     }
 
-    /// This node votes for the sender of this `request`, which has this `version`. Call this before it enters the term.
-    pub(super) fn note_candidate(
-        &mut self,
-        now: Instant,
-        request: &Message,
-        version: Version,
-        is_transfer: bool,
-    ) {
-        self.lags_behind_candidate = version > self.record.state.id;
-        // If this node has missed the release, a client may rely on the former leader for a whole lease.
-        let has_release =
-            self.record.state.release.is_some_and(|it| it.term.next() == request.term);
-        let is_first_request = request.term > self.record.term;
-        if is_transfer && is_first_request && !has_release && self.may_be_slewed(request.from.id) {
+    /// This node votes for the `candidate`, which has this `version`. If that is newer, this node may have missed a
+    /// release or a shorter lease, and the former leader or its clients may go on for a whole lease from now.
+    pub(super) fn note_candidate(&mut self, now: Instant, candidate: u64, version: Version) {
+        let lags = version > self.record.state.id;
+        // This counts once, or the voter would withhold its vote in each term.
+        if lags && !self.lags_behind_candidate && self.may_be_slewed(candidate) {
             self.note_long_promise(now, self.record.state.constants.lease());
         }
+        self.lags_behind_candidate = lags;
     }
 
     /// Whether this voter does not send its vote yet. A `candidate` of the first release waits for the longest promise

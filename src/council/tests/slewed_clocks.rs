@@ -81,7 +81,9 @@ fn voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease() 
         cluster.node(3).note_slewed_clocks(|_| true);
         cluster.cut = List::from([3]);
         cluster.run(10_000);
-        let id = cluster.version_of(2);
+        // A release is a new version.
+        let known = cluster.version_of(2);
+        let id = Version { seq: known.seq + if transfer { 1 } else { 0 }, ..known };
         let request = cluster.message(2, 3, 1, Body::Vote { id, transfer });
         let answers = cluster.deliver(3, &request).unwrap();
         let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
@@ -108,6 +110,66 @@ fn voter_that_has_missed_a_change_of_the_lease_makes_an_old_candidate_wait_for_b
         let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
         assert!(on_fast_clock(report.floor.hold) > on_slow_clock(LEASE.max(constants.lease())));
     }
+}
+
+/// Whether node 3 answers a request of node 2 for its vote, in a term that is this much above its own.
+fn sends_vote(cluster: &mut Cluster, terms: u8) -> bool {
+    let id = cluster.version_of(2);
+    let request = cluster.message(2, 3, terms.into(), Body::Vote { id, transfer: false });
+    let answers = cluster.deliver(3, &request).unwrap();
+    answers.iter().any(|it| matches!(it.body, Body::Voted { report: Some(_) }))
+}
+
+/// The longest promise equals the lease, so the old candidate would not wait long enough.
+#[test]
+fn voter_that_has_missed_a_version_withholds_its_vote_once() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    let longer = Constants { lease_ms: 3_000, ..Constants::DEFAULT };
+    for constants in [longer, Constants { lease_ms: 1_000, heartbeat_ms: 250, ..longer }] {
+        let now = cluster.now();
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.run(5_000);
+        cluster.cut = List::from([3]);
+    }
+    cluster.node(3).note_slewed_clocks(|_| true);
+    assert!(!sends_vote(&mut cluster, 1));
+    cluster.run(1_100);
+    assert!(sends_vote(&mut cluster, 2));
+}
+
+#[test]
+fn long_promise_ends_when_the_longest_promise_is_lowered() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    let now = cluster.now();
+    cluster.node(3).note_slewed_clocks(|_| true);
+    cluster.node(3).note_long_promise(now.mono, Duration::from_secs(60));
+    cluster.run(1_000);
+    cluster.cut = List::from([3]);
+    cluster.run(1_100);
+    assert!(sends_vote(&mut cluster, 1));
+}
+
+/// Node 3 is cut off while the lease is raised and lowered again. Only the heartbeats show the long promise.
+#[test]
+fn voter_allows_for_a_longer_lease_that_it_has_never_had() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    for lease_ms in [200, 2_000, 200] {
+        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
+        let now = cluster.now();
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.run(if cluster.cut.is_empty() { 5_000 } else { 10 });
+        cluster.cut = List::from([3]);
+    }
+    cluster.cut.clear();
+    cluster.run(100);
+    cluster.node(3).note_slewed_clocks(|voter| voter.id == 1);
+    cluster.cut = List::from([1]);
+    cluster.lost = |it| it.from.id == 2 && matches!(it.body, Body::PreVote { .. });
+    let waited = Duration::from_millis(100 + cluster.run_until_led_by(&[3]));
+    assert!(waited > on_slow_clock(LEASE), "{waited:?}");
 }
 
 /// The successor waits for the longest promise at most, which is no longer than the lease here.
