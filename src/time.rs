@@ -33,6 +33,11 @@ impl Instant {
     pub const fn since(self, earlier: Self) -> Duration {
         Duration(self.0.saturating_sub(earlier.0))
     }
+
+    /// Like [`since`](Self::since), as the age in a datagram: whole milliseconds, and [`u32::MAX`] at most.
+    pub(crate) fn millis_since(self, earlier: Self) -> u32 {
+        u32::try_from(self.since(earlier).as_millis()).unwrap_or(u32::MAX)
+    }
 }
 
 impl Duration {

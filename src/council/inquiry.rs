@@ -30,6 +30,8 @@ pub struct Inquiry {
     pub knows_seeker: bool,
     /// If the sender knows that the founding claim was removed: the term of a founding now, by its clock.
     pub removal: Option<Term>,
+    /// How many milliseconds ago the reading began that has shown the removal; 0 without a removal.
+    pub removal_age_ms: u32,
     /// How far the sender has got with its reading of the founding claim.
     pub reading: Reading,
     /// The founder in the claim that the sender has read in this inquiry, or just before it; 0 = none.
@@ -51,6 +53,7 @@ impl Inquiry {
             reads_claim: false,
             knows_seeker: false,
             removal: None,
+            removal_age_ms: 0,
             reading: Reading::None,
             founder: 0,
             founder_age_ms: 0,
@@ -241,9 +244,8 @@ impl Council {
             age_ms: self.inquiry.age(now).as_millis() as u32,
             is_asking: self.role == Role::Leader || self.election.candidate_since().is_some(),
             reads_claim: self.participation.checks_end && !self.inquiry.is_claim_late(now),
-            removal: self.removal_clock(),
             reading: self.inquiry.reading(now),
-            ..Inquiry::without_news(self.record.cluster, self.settings.me.id)
+            ..self.known_removal(now)
         })
     }
 

@@ -9,6 +9,9 @@ use super::{
 };
 use crate::time::{Duration, Instant};
 
+/// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
+const RECENT_READING: Duration = Duration::from_secs(3);
+
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xfe00_0000;
 
@@ -160,30 +163,44 @@ impl Council {
     }
 
     /// Whether the `founder` in a founding claim has the origin of this node's council, and a mark that replaces it.
-    pub(super) fn is_replaced_in(&self, founder: u64) -> bool {
+    pub(crate) fn is_replaced_in(&self, founder: u64) -> bool {
         self.has_claimant(founder)
             && ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(self.mark()))
     }
 
     /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
-    /// the claim, and that member may be gone by the time of the election.
-    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry) {
-        let founder = told.founder;
+    /// the claim, and that member may be gone by the time of the election. `first_term` is the earliest term of its
+    /// council that this node knows.
+    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry, first_term: Term) {
+        let (founder, age) = (told.founder, Duration::from_millis(told.founder_age_ms.into()));
+        let read_at = now - age;
         // A member that knows this council judges the claim of another founder itself, and may know more about it.
         let is_of_other = told.cluster == 0
             && founder != NOBODY
             && !self.has_claimant(founder)
             && !self.is_of_predecessor(founder)
-            && self.is_marked(founder);
+            && self.is_marked(founder)
+            && (self.is_recent_reading(read_at) || self.is_older_than(age, first_term));
         let believes =
             self.inquiry.is_open() && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
         if believes && (is_of_other || self.is_replaced_in(founder)) {
             self.note_mark(founder);
-            let read_at = now - Duration::from_millis(told.founder_age_ms.into());
             if read_at >= self.inquiry.told_claim.read_at {
                 self.inquiry.told_claim = ToldClaim { founder, read_at };
             }
         }
+    }
+
+    /// Whether this instant is in the present inquiry, or just before it.
+    pub(crate) fn is_recent_reading(&self, at: Instant) -> bool {
+        self.inquires_since().is_some_and(|since| at + RECENT_READING >= since)
+    }
+
+    /// Whether this council was founded more than this `age` ago. A reading from before has seen the claim of an
+    /// earlier one. The number of `first_term` is the Unix time of the founding or later, unless it counts from 1.
+    fn is_older_than(&self, age: Duration, first_term: Term) -> bool {
+        !first_term.is_counted_from_1(self.least_term)
+            && first_term.number() + age.as_millis().div_ceil(1_000) < self.least_term.number()
     }
 
     /// What [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected, or holds its inquiry for an

@@ -4,7 +4,7 @@
 
 use super::local::{NEWS_TIME, Removal, RemovalStage};
 use super::{Council, Inquiry, Now, Role, Rule, Term};
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 
 impl Council {
     /// Whether this node may replace a claim that [shows a removal](super::ClaimMark::shows_removal) by one that does
@@ -15,29 +15,31 @@ impl Council {
             && matches!(self.removal.stage, RemovalStage::Risen | RemovalStage::Settled)
     }
 
-    /// This node has found the removal in the claim, or has been told of it. The claim has named this council at
-    /// `named_at` or later; zero = unknown. Returns whether that is news.
-    pub(crate) fn note_removed_claim(&mut self, now: Instant, named_at: Instant) -> bool {
-        let is_news = self.removal.learn(now);
+    /// This node or another one has found the removal in a reading that began at `read_at`. Returns whether that is
+    /// news.
+    pub(crate) fn note_removed_claim(&mut self, now: Instant, read_at: Instant) -> bool {
+        let is_news = self.removal.learn(now, read_at);
         if is_news {
-            self.expect_outdated_end(named_at);
+            self.expect_outdated_end(read_at);
         }
         is_news
     }
 
-    /// The member `from` knows of a removal, and its clock shows the term `told`. Returns whether this node has to send
-    /// its own [`removal_news`](Self::removal_news): a leader asks the voters for their clocks, and they answer it.
-    pub(crate) fn handle_removal(&mut self, now: Instant, from: u64, told: Term) -> bool {
+    /// Handles the removal of which a member has `told`, if any. Returns whether this node has to send its own
+    /// [`removal_news`](Self::removal_news): a leader asks the voters for their clocks, and they answer it.
+    pub(crate) fn handle_removal(&mut self, now: Instant, told: &Inquiry) -> bool {
+        let Inquiry { from, removal: Some(clock), removal_age_ms, .. } = *told else {
+            return false;
+        };
         let decides =
             self.has_vote() || self.role == Role::Leader || self.inquires_for_old_candidate();
         if !decides || !self.follows(Rule::ShareRemoval) {
             return false;
         }
-        // The sender's reading may have been slow. In an inquiry, a node that reads relies on its own one.
-        let is_reading = self.inquiry.is_open() && self.participation.checks_end;
-        let is_news = self.note_removed_claim(now, if is_reading { Instant::ZERO } else { now });
+        let read_at = now - Duration::from_millis(removal_age_ms.into());
+        let is_news = self.note_removed_claim(now, read_at);
         if self.record.state.configuration.contains(from) {
-            self.removal.note_clock(now, from, told);
+            self.removal.note_clock(now, from, clock);
         }
         if self.inquiry.is_open() {
             return false;
@@ -52,16 +54,22 @@ impl Council {
         is_news
     }
 
-    /// The term of this node's clock, if the node knows of a removal.
-    pub(super) fn removal_clock(&self) -> Option<Term> {
-        (self.removal.stage != RemovalStage::Unknown).then_some(self.least_term)
+    /// A section that tells of the removal if this node knows of one, and of nothing else.
+    pub(super) fn known_removal(&self, now: Instant) -> Inquiry {
+        match self.removal.stage {
+            RemovalStage::Unknown => {
+                Inquiry::without_news(self.record.cluster, self.settings.me.id)
+            }
+            _ => self.removal_news(now),
+        }
     }
 
     /// What this node tells of the removal outside an inquiry.
-    pub(crate) fn removal_news(&self) -> Inquiry {
+    pub(crate) fn removal_news(&self, now: Instant) -> Inquiry {
         Inquiry {
             reads_claim: true,
             removal: Some(self.least_term),
+            removal_age_ms: now.millis_since(self.removal.read_at),
             ..Inquiry::without_news(self.record.cluster, self.settings.me.id)
         }
     }

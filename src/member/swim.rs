@@ -151,7 +151,7 @@ impl<const N: usize> Swim<N> {
     }
 
     /// Whether the node is leaving or has left.
-    pub(super) fn is_leaving(&self) -> bool {
+    pub(crate) fn is_leaving(&self) -> bool {
         matches!(self.phase, Phase::Leaving | Phase::Left)
     }
 

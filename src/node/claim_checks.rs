@@ -26,9 +26,6 @@ const SLOW_BATCH: u32 = 2;
 /// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
 
-/// A member tells of a reading that began this long before an inquiry. It may be gone before it can read again.
-const RECENT_READING: Duration = Duration::from_secs(3);
-
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
     /// When the last reading of the claim by this node began.
@@ -87,15 +84,15 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    /// The founder in the last reading, and how many milliseconds ago that ended. Both are 0 if this node knows a
-    /// council, and the reading began well before the inquiry: a leader may have followed since. A node without a
-    /// council reads again and again, so its last reading is the newest sign even if the store has failed since.
+    /// The founder in the last reading, and how many milliseconds ago that ended. A reading from well before the
+    /// inquiry counts only if this node has found no council that fits it: the store may have failed since. Otherwise
+    /// both are 0.
     pub(super) fn founder_to_tell(&self, now: Instant, council: &Council) -> (u64, u32) {
-        let is_recent = |since| self.read_at(now) + RECENT_READING >= since;
-        let counts =
-            council.claimant().is_none() || council.inquires_since().is_some_and(is_recent);
+        let counts = council.is_recent_reading(self.read_at(now))
+            || council.claimant().is_none()
+            || council.is_replaced_in(self.founder);
         if counts && self.founder != NOBODY {
-            (self.founder, age_ms(now, self.founder_at))
+            (self.founder, now.millis_since(self.founder_at))
         } else {
             (NOBODY, 0)
         }
@@ -185,13 +182,8 @@ impl ClaimChecks {
         let (slot, member) = next_from(self.next_slot).or_else(|| next_from(0))?;
         self.next_slot = slot + 1;
         let cluster = council.record().cluster;
-        Some((member.address, ClaimCheck { cluster, age_ms: age_ms(now, since), step }))
+        Some((member.address, ClaimCheck { cluster, age_ms: now.millis_since(since), step }))
     }
-}
-
-/// For how many milliseconds `at` has passed, as a datagram says it.
-pub(super) fn age_ms(now: Instant, at: Instant) -> u32 {
-    u32::try_from(now.since(at).as_millis()).unwrap_or(u32::MAX)
 }
 
 impl<const N: usize> Node<N> {
@@ -304,7 +296,7 @@ impl<const N: usize> Node<N> {
             checks.asked_until = now + QUESTION_TIME;
         }
         Some((
-            if has_read { age_ms(now, checks.confirmed_at) } else { u32::MAX },
+            if has_read { now.millis_since(checks.confirmed_at) } else { u32::MAX },
             ClaimStep::Answer,
         ))
     }
@@ -315,7 +307,7 @@ impl<const N: usize> Node<N> {
         let (checks, cluster) = (&self.claim_checks, self.protocols.council.record().cluster);
         if !checks.has_confirmed(cluster, since) && !self.may_have_leader(now) {
             if checks.denied == cluster && checks.denied_at > since {
-                return Some((age_ms(now, checks.denied_at), ClaimStep::Denial));
+                return Some((now.millis_since(checks.denied_at), ClaimStep::Denial));
             }
             self.protocols.council.begin_end_check(now);
             self.claim_checks.majority_until = now + QUESTION_TIME;
@@ -340,6 +332,6 @@ impl<const N: usize> Node<N> {
         }
         let step =
             if other.holds_claim(checks.founder) { ClaimStep::Answer } else { ClaimStep::Denial };
-        Some((age_ms(now, checks.read_at), step))
+        Some((now.millis_since(checks.read_at), step))
     }
 }

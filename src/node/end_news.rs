@@ -5,7 +5,6 @@
 use heapless::Vec;
 
 use super::Announcement;
-use super::claim_checks::age_ms;
 use super::last_term::LastTerm;
 use super::protocols::Protocols;
 use crate::address::Address;
@@ -364,7 +363,8 @@ impl EndNews {
         let Some((to, rumour)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let (Rumour { ended, is_final, id, .. }, age_ms) = (rumour, age_ms(now, rumour.sign_at));
+        let (Rumour { ended, is_final, id, .. }, age_ms) =
+            (rumour, now.millis_since(rumour.sign_at));
         let told =
             ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms, is_final, id };
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)

@@ -21,12 +21,12 @@ const JITTER_MS: u64 = 2_000;
 pub(super) struct PredecessorNews {
     /// The version in the last announcement that this node has seen.
     version: Version,
-    /// When the next nodes have to be told; [`Instant::ZERO`] = all have been.
+    /// When the voters have to be told; [`Instant::ZERO`] = they have been.
     due_at: Instant,
-    /// How many voters have been told since they have last changed.
+    /// How many of them have been told since then.
     sent: u8,
-    /// The members without a vote that have to be told.
-    newcomers: Vec<Address, COUNCIL_PEERS>,
+    /// The members without a vote that have to be told, and when. The earliest one is first.
+    newcomers: Vec<(Instant, Address), COUNCIL_PEERS>,
 }
 
 impl PredecessorNews {
@@ -45,20 +45,34 @@ impl PredecessorNews {
             return;
         }
         if announcement.addresses.contains(&member) {
-            self.sent = 0;
-        } else if self.newcomers.push(member).is_err() {
-            // The new member sends its details to other members, too.
-            return;
+            (self.due_at, self.sent) = (after_delay(council, now), 0);
+        } else {
+            // If the list is full, this node leaves the new member to others, which get its details, too.
+            let _ = self.newcomers.push((after_delay(council, now), member));
         }
-        self.schedule(council, now);
-    }
-
-    fn schedule(&mut self, council: &Council, now: Instant) {
-        self.due_at = now + DELAY + Duration::from_millis(council.me().id % JITTER_MS);
     }
 
     pub(super) fn poll_timeout(&self) -> Instant {
-        if self.due_at == Instant::ZERO { Instant::FAR_FUTURE } else { self.due_at }
+        let voters = if self.due_at == Instant::ZERO { Instant::FAR_FUTURE } else { self.due_at };
+        self.newcomers.first().map_or(voters, |(due_at, _)| voters.min(*due_at))
+    }
+
+    /// The next node that has to be told by this `time`.
+    fn next_receiver(
+        &mut self,
+        voters: &[Address],
+        own: Address,
+        time: Instant,
+    ) -> Option<Address> {
+        if self.due_at != Instant::ZERO && self.due_at <= time {
+            if let Some(voter) = voters.iter().filter(|it| **it != own).nth(self.sent.into()) {
+                self.sent += 1;
+                return Some(*voter);
+            }
+            self.due_at = Instant::ZERO;
+        }
+        let is_due = self.newcomers.first().is_some_and(|(due_at, _)| *due_at <= time);
+        is_due.then(|| self.newcomers.remove(0).1)
     }
 
     /// Encodes the next datagram; returns `false` if none is due. `announcement` names the voters.
@@ -69,23 +83,26 @@ impl PredecessorNews {
         now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        let predecessor = protocols.council.predecessor_to_tell();
-        if predecessor.is_some() && self.version != announcement.id {
-            (self.version, self.sent) = (announcement.id, 0);
-            self.schedule(&protocols.council, now);
-        }
-        if now < self.poll_timeout() {
-            return false;
-        }
-        let own = protocols.own_address();
-        let voter = announcement.addresses.iter().filter(|it| **it != own).nth(self.sent.into());
-        let to = voter.copied().or_else(|| self.newcomers.pop());
-        let Some((to, predecessor)) = to.zip(predecessor) else {
-            self.due_at = Instant::ZERO;
+        let council = &protocols.council;
+        let Some(predecessor) = council.predecessor_to_tell() else {
+            *self = Self::NONE;
             return false;
         };
-        self.sent += u8::from(voter.is_some());
-        protocols.swim.start_datagram(&to, out)
-            && leader::encode_predecessor(&predecessor, &mut out.builder)
+        if self.version != announcement.id {
+            (self.version, self.due_at, self.sent) =
+                (announcement.id, after_delay(council, now), 0);
+        }
+        // A node that leaves may be the last one that knows the predecessor.
+        let time = if protocols.swim.is_leaving() { Instant::FAR_FUTURE } else { now };
+        self.next_receiver(&announcement.addresses, protocols.own_address(), time).is_some_and(
+            |to| {
+                protocols.swim.start_datagram(&to, out)
+                    && leader::encode_predecessor(&predecessor, &mut out.builder)
+            },
+        )
     }
+}
+
+fn after_delay(council: &Council, now: Instant) -> Instant {
+    now + DELAY + Duration::from_millis(council.me().id % JITTER_MS)
 }

@@ -120,14 +120,12 @@ impl<const N: usize> Node<N> {
     fn handle_inquiry(&mut self, now: Instant, from: Address, told: &Inquiry) -> bool {
         self.end_news.note_voter(&self.protocols.council, now, from, told.cluster);
         let is_accepted = self.inquiry_rounds.handle_inquiry(&mut self.protocols, now, from, told);
-        if let Some(term) = told.removal.filter(|_| is_accepted) {
+        if is_accepted {
             self.protocols.update_least_term(now);
-            if self.protocols.council.handle_removal(now, told.from, term) {
+            if self.protocols.council.handle_removal(now, told) {
                 self.removal_news.begin(now);
             }
-        }
-        if is_accepted {
-            self.protocols.council.note_told_claim(now, told);
+            self.protocols.council.note_told_claim(now, told, self.first_term);
         }
         is_accepted
     }

@@ -57,6 +57,6 @@ impl RemovalNews {
         };
         self.sent += 1;
         protocols.swim.start_datagram(&to, out)
-            && leader::encode_inquiry(&protocols.council.removal_news(), &mut out.builder)
+            && leader::encode_inquiry(&protocols.council.removal_news(now), &mut out.builder)
     }
 }

@@ -27,6 +27,7 @@ const INQUIRY: Inquiry = Inquiry {
     reads_claim: true,
     knows_seeker: true,
     removal: None,
+    removal_age_ms: 0,
     reading: Reading::None,
     founder: 0,
     founder_age_ms: 0,
@@ -99,7 +100,10 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 ..INQUIRY
             }),
         ),
-        ("inquiry_removal", OwnedSection::Inquiry(Inquiry { removal: Some(term(7)), ..INQUIRY })),
+        (
+            "inquiry_removal",
+            OwnedSection::Inquiry(Inquiry { removal: Some(term(7)), removal_age_ms: 6, ..INQUIRY }),
+        ),
         (
             "inquiry_founder",
             OwnedSection::Inquiry(Inquiry { founder: 8, founder_age_ms: 5, ..INQUIRY }),
@@ -242,6 +246,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     reads_claim,
                     knows_seeker,
                     removal,
+                    removal_age_ms: removal.map_or(0, |_| !age_ms),
                     reading,
                     founder: from.rotate_left(age_ms),
                     founder_age_ms: age_ms.reverse_bits(),

@@ -168,6 +168,7 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     r.check(is_seeking || !only_reads);
     r.check(cluster != 0 || !is_asking);
     let removal = knows_removal.then(|| read_term(r));
+    let removal_age_ms = if knows_removal { r.varint() } else { 0 };
     let founder = r.u64();
     let founder_age_ms = if founder == NOBODY { 0 } else { r.varint() };
     Inquiry {
@@ -180,6 +181,7 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         reads_claim,
         knows_seeker,
         removal,
+        removal_age_ms,
         reading,
         founder,
         founder_age_ms,
@@ -305,6 +307,7 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         b.put(&[flags]);
         if let Some(term) = inquiry.removal {
             put_term(b, term);
+            b.put_varint(inquiry.removal_age_ms);
         }
         put_ids(b, [inquiry.founder]);
         if inquiry.founder != NOBODY {

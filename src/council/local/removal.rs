@@ -22,6 +22,8 @@ pub(crate) struct Removal {
     pub(crate) stage: RemovalStage,
     /// When the stage [`RemovalStage::Known`] has begun.
     pub(crate) known_at: Instant,
+    /// When the reading began that has shown the removal, on this node or another one.
+    pub(crate) read_at: Instant,
     /// The term of this node at the start of the stage [`RemovalStage::Risen`].
     pub(crate) risen_in: Term,
     /// The ids of other voters, and by how many seconds their clocks are ahead of this node's monotonic clock. A time
@@ -33,15 +35,16 @@ impl Removal {
     pub(crate) const NONE: Self = Self {
         stage: RemovalStage::Unknown,
         known_at: Instant::ZERO,
+        read_at: Instant::ZERO,
         risen_in: Term::ZERO,
         clocks: Vec::new(),
     };
 
     /// Returns `false`, and changes nothing, if this node already knows of the removal.
-    pub(crate) fn learn(&mut self, now: Instant) -> bool {
+    pub(crate) fn learn(&mut self, now: Instant, read_at: Instant) -> bool {
         let is_news = self.stage == RemovalStage::Unknown;
         if is_news {
-            *self = Self { stage: RemovalStage::Known, known_at: now, ..Self::NONE };
+            *self = Self { stage: RemovalStage::Known, known_at: now, read_at, ..Self::NONE };
         }
         is_news
     }

@@ -1,7 +1,7 @@
 //! The mark in the founding claim shows that a council was replaced, or that the claim was removed.
 
 use super::*;
-use crate::council::{ClaimMark, LostCouncil};
+use crate::council::{ClaimMark, Inquiry, LostCouncil};
 
 /// The founder in the claim of this node's council, if that was `later` by some generations, and made by this
 /// `recovery`.
@@ -319,7 +319,8 @@ fn leader_reads_the_claim_once_while_it_waits_for_the_clocks_after_a_removal() {
     let leader = &mut cluster.hosts[0].node;
     leader.set_checks_end(true);
     for reads in [true, false] {
-        leader.protocols.council.handle_removal(cluster.now, voter, Term::ZERO);
+        let told = Inquiry { removal: Some(Term::ZERO), ..Inquiry::without_news(0, voter) };
+        leader.protocols.council.handle_removal(cluster.now, &told);
         assert_eq!(leader.end_check_since().is_some(), reads);
         leader.pass_end_check(cluster.now);
     }

@@ -16,7 +16,7 @@ fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, founder_age_ms: 
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let told =
         Inquiry { cluster: 0, founder, founder_age_ms, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(cluster.now, &told);
+    council.note_told_claim(cluster.now, &told, term);
 }
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
@@ -190,6 +190,55 @@ fn new_machine_tells_of_its_last_reading_from_long_before_the_inquiry() {
     run_until_the_end(&mut cluster);
 }
 
+/// The new machine has read the claim of a lost council, and was cut off while an operator replaced that.
+#[test]
+fn reading_from_before_the_founding_does_not_end_the_council() {
+    for (age_secs, ends) in [(10, true), (40, false)] {
+        let mut cluster = returning_beside_a_new_machine();
+        cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_030_000);
+        let node = &mut cluster.hosts[0].node;
+        node.protocols.update_least_term(cluster.now);
+        let (first_term, council) = (node.first_term(), &mut node.protocols.council);
+        let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+        let own = council.inquiry(cluster.now).unwrap();
+        let told = Inquiry { cluster: 0, founder, founder_age_ms: age_secs * 1_000, ..own };
+        council.note_told_claim(cluster.now, &told, first_term);
+        cluster.run(45_000);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{age_secs}");
+    }
+}
+
+/// The voter's command fails. One member has made the claim again, and another one has read a mark 1 s ago.
+#[test]
+fn told_removal_refutes_only_a_reading_from_before_it() {
+    for (removal_age_ms, ends) in [(500, false), (2_000, true)] {
+        let mut cluster = returning_beside_a_new_machine();
+        cluster.remove(1);
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        let told = Inquiry { from: 9, removal_age_ms, ..council.removal_news(cluster.now) };
+        council.handle_removal(cluster.now, &told);
+        tell_of_an_earlier_reading(&mut cluster, 0, 1_000);
+        cluster.run(45_000);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{removal_age_ms}");
+    }
+}
+
+/// The store has failed since that reading.
+#[test]
+fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let node = &mut cluster.hosts[1].node;
+    let Record { cluster: id, term, .. } = *node.council().record();
+    let own = node.council().mark().written_into(id);
+    let later = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    for (founder, told) in [(own, 0), (later, later)] {
+        node.note_claim_read_at(cluster.now);
+        node.note_founder_in_claim(founder);
+        let then = cluster.now + Duration::from_secs(60);
+        assert_eq!(node.claim_checks.founder_to_tell(then, node.council()).0, told);
+    }
+}
+
 /// Only one voter has the command. Its first reading has begun too early, and each takes 9 s.
 #[test]
 fn voters_without_the_command_doubt_a_told_claim_for_as_long_as_the_reader() {
@@ -284,6 +333,30 @@ fn new_worker_learns_of_the_predecessor() {
     cluster.run(10_000);
     let council = cluster.hosts[cluster.position(9)].node.council();
     assert_eq!((council.has_vote(), council.predecessor()), (false, Some(ended)));
+}
+
+/// Only one node knows the predecessor. Further members join all the time, or that node leaves at once.
+#[test]
+fn new_worker_learns_of_the_predecessor_while_the_fleet_changes() {
+    for leaves in [false, true] {
+        let mut cluster = Cluster::founded(3);
+        cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
+        cluster.run(10_000);
+        let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
+        let worker = cluster.hosts.iter().position(|it| !it.node.council().has_vote()).unwrap();
+        cluster.hosts[worker].node.note_predecessor(ended);
+        cluster.start(9, None);
+        cluster.run(900);
+        if leaves {
+            cluster.hosts[worker].node.leave(cluster.now);
+        }
+        for host in 10..14 {
+            cluster.start(host, None);
+            cluster.run(if leaves { 20 } else { 900 });
+        }
+        let council = cluster.hosts[cluster.position(9)].node.council();
+        assert_eq!(council.predecessor(), Some(ended), "{leaves}");
+    }
 }
 
 #[test]

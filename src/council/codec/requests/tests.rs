@@ -80,6 +80,7 @@ fn all() -> Vec<Content> {
             reads_claim,
             knows_seeker: is_asking,
             removal: is_seeking.then(|| term(300)),
+            removal_age_ms: if is_seeking { 400 } else { 0 },
             reading: if is_asking { Reading::Done } else { Reading::Failing },
             founder: 0,
             founder_age_ms: 0,
