@@ -34,7 +34,7 @@ impl Instant {
         Duration(self.0.saturating_sub(earlier.0))
     }
 
-    /// Like [`since`](Self::since), as the age in a datagram: whole milliseconds, and [`u32::MAX`] at most.
+    /// Like [`since`](Self::since), as a datagram says it: whole milliseconds, and [`u32::MAX`] at most.
     pub(crate) fn millis_since(self, earlier: Self) -> u32 {
         u32::try_from(self.since(earlier).as_millis()).unwrap_or(u32::MAX)
     }

@@ -478,7 +478,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
             return;
         }
         let body = self.bodies.get(usize::from(request.body)).map_or(&[][..], Body::bytes);
-        let left_ms = u32::try_from(request.deadline.since(now).as_millis()).unwrap_or(u32::MAX);
+        let left_ms = request.deadline.millis_since(now);
         Chunk::of(request.id, Content::Request(request.kind, left_ms), body, index).encode(b);
     }
 }

@@ -84,10 +84,7 @@ impl PredecessorNews {
         out: &mut Outgoing<'_>,
     ) -> bool {
         let council = &protocols.council;
-        let Some(predecessor) = council.predecessor_to_tell() else {
-            *self = Self::NONE;
-            return false;
-        };
+        let Some(predecessor) = council.predecessor_to_tell() else { return false };
         if self.version != announcement.id {
             (self.version, self.due_at, self.sent) =
                 (announcement.id, after_delay(council, now), 0);

@@ -15,6 +15,13 @@ fn on_slow_clock(span: Duration) -> Duration {
     span.scale(10, 9)
 }
 
+/// Node 1 proposes this lease.
+fn change_lease(cluster: &mut Cluster, lease_ms: u32) {
+    let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
+    let now = cluster.now();
+    cluster.node(1).change_constants(&now, constants).unwrap();
+}
+
 #[test]
 fn promise_of_a_voter_with_a_fast_clock_outlasts_the_lease() {
     for promise_ms in [3_000, 2_000] {
@@ -46,9 +53,7 @@ fn successor_waits_for_a_leader_with_a_slow_clock() {
         let now = cluster.now();
         cluster.node(1).start_round(&now).unwrap();
         cluster.run(1);
-        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
-        let now = cluster.now();
-        cluster.node(1).change_constants(&now, constants).unwrap();
+        change_lease(&mut cluster, lease_ms);
         cluster.run(1);
         cluster.cut = List::from([1]);
         cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
@@ -100,15 +105,14 @@ fn voter_that_has_missed_a_change_of_the_lease_makes_an_old_candidate_wait_for_b
         cluster.run(4_000);
         cluster.node(3).note_slewed_clocks(|_| true);
         cluster.cut = List::from([3]);
-        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
-        let now = cluster.now();
-        cluster.node(1).change_constants(&now, constants).unwrap();
+        change_lease(&mut cluster, lease_ms);
         cluster.run(5_000);
         let id = cluster.version_of(2);
         let request = cluster.message(2, 3, 1, Body::Vote { id, transfer: false });
         let answers = cluster.deliver(3, &request).unwrap();
         let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
-        assert!(on_fast_clock(report.floor.hold) > on_slow_clock(LEASE.max(constants.lease())));
+        let changed = Duration::from_millis(lease_ms.into());
+        assert!(on_fast_clock(report.floor.hold) > on_slow_clock(LEASE.max(changed)));
     }
 }
 
@@ -157,9 +161,7 @@ fn voter_allows_for_a_longer_lease_that_it_has_never_had() {
     let mut cluster = Cluster::with_three_voters(3);
     cluster.run(4_000);
     for lease_ms in [200, 2_000, 200] {
-        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
-        let now = cluster.now();
-        cluster.node(1).change_constants(&now, constants).unwrap();
+        change_lease(&mut cluster, lease_ms);
         cluster.run(if cluster.cut.is_empty() { 5_000 } else { 10 });
         cluster.cut = List::from([3]);
     }
@@ -210,9 +212,7 @@ fn longest_promise_does_not_cut_the_margin_off() {
         let now = cluster.now();
         cluster.node(1).start_round(&now).unwrap();
         cluster.run(1);
-        let constants = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT };
-        let now = cluster.now();
-        cluster.node(1).change_constants(&now, constants).unwrap();
+        change_lease(&mut cluster, lease_ms);
         cluster.run(1);
     }
     cluster.cut = List::from([1]);
