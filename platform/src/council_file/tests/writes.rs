@@ -30,30 +30,32 @@ impl<'a> Loop<'a> {
     /// Asks for a record to be written, and waits until no helper runs. Returns the number of the change that was
     /// stored meanwhile.
     fn write(&mut self, wanted: (u64, &Record)) -> Option<u64> {
-        let mut stored = self.run(Some(wanted));
-        while self.file.helper.is_some() {
-            self.poll.wait(&mut self.events, Some(Duration::from_secs(60))).unwrap();
-            assert!(!self.events.is_empty(), "the helper reports nothing");
+        let mut stored = None;
+        loop {
             stored = stored.or_else(|| self.run(Some(wanted)));
             if stored.is_some() {
                 assert_eq!(self.run(None), None, "each change is reported only once");
             }
+            if self.file.helper.is_none() {
+                return stored;
+            }
+            self.wait_for_helper();
         }
-        stored
     }
 
     /// Runs a copy that is due: the agent writes its last record again.
     fn copy(&mut self) {
         assert_eq!(self.run(None), None);
         assert!(self.file.helper.is_some(), "the copy is not due");
-        self.finish_copy();
-    }
-
-    fn finish_copy(&mut self) {
         while self.file.helper.is_some() {
-            self.poll.wait(&mut self.events, Some(Duration::from_secs(60))).unwrap();
+            self.wait_for_helper();
             assert_eq!(self.run(None), None, "a copy is not reported");
         }
+    }
+
+    fn wait_for_helper(&mut self) {
+        self.poll.wait(&mut self.events, Some(Duration::from_secs(60))).unwrap();
+        assert!(!self.events.is_empty(), "the helper reports nothing");
     }
 }
 
@@ -83,9 +85,6 @@ fn notes_that_change_during_a_write_are_stored_right_after_it() {
     let notes = ClaimNotes { first_founder: 7, ..ClaimNotes::NONE };
     agent.file.set_notes(agent.now, notes);
     assert_eq!(agent.write((1, &record(1))), Some(1));
-    // The copy may have begun in the last call, or may even be complete.
-    agent.run(None);
-    agent.finish_copy();
     assert_eq!(Loop::new(&folder).file.notes(), notes);
 }
 
