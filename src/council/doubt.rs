@@ -100,7 +100,7 @@ pub(super) struct Doubt {
     pub(super) news: u32,
     /// When the sender of that news had its sign. Later news may have come since the doubt began.
     news_at: Instant,
-    /// The news is a claim that a member has read in an inquiry.
+    /// The news is a claim that a member has read in an inquiry, or after one without a reading.
     is_of_told_claim: bool,
     /// How many voters this node has told of the end.
     told: u8,
@@ -156,13 +156,15 @@ impl Council {
         if self.doubt.has_news() || self.is_confirmed_since(rumour.sign_at) || has_just_read {
             return true;
         }
+        // Final news without an id is a told claim. Its reader may know no council, and then answers no question yet.
+        let is_of_told_claim =
+            rumour.id == 0 && rumour.is_final && (inquires || self.inquiry.is_unchecked());
         if reads {
-            self.inquiry.ask_for_claim_since(now, if inquires { rumour.sign_at } else { now });
+            let since = if inquires || is_of_told_claim { rumour.sign_at } else { now };
+            self.inquiry.ask_for_claim_since(now, since);
         } else if !self.has_vote() || !self.follows(Rule::AskForClaim) {
             return false;
         }
-        // News without an id is a told claim. Its reader may know no council, and then answers no question yet.
-        let is_of_told_claim = inquires && rumour.id == 0;
         let time = match (is_of_told_claim, reads) {
             (true, _) => TIME_IN_INQUIRY,
             (false, true) => CLAIM_TIME,

@@ -156,10 +156,16 @@ impl Council {
                 self.begin_inquiry(now.mono);
             }
         } else if self.is_inquiry_over(now) {
-            self.inquiry.close();
+            self.close_inquiry();
         } else if self.is_durable() {
             // An only voter is a quorum by itself. But if its disk stalls, its network may be away, too.
             self.note_touch(now.mono, self.settings.me.id);
+        }
+    }
+
+    pub(super) fn close_inquiry(&mut self) {
+        if self.inquiry.is_open() {
+            self.inquiry.close(!self.only_answers());
         }
     }
 

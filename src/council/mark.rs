@@ -168,21 +168,38 @@ impl Council {
             && ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(self.mark()))
     }
 
+    /// Whether the `founder` in a founding claim has the mark of a council with another origin, which may be alive.
+    pub(crate) fn is_of_other_council(&self, founder: u64) -> bool {
+        founder != NOBODY
+            && !self.has_claimant(founder)
+            && !self.is_of_predecessor(founder)
+            && self.is_marked(founder)
+    }
+
+    /// Whether this member tells the leader of this `term` that it has read this `founder` in the founding claim. The
+    /// record of a member without a vote may have an earlier generation than that term.
+    pub(crate) fn warns_leader_of(&self, founder: u64, term: Term) -> bool {
+        let own = ClaimMark::of(self.record.cluster, term);
+        let replaces = ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(own));
+        (replaces && self.has_claimant(founder) || self.is_of_other_council(founder))
+            && self.follows(Rule::WarnLeader)
+    }
+
+    /// Whether this node leads, although no node is known to have read the claim for its last inquiry.
+    fn leads_unchecked(&self) -> bool {
+        self.role == Role::Leader && self.inquiry.is_unchecked()
+    }
+
     /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
     /// the claim, and that member may be gone by the time of the election. `first_term` is the earliest term of its
     /// council that this node knows.
     pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry, first_term: Term) {
         let (founder, age) = (told.founder, Duration::from_millis(told.founder_age_ms.into()));
         let read_at = now - age;
-        // A member that knows this council judges the claim of another founder itself, and may know more about it.
-        let is_of_other = told.cluster == 0
-            && founder != NOBODY
-            && !self.has_claimant(founder)
-            && !self.is_of_predecessor(founder)
-            && self.is_marked(founder)
+        let is_of_other = self.is_of_other_council(founder)
             && (self.is_recent_reading(read_at) || self.is_older_than(age, first_term));
-        let believes =
-            self.inquiry.is_open() && !self.only_answers() && self.follows(Rule::JudgeToldClaim);
+        let believes = (self.inquiry.is_open() && !self.only_answers() || self.leads_unchecked())
+            && self.follows(Rule::JudgeToldClaim);
         if believes && (is_of_other || self.is_replaced_in(founder)) {
             self.note_mark(founder);
             if read_at >= self.inquiry.told_claim.read_at {
@@ -207,6 +224,7 @@ impl Council {
     /// old candidate. Returns `None` if a later reading has named this council.
     pub(crate) fn told_claim(&self) -> Option<ToldClaim> {
         let decides = self.role == Role::Leader && self.inquiry.is_open()
+            || self.leads_unchecked()
             || self.inquires_for_old_candidate();
         let told = self.inquiry.told_claim;
         (decides && told.founder != NOBODY && !self.is_confirmed_since(told.read_at))

@@ -393,7 +393,7 @@ impl Council {
     pub fn handle_disruption(&mut self, now: &Now) {
         self.step_down(now);
         self.attendance = Attendance::after_disruption(now.mono);
-        self.inquiry.close();
+        self.close_inquiry();
         self.assume_longest_promise(now);
     }
 

@@ -171,6 +171,8 @@ pub enum Rule {
     JudgeToldClaim,
     /// It first doubts that end, because a later reading may refute it.
     DoubtToldClaim,
+    /// A member tells of such a claim after the inquiry, too, because the leader may have had no reading.
+    WarnLeader,
     /// The members tell each other which council has given the claim back before theirs.
     SharePredecessor,
     /// Promises get margins while a voter may run the first release, whose clock a time service can slew.

@@ -1,13 +1,16 @@
 //! A node that cannot read the founding claim asks the other members of its council whether the claim names that
-//! council. It does so before it believes that the council has ended, or tells others that theirs has. Section 2.16 of
-//! `docs/wire.md` has the rules.
+//! council. It does so before it believes that the council has ended, or tells others that theirs has. A member that
+//! has read another claim also tells its leader unasked. Section 2.16 of `docs/wire.md` has the rules.
 
 use heapless::Vec;
 
 use super::Node;
+use super::inquiry::encode_with_predecessor;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, NOBODY, Rule, Voter};
+use crate::council::{
+    ClaimCheck, ClaimStep, Council, EndedCouncil, Inquiry, Message, NOBODY, Role, Rule, Term, Voter,
+};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::Member;
 use crate::time::{Duration, Instant};
@@ -26,6 +29,9 @@ const SLOW_BATCH: u32 = 2;
 /// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
 
+/// A member tells its leader of another claim at most this often.
+const WARNING_INTERVAL: Duration = Duration::from_secs(2);
+
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
     /// When the last reading of the claim by this node began.
@@ -34,6 +40,8 @@ pub(super) struct ClaimChecks {
     founder: u64,
     /// When that reading ended.
     founder_at: Instant,
+    /// When this node may [tell its leader](Self::encode_warning) of that reading again.
+    warns_at: Instant,
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
@@ -62,6 +70,7 @@ impl ClaimChecks {
         read_at: Instant::ZERO,
         founder: 0,
         founder_at: Instant::ZERO,
+        warns_at: Instant::ZERO,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
         denied_at: Instant::ZERO,
@@ -85,17 +94,44 @@ impl ClaimChecks {
     }
 
     /// The founder in the last reading, and how many milliseconds ago that ended. A reading from well before the
-    /// inquiry counts only if this node has found no council that fits it: the store may have failed since. Otherwise
-    /// both are 0.
+    /// inquiry counts only if this node knows no council that fits it: the store may have failed since. Otherwise both
+    /// are 0.
     pub(super) fn founder_to_tell(&self, now: Instant, council: &Council) -> (u64, u32) {
         let counts = council.is_recent_reading(self.read_at(now))
             || council.claimant().is_none()
-            || council.is_replaced_in(self.founder);
+            || council.is_replaced_in(self.founder)
+            || council.is_of_other_council(self.founder);
         if counts && self.founder != NOBODY {
             (self.founder, now.millis_since(self.founder_at))
         } else {
             (NOBODY, 0)
         }
+    }
+
+    /// Tells the `leader`, with its term, of the last reading, if that has shown another council. The leader may have
+    /// begun to lead without a reading, and the store may have failed since. Returns `false` if no warning is due.
+    pub(super) fn encode_warning<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        leader: Option<(Address, Term)>,
+        out: &mut Outgoing<'_>,
+    ) -> bool {
+        let council = &protocols.council;
+        let Some((to, term)) = leader else { return false };
+        if now < self.warns_at
+            || council.role() == Role::Leader
+            // An operator may have replaced the claim during a pause of any length.
+            || self.read_at(now) < protocols.clock.awake_since
+            || protocols.was_paused(now)
+            || !council.warns_leader_of(self.founder, term)
+        {
+            return false;
+        }
+        self.warns_at = now + WARNING_INTERVAL;
+        let (founder, founder_age_ms) = self.founder_to_tell(now, council);
+        let own = Inquiry::without_news(council.record().cluster, council.me().id);
+        encode_with_predecessor(protocols, to, &Inquiry { founder, founder_age_ms, ..own }, out)
     }
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {

@@ -180,10 +180,7 @@ impl InquiryRounds {
             // A seeker goes on reporting without being asked, because the questions may be lost.
             protocols.swim.set_mark(address, Mark::Inquirer, false);
         }
-        let predecessor = protocols.council.predecessor_to_tell();
-        protocols.swim.start_datagram(&address, out)
-            && leader::encode_inquiry(&inquiry, &mut out.builder)
-            && predecessor.is_none_or(|it| leader::encode_predecessor(&it, &mut out.builder))
+        encode_with_predecessor(protocols, address, &inquiry, out)
     }
 
     fn is_receiver<const N: usize>(
@@ -199,6 +196,19 @@ impl InquiryRounds {
                 || council.has_vote() && is_voter(council, member.address)
                 || swim.has_mark(member.address, Mark::Inquirer))
     }
+}
+
+/// Encodes a datagram with the section. The predecessor is first, because the receiver needs it to judge a founder.
+pub(super) fn encode_with_predecessor<const N: usize>(
+    protocols: &mut Protocols<N>,
+    to: Address,
+    inquiry: &Inquiry,
+    out: &mut Outgoing<'_>,
+) -> bool {
+    let predecessor = protocols.council.predecessor_to_tell();
+    protocols.swim.start_datagram(&to, out)
+        && predecessor.is_none_or(|it| leader::encode_predecessor(&it, &mut out.builder))
+        && leader::encode_inquiry(inquiry, &mut out.builder)
 }
 
 /// Each voter may be the next elected node, so each has to know who is still seeking.

@@ -126,7 +126,7 @@ pub struct Node<const N: usize> {
     end_news: EndNews,
     claim_checks: ClaimChecks,
     removal_news: RemovalNews,
-    predecessor_news: PredecessorNews,
+    predecessor_news: PredecessorNews<N>,
     link_check: LinkCheck,
     requests: Requests,
     answers: Answers,

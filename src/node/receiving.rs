@@ -257,8 +257,7 @@ impl<const N: usize> Node<N> {
         if let Some(member) = introduced {
             self.announcements.handle_introduction(&self.protocols, member);
             self.end_news.note_member(now, member);
-            let (council, announcement) = (&self.protocols.council, self.announcements.latest());
-            self.predecessor_news.note_member(council, announcement, now, member);
+            self.predecessor_news.note_member(&self.protocols, now, member);
         }
         let is_shared = self.id_conflicts.check(&mut self.protocols, now, introduced);
         if is_shared == Some(true) {

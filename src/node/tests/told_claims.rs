@@ -81,6 +81,60 @@ fn elected_node_gives_way_to_the_claim_that_a_new_machine_has_read() {
     }
 }
 
+/// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
+fn leading_beside_a_member(has_read: bool) -> Cluster {
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_030_000);
+    if has_read {
+        let now = cluster.now;
+        read_on_the_voter(&mut cluster, now);
+    }
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+    cluster.run_until("no inquiry", |it| it.hosts[1].node.inquires_since().is_none());
+    cluster
+}
+
+/// The store has failed for all nodes since that reading.
+#[test]
+fn leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read() {
+    for case in ["recovery", "later generation", "other founder"] {
+        let mut cluster = leading_beside_a_member(false);
+        cluster.hosts[1].node.note_claim_read_at(cluster.now);
+        read_on_the_new_machine(&mut cluster, case);
+        cluster.run(1_500);
+        run_until_the_end(&mut cluster);
+    }
+}
+
+/// An operator has removed that claim since the member's reading.
+#[test]
+fn later_reading_of_the_leader_refutes_a_late_member_for_good() {
+    let mut cluster = leading_beside_a_member(false);
+    read_on_the_new_machine(&mut cluster, "recovery");
+    cluster.run(10);
+    let began_at = cluster.now;
+    cluster.run(1_500);
+    cluster.run_without_leader(10_000);
+    read_on_the_voter(&mut cluster, began_at);
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+    assert_leads_on(&mut cluster);
+}
+
+/// The recovery has happened beside a running council, and may have been abandoned.
+#[test]
+fn leader_that_has_read_the_claim_in_its_inquiry_ignores_a_late_member() {
+    let mut cluster = leading_beside_a_member(true);
+    read_on_the_new_machine(&mut cluster, "recovery");
+    assert_leads_on(&mut cluster);
+}
+
+fn assert_leads_on(cluster: &mut Cluster) {
+    for _ in 0..300 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
 /// The store is from a backup.
 #[test]
 fn elected_node_ignores_the_claim_of_its_predecessor_that_a_new_machine_has_read() {
@@ -360,6 +414,23 @@ fn new_worker_learns_of_the_predecessor_while_the_fleet_changes() {
 }
 
 #[test]
+fn all_workers_that_join_at_once_learn_of_the_predecessor() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
+    cluster.run(10_000);
+    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
+    let before = cluster.hosts.len();
+    cluster.hosts[before - 1].node.note_predecessor(ended);
+    for host in 10..26 - before as u8 {
+        cluster.start(host, None);
+    }
+    cluster.run(10_000);
+    for host in &cluster.hosts[before..] {
+        assert_eq!(host.node.council().predecessor(), Some(ended));
+    }
+}
+
+#[test]
 fn members_tell_a_new_voter_of_the_predecessor_if_their_leader_is_of_the_first_release() {
     let mut cluster = Cluster { first_release: List::from([1]), ..Cluster::new() };
     cluster.start(1, None);
@@ -441,6 +512,10 @@ fn rules_for_a_claim_that_replaces_the_council_are_needed() {
     assert_needed(
         Rule::DoubtToldClaim,
         later_reading_refutes_the_claim_that_a_new_machine_has_read,
+    );
+    assert_needed(
+        Rule::WarnLeader,
+        leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read,
     );
     assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
     assert_needed(

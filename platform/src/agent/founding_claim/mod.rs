@@ -412,7 +412,7 @@ impl FoundingClaim {
         }
         // Until the disk has the end, a power cut would bring the council back.
         if self.logs_end_by.take_if(|by| now >= *by || node.poll_persist().is_none()).is_some() {
-            let note = "the founding claim says that the cluster of this node has ended or was replaced, so the node forgets it";
+            let note = "the founding claim, or a member that has read it, says that the cluster of this node has ended or was replaced, so the node forgets it";
             say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
         }
     }
