@@ -3,6 +3,7 @@
 use super::doubt::Doubt;
 use super::local::{OpenInquiry, Removal};
 use super::recovery::OtherPromise;
+use super::slewed_clocks::MissedVersions;
 use super::{
     Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
     Version, relation,
@@ -205,6 +206,7 @@ impl Council {
         self.inquiry = OpenInquiry::NONE;
         self.removal = Removal::NONE;
         self.doubt = Doubt::NONE;
+        self.missed = MissedVersions::NONE;
         self.election.set_earliest(Instant::ZERO);
         self.update_peers();
         self.restart_election_timeout(now);

@@ -119,7 +119,7 @@ use local::{
 };
 use old_race::OldRace;
 use recovery::OtherPromise;
-use slewed_clocks::LongPromise;
+use slewed_clocks::{LongPromise, MissedVersions};
 
 /// The former name of [`replicated`].
 #[deprecated = "use replicated"]
@@ -213,8 +213,7 @@ pub struct Council {
     leaderless_terms: LeaderlessTerms,
     old_race: OldRace,
     long_promise: LongPromise,
-    /// The last candidate for which this node has voted has a newer version.
-    lags_behind_candidate: bool,
+    missed: MissedVersions,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -252,7 +251,7 @@ impl Council {
         leaderless_terms: LeaderlessTerms::NONE,
         old_race: OldRace::NONE,
         long_promise: LongPromise::NONE,
-        lags_behind_candidate: false,
+        missed: MissedVersions::NONE,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

@@ -127,7 +127,6 @@ impl Council {
             record.state = state.clone();
         });
         self.founds_alone = false;
-        self.lags_behind_candidate = false;
         self.recovers_from = None;
         self.participation.is_replaced = false;
         self.participation.has_removed_itself = false;

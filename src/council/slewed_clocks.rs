@@ -4,8 +4,8 @@
 
 use super::promise::ROUNDING;
 use super::{
-    Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise, Report, Rule, Version,
-    Voter,
+    Announcement, Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise, Report,
+    Rule, Version, Voter,
 };
 use crate::time::{Duration, Instant};
 
@@ -14,21 +14,51 @@ fn margin(span: Duration) -> Duration {
     span.scale(1, 4)
 }
 
+/// This margin covers a slow clock alone.
+fn slow_margin(span: Duration) -> Duration {
+    span.scale(1, 8)
+}
+
 /// A promise that was longer than the present lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LongPromise {
     span: Duration,
     /// By this time, it is over on each clock.
     until: Instant,
+    /// By this time, each lease that rests on it is over.
+    leases_until: Instant,
+}
+
+/// What a voter knows of versions that it has missed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct MissedVersions {
+    /// The newest version of a candidate of the first release for which this node has voted.
+    of_candidate: Version,
+    /// When this node last got a request for such a vote.
+    asked_at: Instant,
+    /// The longest promise in the announcement, if that has a newer version than this node; otherwise zero.
+    promise: Duration,
+}
+
+impl MissedVersions {
+    pub(super) const NONE: Self =
+        Self { of_candidate: Version::ZERO, asked_at: Instant::ZERO, promise: Duration::ZERO };
 }
 
 impl LongPromise {
-    pub(super) const NONE: Self = Self { span: Duration::ZERO, until: Instant::ZERO };
+    pub(super) const NONE: Self =
+        Self { span: Duration::ZERO, until: Instant::ZERO, leases_until: Instant::ZERO };
 
     /// No promise lasts longer than this `longest` one, which may have been lowered.
     pub(super) fn limit(&mut self, now: Instant, longest: Duration) {
         self.span = self.span.min(longest);
         self.until = self.until.min(now + longest + margin(longest));
+        self.leases_until = self.leases_until.min(now + longest + slow_margin(longest));
+    }
+
+    /// A lease of this `span` may have begun just now.
+    fn note_lease(&mut self, now: Instant, span: Duration) {
+        self.leases_until = self.leases_until.max(now + span + slow_margin(span));
     }
 
     fn span_at(self, now: Instant) -> Duration {
@@ -81,8 +111,10 @@ impl Council {
 
     /// A leader may still rely on a promise of this `span`, although the lease is shorter now.
     pub(super) fn note_long_promise(&mut self, now: Instant, span: Duration) {
-        let until = self.long_promise.until.max(now + span + margin(span));
-        self.long_promise = LongPromise { span: span.max(self.long_promise.span_at(now)), until };
+        let long = &mut self.long_promise;
+        long.span = span.max(long.span_at(now));
+        long.until = long.until.max(now + span + margin(span));
+        long.note_lease(now, span);
     }
 
     /// The margin for the longest promise on which a leader may rely now.
@@ -106,22 +138,41 @@ impl Council {
         }
     }
 
-    /// This node votes for the `candidate`, which has this `version`. If that is newer, this node may have missed a
-    /// release or a shorter lease, and the former leader or its clients may go on for a whole lease from now.
-    pub(super) fn note_candidate(&mut self, now: Instant, candidate: u64, version: Version) {
-        let lags = version > self.record.state.id;
-        // This counts once, or the voter would withhold its vote in each term.
-        if lags && !self.lags_behind_candidate && self.may_be_slewed(candidate) {
-            self.note_long_promise(now, self.record.state.constants.lease());
+    /// Call this before each message, with the latest announcement.
+    pub(crate) fn note_announced_promise(&mut self, now: Instant, told: &Announcement) {
+        let is_newer = told.cluster == self.record.cluster && told.id > self.record.state.id;
+        let promise_ms = if is_newer { told.promise_ms } else { 0 };
+        self.missed.promise = Duration::from_millis(promise_ms.into());
+        if promise_ms != 0 {
+            self.long_promise.limit(now, self.missed.promise);
         }
-        self.lags_behind_candidate = lags;
+    }
+
+    /// The longest promise in the newest version of which this node knows.
+    fn known_promise(&self) -> Duration {
+        let is_announced = self.missed.promise != Duration::ZERO;
+        if is_announced { self.missed.promise } else { self.record.state.constants.promise() }
+    }
+
+    /// This node votes for the `candidate`, which has this `version`. If that is newer, this node may have missed a
+    /// release or a longer lease, and the former leader or its clients may go on for the longest promise from now.
+    pub(super) fn note_candidate(&mut self, now: Instant, candidate: u64, version: Version) {
+        if version <= self.record.state.id || !self.may_be_slewed(candidate) {
+            return;
+        }
+        // Elections that follow each other count once, or the voter would withhold its vote in each term.
+        let (longest, missed) = (self.known_promise(), &mut self.missed);
+        if version > missed.of_candidate || now.since(missed.asked_at) > longest {
+            self.long_promise.note_lease(now, longest);
+        }
+        (missed.of_candidate, missed.asked_at) = (missed.of_candidate.max(version), now);
     }
 
     /// Whether this voter does not send its vote yet. A `candidate` of the first release waits for the longest promise
     /// at most, and its clock may be fast. It repeats its request.
     pub(super) fn withholds_vote(&self, now: Instant, candidate: u64) -> bool {
-        let shortest_wait = self.record.state.constants.promise().scale(10, 11);
-        self.may_be_slewed(candidate) && now + shortest_wait < self.long_promise.until
+        let shortest_wait = self.known_promise().scale(10, 11);
+        self.may_be_slewed(candidate) && now + shortest_wait < self.long_promise.leases_until
     }
 
     /// The report of this voter to the `candidate`. One of the first release adds no margin by itself, and another
@@ -132,7 +183,7 @@ impl Council {
             return report;
         }
         let constants = &self.record.state.constants;
-        let longest = if self.lags_behind_candidate {
+        let longest = if self.missed.of_candidate > self.record.state.id {
             // The lease may have changed. The candidate shortens this to the longest promise of its own version.
             Duration::from_millis(PROMISE_MS_MAX.into())
         } else if self.predecessor_has_released() {
@@ -147,10 +198,10 @@ impl Council {
         report
     }
 
-    /// The `longest` wait of an elected node, with room for its margin.
+    /// The `longest` wait of an elected node, with room for a former leader with a slow clock.
     pub(super) fn with_room_for_margin(&self, longest: Promise) -> Promise {
         let promise = self.record.state.constants.promise();
-        let room = if self.has_slewed_peer() { margin(promise) } else { Duration::ZERO };
+        let room = if self.has_slewed_peer() { slow_margin(promise) } else { Duration::ZERO };
         Promise { until: longest.until + room, ..longest }
     }
 

@@ -222,6 +222,7 @@ impl<const N: usize> Node<N> {
         self.protocols.council.set_unsaved_for(self.reports.unsaved_for(now));
         self.protocols.note_first_release_voters();
         self.protocols.note_dead_voters();
+        self.protocols.council.note_announced_promise(now, self.announcements.latest());
         if is_heartbeat {
             self.protocols.council.repeat_doubted_end();
         }

@@ -78,6 +78,28 @@ fn successor_waits_for_a_client_lease_whichever_clock_is_slewed() {
     }
 }
 
+/// Node 2 asks for the vote of node 3 in the next term. Returns for how long node 3 withholds it, and its report.
+fn get_vote(cluster: &mut Cluster, id: Version, transfer: bool) -> (Duration, Report) {
+    let began_at = cluster.now().mono;
+    let term = cluster.node(3).record().term.next();
+    let request = Message { term, ..cluster.message(2, 3, 0, Body::Vote { id, transfer }) };
+    loop {
+        let withheld = cluster.now().mono.since(began_at);
+        assert!(withheld < Duration::from_secs(60));
+        for answer in cluster.deliver(3, &request).unwrap() {
+            if let Body::Voted { report: Some(report) } = answer.body {
+                return (withheld, report);
+            }
+        }
+        cluster.run(10);
+    }
+}
+
+fn time_until_vote(cluster: &mut Cluster) -> Duration {
+    let id = cluster.version_of(2);
+    get_vote(cluster, id, false).0
+}
+
 /// Node 3 has heard no leader for a while, so it has neither the newest promise nor a release.
 #[test]
 fn voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease() {
@@ -89,9 +111,7 @@ fn voter_that_was_cut_off_makes_an_old_candidate_wait_for_each_possible_lease() 
         // A release is a new version.
         let known = cluster.version_of(2);
         let id = Version { seq: known.seq + if transfer { 1 } else { 0 }, ..known };
-        let request = cluster.message(2, 3, 1, Body::Vote { id, transfer });
-        let answers = cluster.deliver(3, &request).unwrap();
-        let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
+        let (_, report) = get_vote(&mut cluster, id, transfer);
         let passed = if transfer { Duration::ZERO } else { Constants::DEFAULT.election_timeout() };
         assert!(on_fast_clock(passed + report.floor.hold) > on_slow_clock(LEASE), "{transfer}");
     }
@@ -108,9 +128,7 @@ fn voter_that_has_missed_a_change_of_the_lease_makes_an_old_candidate_wait_for_b
         change_lease(&mut cluster, lease_ms);
         cluster.run(5_000);
         let id = cluster.version_of(2);
-        let request = cluster.message(2, 3, 1, Body::Vote { id, transfer: false });
-        let answers = cluster.deliver(3, &request).unwrap();
-        let Body::Voted { report: Some(report) } = answers[0].body else { panic!("{answers:?}") };
+        let (_, report) = get_vote(&mut cluster, id, false);
         let changed = Duration::from_millis(lease_ms.into());
         assert!(on_fast_clock(report.floor.hold) > on_slow_clock(LEASE.max(changed)));
     }
@@ -140,6 +158,72 @@ fn voter_that_has_missed_a_version_withholds_its_vote_once() {
     assert!(!sends_vote(&mut cluster, 1));
     cluster.run(1_100);
     assert!(sends_vote(&mut cluster, 2));
+}
+
+/// Node 3 is cut off, and misses a version with this lease.
+fn miss_lease(cluster: &mut Cluster, lease_ms: u32) {
+    cluster.cut = List::from([3]);
+    change_lease(cluster, lease_ms);
+    cluster.run(5_000);
+    cluster.node(3).note_slewed_clocks(|_| true);
+}
+
+/// The lease may have been as long as the longest promise. An earlier vote says nothing about the present leader.
+#[test]
+fn voter_that_has_missed_a_version_withholds_its_vote_for_each_former_leader() {
+    let longest = Constants::DEFAULT.promise();
+    for case in ["newer version", "later request"] {
+        let mut cluster = Cluster::with_three_voters(3);
+        cluster.run(4_000);
+        miss_lease(&mut cluster, 3_000);
+        for _ in 0..2 {
+            let withheld = time_until_vote(&mut cluster);
+            assert!(withheld + on_fast_clock(longest) > on_slow_clock(longest), "{case}");
+            assert!(withheld < longest.scale(1, 4), "{case}");
+            if case == "newer version" {
+                change_lease(&mut cluster, 2_500);
+            }
+            cluster.run(if case == "newer version" { 1_000 } else { 4_000 });
+        }
+    }
+}
+
+/// The voter has restarted, and has missed that the longest promise was lowered.
+#[test]
+fn voter_takes_the_longest_promise_from_a_newer_announcement() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    let now = cluster.now();
+    let long = Constants { promise_ms: 60_000, ..Constants::DEFAULT };
+    cluster.node(1).change_constants(&now, long).unwrap();
+    cluster.run(4_000);
+    cluster.cut = List::from([3]);
+    cluster.run(60_000);
+    change_lease(&mut cluster, 2_000);
+    cluster.run(1_000);
+    let (now, record) = (cluster.now(), cluster.node(2).record().clone());
+    let voter = cluster.node(3);
+    voter.note_slewed_clocks(|_| true);
+    voter.handle_disruption(&now);
+    voter.note_announced_promise(now.mono, &Announcement::of_record(&record, voter.me().address));
+    assert!(time_until_vote(&mut cluster) < Duration::from_secs(1));
+}
+
+#[test]
+fn margin_after_a_restart_is_only_that_for_a_slow_leader() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    let (now, long) = (cluster.now(), Constants { promise_ms: 8_000, ..Constants::DEFAULT });
+    cluster.node(1).change_constants(&now, long).unwrap();
+    cluster.run(4_000);
+    cluster.cut = List::from([1]);
+    cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
+    let now = cluster.now();
+    cluster.node(2).note_slewed_clocks(|_| true);
+    cluster.node(2).handle_disruption(&now);
+    let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+    assert!(waited > on_slow_clock(long.promise()), "{waited:?}");
+    assert!(waited < long.promise().scale(6, 5), "{waited:?}");
 }
 
 #[test]

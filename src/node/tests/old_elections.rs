@@ -63,7 +63,9 @@ fn voter_elects_the_old_candidate_only_after_its_reading_or_the_time_for_that() 
             cluster.hosts[1].node.pass_end_check(cluster.now);
         }
         let ms = cluster.ms_until_elected(store_answers);
-        assert!(ms < if store_answers { 2_000 } else { 10_000 }, "{ms}");
+        // The voter has missed a version, so it also withholds its vote for a fifth of the longest promise.
+        let withheld = u64::from(Constants::DEFAULT.promise_ms) / 5;
+        assert!(ms < if store_answers { 2_000 + withheld } else { 10_000 }, "{ms}");
     }
 }
 
