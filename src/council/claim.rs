@@ -184,7 +184,7 @@ impl Council {
         let usable = self.usable(now);
         let longest = usable.longest_promise(&constants);
         self.promises.limit(longest);
-        self.long_promise.limit(now.mono, constants.promise());
+        self.limit_long_promise(now.mono, constants.promise());
         let longest_wait = self.with_room_for_margin(longest);
         self.election.limit_earlier_leases(longest_wait);
         self.leadership.lease.drop_expired(&usable);

@@ -79,7 +79,7 @@ impl Council {
         }
         let had_vote = self.has_vote();
         let is_new = append.state.as_ref().is_some_and(|s| self.accept_state(message.cluster, s));
-        self.note_promise(now.mono, append.promise, is_new);
+        self.note_promise(now.mono, append, is_new);
         if self.record.state.id >= append.committed {
             self.committed = self.committed.max(append.committed);
         }

@@ -4,10 +4,13 @@
 
 use super::promise::ROUNDING;
 use super::{
-    Announcement, Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise, Report,
-    Rule, Version, Voter,
+    Announcement, Append, Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise,
+    Report, Rule, Version, Voter,
 };
 use crate::time::{Duration, Instant};
+
+/// Two elections of one candidate follow each other within the longest promise and this time, even with slow disks.
+const WRITING_TIME: Duration = Duration::from_secs(30);
 
 /// A span of 1 on a fast clock lasts at least 10/11, and on a slow one at most 10/9. This margin covers both errors.
 fn margin(span: Duration) -> Duration {
@@ -50,7 +53,7 @@ impl LongPromise {
         Self { span: Duration::ZERO, until: Instant::ZERO, leases_until: Instant::ZERO };
 
     /// No promise lasts longer than this `longest` one, which may have been lowered.
-    pub(super) fn limit(&mut self, now: Instant, longest: Duration) {
+    fn limit(&mut self, now: Instant, longest: Duration) {
         self.span = self.span.min(longest);
         self.until = self.until.min(now + longest + margin(longest));
         self.leases_until = self.leases_until.min(now + longest + slow_margin(longest));
@@ -129,9 +132,10 @@ impl Council {
         self.record.state.release.filter(is_slewed)
     }
 
-    /// This voter has got a heartbeat that asks for this `promise`. It may never have had the version with a longer
-    /// lease.
-    pub(super) fn note_promise(&mut self, now: Instant, promise: RemainingPromise, is_new: bool) {
+    /// This voter has got a heartbeat. It may never have had the version with a longer lease.
+    pub(super) fn note_promise(&mut self, now: Instant, append: &Append, is_new: bool) {
+        let Append { promise, floor, .. } = *append;
+        self.long_promise.note_lease(now, floor.hold);
         let is_long = promise.hold > self.record.state.constants.lease() + ROUNDING;
         if is_long || is_new && self.slewed_release().is_some() {
             self.note_long_promise(now, promise.hold);
@@ -148,6 +152,11 @@ impl Council {
         }
     }
 
+    /// No promise lasts longer than the `longest` one of this node's version, or than the announced one.
+    pub(super) fn limit_long_promise(&mut self, now: Instant, longest: Duration) {
+        self.long_promise.limit(now, longest.max(self.missed.promise));
+    }
+
     /// The longest promise in the newest version of which this node knows.
     fn known_promise(&self) -> Duration {
         let is_announced = self.missed.promise != Duration::ZERO;
@@ -162,7 +171,7 @@ impl Council {
         }
         // Elections that follow each other count once, or the voter would withhold its vote in each term.
         let (longest, missed) = (self.known_promise(), &mut self.missed);
-        if version > missed.of_candidate || now.since(missed.asked_at) > longest {
+        if version > missed.of_candidate || now.since(missed.asked_at) > longest + WRITING_TIME {
             self.long_promise.note_lease(now, longest);
         }
         (missed.of_candidate, missed.asked_at) = (missed.of_candidate.max(version), now);

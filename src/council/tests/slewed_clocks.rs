@@ -2,6 +2,7 @@
 //! would make of each span.
 
 use super::*;
+use crate::council::promise::NO_TRUE_TIME;
 
 const LEASE: Duration = Constants::DEFAULT.lease();
 
@@ -183,9 +184,59 @@ fn voter_that_has_missed_a_version_withholds_its_vote_for_each_former_leader() {
             if case == "newer version" {
                 change_lease(&mut cluster, 2_500);
             }
-            cluster.run(if case == "newer version" { 1_000 } else { 4_000 });
+            cluster.run(if case == "newer version" { 1_000 } else { 34_000 });
         }
     }
+}
+
+/// Each election takes a write of 10 s on both nodes, and the candidate waits for less time than the voter withholds.
+#[test]
+fn voter_does_not_withhold_its_vote_in_each_slow_election() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    miss_lease(&mut cluster, 500);
+    assert!(!sends_vote(&mut cluster, 1));
+    cluster.run(22_000);
+    assert!(sends_vote(&mut cluster, 2));
+}
+
+#[test]
+fn voter_that_has_missed_a_raised_promise_takes_it_from_the_announcement() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    cluster.cut = List::from([3]);
+    let (now, long) = (cluster.now(), Constants { promise_ms: 60_000, ..Constants::DEFAULT });
+    cluster.node(1).change_constants(&now, long).unwrap();
+    cluster.run(4_000);
+    tell_of_the_promise(&mut cluster);
+    let withheld = time_until_vote(&mut cluster);
+    assert!(withheld + on_fast_clock(long.promise()) > on_slow_clock(long.promise()));
+}
+
+/// Node 3 gets the announcement of node 2, and takes that node for one of the first release.
+fn tell_of_the_promise(cluster: &mut Cluster) {
+    let (now, record) = (cluster.now(), cluster.node(2).record().clone());
+    let voter = cluster.node(3);
+    voter.note_slewed_clocks(|_| true);
+    voter.note_announced_promise(now.mono, &Announcement::of_record(&record, voter.me().address));
+}
+
+/// A node was elected meanwhile, and has failed while it waited for its predecessor.
+#[test]
+fn voter_withholds_its_vote_for_a_lease_that_only_the_floor_shows() {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.run(4_000);
+    cluster.node(3).note_slewed_clocks(|voter| voter.id == 2);
+    cluster.cut = List::from([3]);
+    let (id, longest) = (cluster.version_of(3), Constants::DEFAULT.promise());
+    let promise = RemainingPromise { true_ns: NO_TRUE_TIME, hold: LEASE };
+    let floor = RemainingPromise { hold: longest, ..promise };
+    let append =
+        Append { number: 999, id, committed: id, promise, floor, stand: false, state: None };
+    let heartbeat = cluster.message(1, 3, 0, Body::Append(append));
+    cluster.deliver(3, &heartbeat).unwrap();
+    let (withheld, _) = get_vote(&mut cluster, id, true);
+    assert!(withheld + on_fast_clock(longest) > on_slow_clock(longest), "{withheld:?}");
 }
 
 /// The voter has restarted, and has missed that the longest promise was lowered.
@@ -201,11 +252,9 @@ fn voter_takes_the_longest_promise_from_a_newer_announcement() {
     cluster.run(60_000);
     change_lease(&mut cluster, 2_000);
     cluster.run(1_000);
-    let (now, record) = (cluster.now(), cluster.node(2).record().clone());
-    let voter = cluster.node(3);
-    voter.note_slewed_clocks(|_| true);
-    voter.handle_disruption(&now);
-    voter.note_announced_promise(now.mono, &Announcement::of_record(&record, voter.me().address));
+    let now = cluster.now();
+    cluster.node(3).handle_disruption(&now);
+    tell_of_the_promise(&mut cluster);
     assert!(time_until_vote(&mut cluster) < Duration::from_secs(1));
 }
 
