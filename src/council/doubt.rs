@@ -100,7 +100,7 @@ pub(super) struct Doubt {
     pub(super) news: u32,
     /// When the sender of that news had its sign. Later news may have come since the doubt began.
     news_at: Instant,
-    /// The news is a claim that a member has read in an inquiry, or after one without a reading.
+    /// The news is a claim that a member has told of.
     is_of_told_claim: bool,
     /// How many voters this node has told of the end.
     told: u8,
@@ -157,8 +157,7 @@ impl Council {
             return true;
         }
         // Final news without an id is a told claim. Its reader may know no council, and then answers no question yet.
-        let is_of_told_claim =
-            rumour.id == 0 && rumour.is_final && (inquires || self.inquiry.is_unchecked());
+        let is_of_told_claim = rumour.id == 0 && rumour.is_final;
         if reads {
             let since = if inquires || is_of_told_claim { rumour.sign_at } else { now };
             self.inquiry.ask_for_claim_since(now, since);
@@ -214,6 +213,24 @@ impl Council {
     /// Whether a reading that began after this instant has named this council.
     pub(super) fn is_confirmed_since(&self, at: Instant) -> bool {
         at < self.doubt.confirmed_at
+    }
+
+    /// The Unix time in seconds when the claim last named this council, as far as this node knows; 0 = never.
+    pub(crate) fn confirmed_unix_secs(&self, now: Instant) -> u64 {
+        if self.doubt.confirmed_at == Instant::ZERO {
+            return self.participation.stored_confirmation;
+        }
+        self.unix_secs_at(now, self.doubt.confirmed_at)
+    }
+
+    /// Passes the value of [`confirmed_unix_secs`](Self::confirmed_unix_secs) from before the restart.
+    pub(crate) const fn restore_confirmation(&mut self, unix_secs: u64) {
+        self.participation.stored_confirmation = unix_secs;
+    }
+
+    /// The Unix time of an earlier instant, in seconds.
+    pub(super) fn unix_secs_at(&self, now: Instant, at: Instant) -> u64 {
+        self.least_term.number().saturating_sub(now.since(at).as_millis() / 1_000)
     }
 
     /// When this node believes the end that it doubts, unless the claim has named its council by then.

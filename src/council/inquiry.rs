@@ -142,6 +142,9 @@ impl Council {
     /// Opens or ends an inquiry if it is time for that. Call this before anything else happens at `now`.
     pub(crate) fn update_inquiry(&mut self, now: &Now) {
         self.note_first_lease(now);
+        if self.claim(now).is_ok() {
+            self.inquiry.note_leading(now.mono);
+        }
         if self.record.cluster != 0 {
             self.inquiry.note_council(now.mono);
         }
@@ -156,16 +159,10 @@ impl Council {
                 self.begin_inquiry(now.mono);
             }
         } else if self.is_inquiry_over(now) {
-            self.close_inquiry();
+            self.inquiry.close();
         } else if self.is_durable() {
             // An only voter is a quorum by itself. But if its disk stalls, its network may be away, too.
             self.note_touch(now.mono, self.settings.me.id);
-        }
-    }
-
-    pub(super) fn close_inquiry(&mut self) {
-        if self.inquiry.is_open() {
-            self.inquiry.close(!self.only_answers());
         }
     }
 

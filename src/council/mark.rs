@@ -4,13 +4,9 @@
 use super::local::Participation;
 use super::relation::is_recovered;
 use super::{
-    Council, EndedCouncil, Inquiry, NOBODY, Now, Record, Role, Rule, Term, Version,
-    cluster_of_claimant, has_origin_of_claim,
+    Council, EndedCouncil, Now, Record, Role, Rule, Term, Version, cluster_of_claimant,
+    has_origin_of_claim,
 };
-use crate::time::{Duration, Instant};
-
-/// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
-const RECENT_READING: Duration = Duration::from_secs(3);
 
 /// The lower half of an id is a mark if it has all these bits. No node that may found with the claim has such an id.
 const PREFIX: u32 = 0xfe00_0000;
@@ -111,18 +107,6 @@ impl EndedCouncil {
     }
 }
 
-/// A claim that another member has read, and that may end this node's council.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ToldClaim {
-    pub(crate) founder: u64,
-    /// When that reading has ended.
-    pub(crate) read_at: Instant,
-}
-
-impl ToldClaim {
-    pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO };
-}
-
 /// What the node has to do after the council has handled a mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MarkOutcome {
@@ -166,69 +150,6 @@ impl Council {
     pub(crate) fn is_replaced_in(&self, founder: u64) -> bool {
         self.has_claimant(founder)
             && ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(self.mark()))
-    }
-
-    /// Whether the `founder` in a founding claim has the mark of a council with another origin, which may be alive.
-    pub(crate) fn is_of_other_council(&self, founder: u64) -> bool {
-        founder != NOBODY
-            && !self.has_claimant(founder)
-            && !self.is_of_predecessor(founder)
-            && self.is_marked(founder)
-    }
-
-    /// Whether this member tells the leader of this `term` that it has read this `founder` in the founding claim. The
-    /// record of a member without a vote may have an earlier generation than that term.
-    pub(crate) fn warns_leader_of(&self, founder: u64, term: Term) -> bool {
-        let own = ClaimMark::of(self.record.cluster, term);
-        let replaces = ClaimMark::in_claim(founder).is_some_and(|mark| mark.replaces(own));
-        (replaces && self.has_claimant(founder) || self.is_of_other_council(founder))
-            && self.follows(Rule::WarnLeader)
-    }
-
-    /// Whether this node leads, although no node is known to have read the claim for its last inquiry.
-    fn leads_unchecked(&self) -> bool {
-        self.role == Role::Leader && self.inquiry.is_unchecked()
-    }
-
-    /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
-    /// the claim, and that member may be gone by the time of the election. `first_term` is the earliest term of its
-    /// council that this node knows.
-    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry, first_term: Term) {
-        let (founder, age) = (told.founder, Duration::from_millis(told.founder_age_ms.into()));
-        let read_at = now - age;
-        let is_of_other = self.is_of_other_council(founder)
-            && (self.is_recent_reading(read_at) || self.is_older_than(age, first_term));
-        let believes = (self.inquiry.is_open() && !self.only_answers() || self.leads_unchecked())
-            && self.follows(Rule::JudgeToldClaim);
-        if believes && (is_of_other || self.is_replaced_in(founder)) {
-            self.note_mark(founder);
-            if read_at >= self.inquiry.told_claim.read_at {
-                self.inquiry.told_claim = ToldClaim { founder, read_at };
-            }
-        }
-    }
-
-    /// Whether this instant is in the present inquiry, or just before it.
-    pub(crate) fn is_recent_reading(&self, at: Instant) -> bool {
-        self.inquires_since().is_some_and(|since| at + RECENT_READING >= since)
-    }
-
-    /// Whether this council was founded more than this `age` ago. A reading from before has seen the claim of an
-    /// earlier one. The number of `first_term` is the Unix time of the founding or later, unless it counts from 1.
-    fn is_older_than(&self, age: Duration, first_term: Term) -> bool {
-        !first_term.is_counted_from_1(self.least_term)
-            && first_term.number() + age.as_millis().div_ceil(1_000) < self.least_term.number()
-    }
-
-    /// What [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected, or holds its inquiry for an
-    /// old candidate. Returns `None` if a later reading has named this council.
-    pub(crate) fn told_claim(&self) -> Option<ToldClaim> {
-        let decides = self.role == Role::Leader && self.inquiry.is_open()
-            || self.leads_unchecked()
-            || self.inquires_for_old_candidate();
-        let told = self.inquiry.told_claim;
-        (decides && told.founder != NOBODY && !self.is_confirmed_since(told.read_at))
-            .then_some(told)
     }
 
     /// Like [`handle_mark`](Self::handle_mark), for the [told](Self::told_claim) `founder`.

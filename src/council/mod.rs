@@ -65,6 +65,7 @@ mod replication;
 mod reply;
 mod slewed_clocks;
 mod slow_disk;
+mod told_claim;
 mod trace;
 mod transfer;
 mod transfer_check;
@@ -88,7 +89,7 @@ pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;
 pub(crate) use local::{Gossip, NEWS_TIME};
 pub use mark::ClaimMark;
-pub(crate) use mark::{MarkOutcome, ToldClaim, unmarked};
+pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};
 pub use past::{Exit, FORMER_COUNCILS, FormerCouncil, Past};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
@@ -101,6 +102,7 @@ pub use request::{Answered, ChangeError, Changes, LeaderRequest, Outcome};
 pub(crate) use rules::mutation;
 pub use rules::{Rule, Rules};
 pub use term::{NOBODY, Term, Version};
+pub(crate) use told_claim::ToldClaim;
 pub(crate) use trace::Trace;
 #[allow(deprecated, reason = "programs may still use these names")]
 pub use {
@@ -392,7 +394,7 @@ impl Council {
     pub fn handle_disruption(&mut self, now: &Now) {
         self.step_down(now);
         self.attendance = Attendance::after_disruption(now.mono);
-        self.close_inquiry();
+        self.inquiry.close();
         self.assume_longest_promise(now);
     }
 

@@ -13,7 +13,7 @@ pub const NO_TRUE_TIME: i64 = 0;
 pub(super) const ROUNDING: Duration = Duration::from_micros(100);
 
 /// The longest hold. It is several times the longest promise that the constants of a council allow.
-const HOLD_MAX: Duration = Duration::from_secs(3_600);
+pub(super) const HOLD_MAX: Duration = Duration::from_secs(3_600);
 
 /// A promise, on the clocks of the node that keeps it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

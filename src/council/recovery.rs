@@ -237,7 +237,8 @@ impl Council {
     /// and the heartbeat may have waited for it all the time. So only a heartbeat after the wait for news counts.
     pub(super) fn note_leading(&mut self, now: &Now) {
         self.participation.has_seen_lease = true;
-        self.close_inquiry();
+        self.inquiry.close();
+        self.inquiry.note_leading(now.mono);
         // The claim goes on showing a removal until a leader has risen.
         self.removal = Removal::NONE;
         self.election.own_vote = OwnVote::NONE;

@@ -2,7 +2,7 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
-use super::promise::ROUNDING;
+use super::promise::{HOLD_MAX, ROUNDING};
 use super::{
     Announcement, Append, Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise,
     Report, Rule, Version, Voter,
@@ -134,11 +134,11 @@ impl Council {
 
     /// This voter has got a heartbeat. It may never have had the version with a longer lease.
     pub(super) fn note_promise(&mut self, now: Instant, append: &Append, is_new: bool) {
-        let Append { promise, floor, .. } = *append;
-        self.long_promise.note_lease(now, floor.hold);
-        let is_long = promise.hold > self.record.state.constants.lease() + ROUNDING;
+        let [promise, floor] = [append.promise, append.floor].map(|it| it.hold.min(HOLD_MAX));
+        self.long_promise.note_lease(now, floor);
+        let is_long = promise > self.record.state.constants.lease() + ROUNDING;
         if is_long || is_new && self.slewed_release().is_some() {
-            self.note_long_promise(now, promise.hold);
+            self.note_long_promise(now, promise);
         }
     }
 
@@ -197,7 +197,7 @@ impl Council {
             Duration::from_millis(PROMISE_MS_MAX.into())
         } else if self.predecessor_has_released() {
             self.slewed_release()
-                .map_or(Duration::ZERO, |it| it.told.hold + self.margin_of_lease(now))
+                .map_or(Duration::ZERO, |it| it.told.hold.min(HOLD_MAX) + self.margin_of_lease(now))
         } else {
             // No voter of the quorum has heard a leader for an election timeout.
             let (lease, passed) = (constants.lease(), constants.election_timeout());

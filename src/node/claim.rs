@@ -60,6 +60,19 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// The Unix time in seconds when the founding claim last named the council of this node, as far as this node knows;
+    /// 0 = never. A voter ignores what a member has read before that. So store it with each record, and pass it to
+    /// [`restore_confirmation`](Self::restore_confirmation) after a restart.
+    #[must_use]
+    pub fn confirmed_unix_secs(&self, now: Instant) -> u64 {
+        self.protocols.council.confirmed_unix_secs(now)
+    }
+
+    /// Passes the [time](Self::confirmed_unix_secs) that was stored with the record.
+    pub const fn restore_confirmation(&mut self, unix_secs: u64) {
+        self.protocols.council.restore_confirmation(unix_secs);
+    }
+
     /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
     /// greater fencing tokens there than its present council has. Then it tells the leader, which raises them.
     pub fn restore_predecessor(&mut self, ended: EndedCouncil) {

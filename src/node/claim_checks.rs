@@ -1,15 +1,17 @@
 //! A node that cannot read the founding claim asks the other members of its council whether the claim names that
 //! council. It does so before it believes that the council has ended, or tells others that theirs has. A member that
-//! has read another claim also tells its leader unasked. Section 2.16 of `docs/wire.md` has the rules.
+//! has read another claim also warns the voters unasked. Section 2.16 of `docs/wire.md` has the rules.
 
 use heapless::Vec;
 
 use super::Node;
+use super::announcements::Announcements;
 use super::inquiry::encode_with_predecessor;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
 use crate::council::{
-    ClaimCheck, ClaimStep, Council, EndedCouncil, Inquiry, Message, NOBODY, Role, Rule, Term, Voter,
+    ClaimCheck, ClaimStep, Council, EndedCouncil, Inquiry, Message, NOBODY, Role, Rule, ToldClaim,
+    Voter,
 };
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::Member;
@@ -29,8 +31,8 @@ const SLOW_BATCH: u32 = 2;
 /// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
 
-/// A member tells its leader of another claim at most this often.
-const WARNING_INTERVAL: Duration = Duration::from_secs(2);
+/// A member warns a voter of another claim at most this often.
+const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
@@ -40,8 +42,10 @@ pub(super) struct ClaimChecks {
     founder: u64,
     /// When that reading ended.
     founder_at: Instant,
-    /// When this node may [tell its leader](Self::encode_warning) of that reading again.
+    /// When this node may [warn](Self::encode_warning) the next voter of that reading.
     warns_at: Instant,
+    /// The position of that voter in the announcement.
+    warned: u8,
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
@@ -71,6 +75,7 @@ impl ClaimChecks {
         founder: 0,
         founder_at: Instant::ZERO,
         warns_at: Instant::ZERO,
+        warned: 0,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
         denied_at: Instant::ZERO,
@@ -108,30 +113,44 @@ impl ClaimChecks {
         }
     }
 
-    /// Tells the `leader`, with its term, of the last reading, if that has shown another council. The leader may have
-    /// begun to lead without a reading, and the store may have failed since. Returns `false` if no warning is due.
+    /// Warns the voters in turn if the last reading has shown another council, or passes such a warning on. The leader
+    /// may have begun to lead without a reading, and the store may have failed since. Returns `false` if none is due.
     pub(super) fn encode_warning<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
+        announcements: &Announcements,
         now: Instant,
-        leader: Option<(Address, Term)>,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        let council = &protocols.council;
-        let Some((to, term)) = leader else { return false };
-        if now < self.warns_at
-            || council.role() == Role::Leader
-            // An operator may have replaced the claim during a pause of any length.
-            || self.read_at(now) < protocols.clock.awake_since
-            || protocols.was_paused(now)
-            || !council.warns_leader_of(self.founder, term)
-        {
+        let is_leader = protocols.council.role() == Role::Leader;
+        let Some((leader, term)) =
+            announcements.known_leader(protocols, now).filter(|_| !is_leader)
+        else {
             return false;
-        }
-        self.warns_at = now + WARNING_INTERVAL;
-        let (founder, founder_age_ms) = self.founder_to_tell(now, council);
-        let own = Inquiry::without_news(council.record().cluster, council.me().id);
-        encode_with_predecessor(protocols, to, &Inquiry { founder, founder_age_ms, ..own }, out)
+        };
+        let council = &mut protocols.council;
+        let (to, told) = if let Some(told) = council.take_told_claim() {
+            (leader, told)
+        } else if now >= self.warns_at && council.warns_leader_of(self.founder, term) {
+            // The leader is the first of these voters. A voter warns only the leader.
+            let voters = &announcements.latest().addresses;
+            let next = voters.get(usize::from(self.warned)).filter(|_| !council.has_vote());
+            self.warned =
+                if usize::from(self.warned) + 1 < voters.len() { self.warned + 1 } else { 0 };
+            self.warns_at = now + WARNING_INTERVAL;
+            (
+                *next.unwrap_or(&leader),
+                ToldClaim { founder: self.founder, read_at: self.founder_at },
+            )
+        } else {
+            return false;
+        };
+        let inquiry = Inquiry {
+            founder: told.founder,
+            founder_age_ms: now.millis_since(told.read_at),
+            ..Inquiry::without_news(council.record().cluster, council.me().id)
+        };
+        encode_with_predecessor(protocols, to, &inquiry, out)
     }
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {

@@ -34,15 +34,10 @@ impl<const N: usize> Node<N> {
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.claim_checks.encode_next(&mut self.protocols, now, since, question, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, &self.claim_checks, out)
-            || self.encode_warning(now, out)
+            || self.claim_checks.encode_warning(&mut self.protocols, &self.announcements, now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.predecessor_news.encode_next(&mut self.protocols, self.announcements.latest(), now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)
-    }
-
-    fn encode_warning(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
-        let leader = self.announcements.known_leader(&self.protocols, now);
-        self.claim_checks.encode_warning(&mut self.protocols, now, leader, out)
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

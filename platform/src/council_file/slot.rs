@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 701 | 8 | the [Unix time](midge::Node::confirmed_unix_secs) when the claim last named the council; or 0 |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
@@ -59,6 +60,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const CONFIRMED_AT: usize = NEWS_AT - 8;
 const NEWS_AT: usize = DOUBT_AT - 4;
 const DOUBT_AT: usize = PAST_AT - 1;
 const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
@@ -148,7 +150,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..NEWS_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..CONFIRMED_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -209,6 +211,8 @@ impl StoredVoters {
 pub(crate) struct ClaimNotes {
     /// See [`midge::Node::first_term`].
     pub(crate) first_term: Term,
+    /// See [`midge::Node::confirmed_unix_secs`].
+    pub(crate) confirmed_unix_secs: u64,
     /// The last council that the node knows to have ended.
     pub(crate) predecessor: Option<EndedCouncil>,
     pub(crate) past: Past,
@@ -224,6 +228,7 @@ pub(crate) struct ClaimNotes {
 impl ClaimNotes {
     pub(super) const NONE: Self = Self {
         first_term: Term::ZERO,
+        confirmed_unix_secs: 0,
         predecessor: None,
         past: Past::NONE,
         has_unused_id: false,
@@ -246,6 +251,7 @@ impl ClaimNotes {
             put(former_council_at(index), ended.cluster);
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
+        put(CONFIRMED_AT, self.confirmed_unix_secs);
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
@@ -259,6 +265,7 @@ impl ClaimNotes {
         };
         Self {
             first_term: term(FIRST_TERM_AT),
+            confirmed_unix_secs: number(&slot[CONFIRMED_AT..NEWS_AT]),
             predecessor: council(PREDECESSOR_AT),
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),

@@ -46,8 +46,8 @@ pub(crate) struct OpenInquiry {
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
     has_reading: bool,
-    /// This node had a part in the elections when the inquiry ended.
-    was_voter: bool,
+    /// When this node first saw its council lead after the inquiry, or after its start; zero = it has not yet.
+    led_since: Instant,
     pub(crate) told_claim: ToldClaim,
     /// The last candidate of the first release for which this node holds the inquiry; [`NOBODY`] = none.
     old_candidate: u64,
@@ -66,7 +66,7 @@ impl OpenInquiry {
         has_failed: false,
         is_uncompared: false,
         has_reading: false,
-        was_voter: false,
+        led_since: Instant::ZERO,
         told_claim: ToldClaim::NONE,
         old_candidate: NOBODY,
     };
@@ -82,15 +82,21 @@ impl OpenInquiry {
         }
     }
 
-    /// `is_voter` = this node has a part in the elections.
-    pub(crate) const fn close(&mut self, is_voter: bool) {
-        (self.is_open, self.was_voter) = (false, is_voter);
+    pub(crate) const fn close(&mut self) {
+        self.is_open = false;
     }
 
-    /// Whether the inquiry has ended without a reading of the claim, and the driver has had none since. Only a voter
-    /// knows that, because the readers do not report to other members.
-    pub(crate) const fn is_unchecked(&self) -> bool {
-        self.was_voter && !self.has_reading
+    /// The council leads now.
+    pub(crate) fn note_leading(&mut self, now: Instant) {
+        if self.led_since == Instant::ZERO {
+            self.led_since = now;
+        }
+    }
+
+    /// Whether the council may have begun to lead without knowing what the claim has shown at this instant.
+    pub(crate) fn may_have_missed(&self, at: Instant) -> bool {
+        !self.has_reading
+            && (self.needs_claim || self.led_since == Instant::ZERO || at < self.led_since)
     }
 
     /// A member has got a vote from an elected node that still waits. If its own part is about to end or has just

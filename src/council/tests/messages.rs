@@ -63,6 +63,8 @@ fn impossible_messages_are_refused_and_endless_promises_are_limited() {
         let message = cluster.message(1, 3, 0, Body::Append(append));
         cluster.deliver(3, &message).map(drop)
     };
+    let first = Append { promise: endless, ..append(state.clone(), RemainingPromise::NONE) };
+    assert_eq!(receive(&mut cluster, first), Ok(()));
     assert_eq!(receive(&mut cluster, append(state.clone(), endless)), Ok(()));
     cluster.clock_window_ns = Some(1_000_000);
     let now = cluster.now();

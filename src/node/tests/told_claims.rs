@@ -128,6 +128,80 @@ fn leader_that_has_read_the_claim_in_its_inquiry_ignores_a_late_member() {
     assert_leads_on(&mut cluster);
 }
 
+/// The last host has read the mark of a recovery at this instant.
+fn read_on_the_last_host(cluster: &mut Cluster, read_at: Instant) {
+    let Record { cluster: id, term, .. } = *cluster.hosts[0].node.council().record();
+    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    let at = cluster.hosts.len() - 1;
+    let checks = &mut cluster.hosts[at].node.claim_checks;
+    checks.note_reading(read_at);
+    checks.note_founder(read_at, founder);
+}
+
+fn has_ended(cluster: &Cluster) -> bool {
+    cluster.hosts[..3].iter().all(|host| host.node.council().ended().is_some())
+}
+
+/// The store may have been restored since, and an operator has time to repair that.
+#[test]
+fn leader_without_the_command_gives_way_only_to_a_reading_from_before_it_led() {
+    for is_earlier in [true, false] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        let before = cluster.now;
+        (1..=3).for_each(|host| cluster.restart_host(host));
+        cluster.start(9, None);
+        cluster.run(30_000);
+        let read_at = if is_earlier { before } else { cluster.now };
+        read_on_the_last_host(&mut cluster, read_at);
+        cluster.run(20_000);
+        assert_eq!(has_ended(&cluster), is_earlier);
+    }
+}
+
+#[test]
+fn voter_passes_a_warning_on_to_its_leader() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let before = cluster.now;
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.run(30_000);
+    let follower = (cluster.leader().unwrap() + 1) % 3;
+    let council = &mut cluster.hosts[follower].node.protocols.council;
+    let Record { cluster: id, term, .. } = *council.record();
+    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    let founder_age_ms = cluster.now.millis_since(before);
+    let told = Inquiry { founder, founder_age_ms, ..Inquiry::without_news(id, 9) };
+    council.note_told_claim(cluster.now, &told, term);
+    cluster.run(20_000);
+    assert!(has_ended(&cluster));
+}
+
+/// The voter has repaired the claim 20 s ago, and has restarted since. Its clock may have gone back by 60 s.
+#[test]
+fn reading_from_before_the_stored_confirmation_does_not_end_the_council() {
+    for (age_secs, now_secs, ends) in [(10, 100, true), (30, 100, false), (30, 40, true)] {
+        let mut cluster = returning_beside_a_new_machine();
+        let node = &mut cluster.hosts[0].node;
+        node.restore_confirmation(1_800_000_080);
+        node.handle_unix_time(cluster.now, (1_800_000_000 + now_secs) * 1_000);
+        node.protocols.update_least_term(cluster.now);
+        tell_of_an_earlier_reading(&mut cluster, 0, age_secs * 1_000);
+        cluster.run(45_000);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{age_secs}");
+    }
+}
+
+#[test]
+fn confirmation_has_the_unix_time_of_its_reading() {
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_100_000);
+    let began_at = cluster.now;
+    cluster.run(5_000);
+    read_on_the_voter(&mut cluster, began_at);
+    cluster.run(20_000);
+    let secs = cluster.hosts[0].node.confirmed_unix_secs(cluster.now);
+    assert!((1_800_000_099..=1_800_000_100).contains(&secs), "{secs}");
+}
+
 fn assert_leads_on(cluster: &mut Cluster) {
     for _ in 0..300 {
         cluster.run(100);
