@@ -63,6 +63,14 @@ pub enum ClaimStep {
     /// The sender is a voter, and tells another one that has asked that a majority of the voters is live. The receiver
     /// may have missed a change of the voters.
     Majority,
+    /// The sender tells a voter unasked when the council last held the claim. The age is that of a reading that the
+    /// sender has just finished; otherwise [`u32::MAX`].
+    Held {
+        /// The Unix time in seconds at the start of the latest reading that is known to have named the council.
+        unix_secs: u32,
+        /// The sender leads, and knows of no such reading since the last inquiry began.
+        is_unchecked: bool,
+    },
 }
 
 /// An end of this node's council that another node has told of.
@@ -213,24 +221,6 @@ impl Council {
     /// Whether a reading that began after this instant has named this council.
     pub(super) fn is_confirmed_since(&self, at: Instant) -> bool {
         at < self.doubt.confirmed_at
-    }
-
-    /// The Unix time in seconds when the claim last named this council, as far as this node knows; 0 = never.
-    pub(crate) fn confirmed_unix_secs(&self, now: Instant) -> u64 {
-        if self.doubt.confirmed_at == Instant::ZERO {
-            return self.participation.stored_confirmation;
-        }
-        self.unix_secs_at(now, self.doubt.confirmed_at)
-    }
-
-    /// Passes the value of [`confirmed_unix_secs`](Self::confirmed_unix_secs) from before the restart.
-    pub(crate) const fn restore_confirmation(&mut self, unix_secs: u64) {
-        self.participation.stored_confirmation = unix_secs;
-    }
-
-    /// The Unix time of an earlier instant, in seconds.
-    pub(super) fn unix_secs_at(&self, now: Instant, at: Instant) -> u64 {
-        self.least_term.number().saturating_sub(now.since(at).as_millis() / 1_000)
     }
 
     /// When this node believes the end that it doubts, unless the claim has named its council by then.

@@ -38,6 +38,8 @@ pub struct Inquiry {
     pub founder: u64,
     /// How many milliseconds ago that reading has ended; 0 without a founder.
     pub founder_age_ms: u32,
+    /// The Unix time in seconds at that end, by the clock of the reader; 0 without a founder or a clock.
+    pub founder_unix_secs: u32,
 }
 
 impl Inquiry {
@@ -57,6 +59,7 @@ impl Inquiry {
             reading: Reading::None,
             founder: 0,
             founder_age_ms: 0,
+            founder_unix_secs: 0,
         }
     }
 }
@@ -131,6 +134,8 @@ impl Council {
 
     fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
+        // The readers do not report to a member without a vote.
+        self.inquiry.is_unchecked = self.has_vote();
         self.forget_removal();
         self.peers.clear_readings();
         self.peers.clear_touches();

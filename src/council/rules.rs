@@ -173,6 +173,8 @@ pub enum Rule {
     DoubtToldClaim,
     /// A member tells of such a claim after the inquiry, too, because the leader may have had no reading.
     WarnLeader,
+    /// The nodes tell each other when their council last held the claim, and whether it leads without a reading.
+    ShareHeldClaim,
     /// The members tell each other which council has given the claim back before theirs.
     SharePredecessor,
     /// Promises get margins while a voter may run the first release, whose clock a time service can slew.

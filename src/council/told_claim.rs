@@ -1,11 +1,14 @@
 //! A member may have read in the founding claim that its council was replaced, while the voters cannot read the claim.
 //! So it tells them. The section "The inquiry" of `docs/council.md` has the rules.
 
-use super::{ClaimMark, Council, Inquiry, NOBODY, Role, Rule, Term};
+use super::{ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Role, Rule, Term};
 use crate::time::{Duration, Instant};
 
 /// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
 const RECENT_READING: Duration = Duration::from_secs(3);
+
+/// Two Unix times may differ by this much, because they are whole seconds.
+const ROUNDING_SECS: u32 = 1;
 
 /// A claim that another member has read, and that may end this node's council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -13,10 +16,19 @@ pub(crate) struct ToldClaim {
     pub(crate) founder: u64,
     /// When that reading has ended.
     pub(crate) read_at: Instant,
+    /// The same as a Unix time in seconds, by the clock of the reader; 0 = it has none.
+    pub(crate) unix_secs: u32,
 }
 
 impl ToldClaim {
-    pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO };
+    pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO, unix_secs: 0 };
+
+    /// The `inquiry` with this reading.
+    pub(crate) fn told_in(self, now: Instant, inquiry: Inquiry) -> Inquiry {
+        let (founder, founder_unix_secs) = (self.founder, self.unix_secs);
+        let founder_age_ms = if founder == NOBODY { 0 } else { now.millis_since(self.read_at) };
+        Inquiry { founder, founder_age_ms, founder_unix_secs, ..inquiry }
+    }
 }
 
 impl Council {
@@ -37,24 +49,69 @@ impl Council {
             && self.follows(Rule::WarnLeader)
     }
 
+    /// The Unix time in seconds when the claim last named this council, as far as this node knows; 0 = never. Unlike an
+    /// age, it outlasts a restart of all voters.
+    pub(crate) const fn held_unix_secs(&self) -> u32 {
+        self.participation.held_unix_secs
+    }
+
+    /// See [`Node::restore_held_time`](crate::Node::restore_held_time).
+    pub(crate) const fn restore_held_time(&mut self, unix_secs: u32) {
+        if !self.participation.has_past {
+            self.participation.held_unix_secs = unix_secs;
+        }
+    }
+
+    /// The Unix time of an earlier instant, in seconds; 0 without a clock.
+    pub(crate) fn unix_secs_at(&self, now: Instant, at: Instant) -> u32 {
+        (self.least_term.number() as u32).saturating_sub(now.millis_since(at) / 1_000)
+    }
+
+    /// A reading of this node that began at `read_at` has named this council. It also replaces a time in the future.
+    pub(crate) fn note_held_claim(&mut self, now: Instant, read_at: Instant) {
+        self.participation.held_unix_secs = self.unix_secs_at(now, read_at);
+        self.inquiry.note_check(read_at);
+    }
+
+    /// What this node tells of the time; `None` if it knows none. `age_ms` is that of a reading that has just ended.
+    pub(crate) fn held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
+        let (cluster, unix_secs) = (self.record.cluster, self.held_unix_secs());
+        let leads = self.role == Role::Leader && !self.inquiry.is_open();
+        let step = ClaimStep::Held { unix_secs, is_unchecked: leads && self.inquiry.is_unchecked };
+        let tells = cluster != 0 && unix_secs != 0 && self.follows(Rule::ShareHeldClaim);
+        tells.then_some(ClaimCheck { cluster, age_ms, step })
+    }
+
+    /// Handles the fields of [`ClaimStep::Held`]. `read_at` is the start of a reading that the sender has just
+    /// finished.
+    pub(crate) fn handle_held_claim(
+        &mut self,
+        unix_secs: u32,
+        is_unchecked: bool,
+        read_at: Option<Instant>,
+    ) {
+        // One clock that is ahead must not make all voters ignore the readings of the next years.
+        let unix_secs = unix_secs.min(self.least_term.number() as u32);
+        self.participation.held_unix_secs = self.held_unix_secs().max(unix_secs);
+        self.inquiry.is_unchecked |= is_unchecked;
+        if let Some(at) = read_at {
+            self.inquiry.note_check(at);
+        }
+    }
+
     /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
-    /// the claim, and that member may be gone by the time of the election. `first_term` is the earliest term of its
-    /// council that this node knows.
-    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry, first_term: Term) {
-        let founder = told.founder;
+    /// the claim, and that member may be gone by the time of the election.
+    pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry) {
         let read_at = now - Duration::from_millis(told.founder_age_ms.into());
-        let is_of_other = self.is_of_other_council(founder);
-        // Lost voters may give a vote to a new node, so its first term says nothing about the time of a recovery.
-        let first_term = if is_of_other { first_term } else { Term::ZERO };
-        if (is_of_other || self.is_replaced_in(founder))
+        let claim = ToldClaim { founder: told.founder, read_at, unix_secs: told.founder_unix_secs };
+        if (self.is_of_other_council(claim.founder) || self.is_replaced_in(claim.founder))
             && !self.only_answers()
-            && (self.inquiry.is_open() || self.inquiry.may_have_missed(read_at))
-            && (self.is_recent_reading(read_at) || !self.is_outdated(now, read_at, first_term))
+            && self.counts(now, claim)
             && self.follows(Rule::JudgeToldClaim)
         {
-            self.note_mark(founder);
+            self.note_mark(claim.founder);
             if read_at >= self.inquiry.told_claim.read_at {
-                self.inquiry.told_claim = ToldClaim { founder, read_at };
+                self.inquiry.told_claim = claim;
             }
         }
     }
@@ -64,22 +121,23 @@ impl Council {
         self.inquires_since().is_some_and(|since| at + RECENT_READING >= since)
     }
 
-    /// Whether this council has held the claim after this reading, by the Unix time. The number of `first_term` is the
-    /// time of the founding or later, unless it counts from 1. A clock that has gone back shows nothing.
-    fn is_outdated(&self, now: Instant, read_at: Instant, first_term: Term) -> bool {
-        let held_at = self.confirmed_unix_secs(now).max(first_term.number());
-        // Both times are whole seconds.
-        self.unix_secs_at(now, read_at) + 1 < held_at && held_at <= self.least_term.number()
+    /// Whether this council may have missed the `told` claim, and has not held the claim since, by the Unix time.
+    fn counts(&self, now: Instant, told: ToldClaim) -> bool {
+        let read_secs = told.unix_secs.saturating_add(ROUNDING_SECS);
+        let held_after = self.held_unix_secs().saturating_sub(read_secs);
+        // If that time is still to come on the reader's clock, one of the clocks is wrong.
+        let is_outdated = (1..=now.millis_since(told.read_at) / 1_000).contains(&held_after);
+        (self.inquiry.is_open() || self.inquiry.may_have_missed(told.read_at))
+            && (self.is_recent_reading(told.read_at) || !is_outdated)
     }
 
     /// What [`note_told_claim`](Self::note_told_claim) has noted, if this node is elected, or holds its inquiry for an
     /// old candidate. Returns `None` if a later reading has named this council.
-    pub(crate) fn told_claim(&self) -> Option<ToldClaim> {
+    pub(crate) fn told_claim(&self, now: Instant) -> Option<ToldClaim> {
         let told = self.inquiry.told_claim;
-        let counts = self.inquiry.is_open() || self.inquiry.may_have_missed(told.read_at);
-        let decides = self.role == Role::Leader && counts || self.inquires_for_old_candidate();
-        (decides && told.founder != NOBODY && !self.is_confirmed_since(told.read_at))
-            .then_some(told)
+        let decides = self.role == Role::Leader || self.inquires_for_old_candidate();
+        let is_refuted = || self.is_confirmed_since(told.read_at) || !self.counts(now, told);
+        (decides && told.founder != NOBODY && !is_refuted()).then_some(told)
     }
 
     /// The same outside an inquiry, once. This voter passes it on to its leader, which the member may not reach.

@@ -62,15 +62,16 @@ impl<const N: usize> Node<N> {
 
     /// The Unix time in seconds when the founding claim last named the council of this node, as far as this node knows;
     /// 0 = never. A voter ignores what a member has read before that. So store it with each record, and pass it to
-    /// [`restore_confirmation`](Self::restore_confirmation) after a restart.
+    /// [`restore_held_time`](Self::restore_held_time) after a restart.
     #[must_use]
-    pub fn confirmed_unix_secs(&self, now: Instant) -> u64 {
-        self.protocols.council.confirmed_unix_secs(now)
+    pub const fn held_unix_secs(&self) -> u32 {
+        self.protocols.council.held_unix_secs()
     }
 
-    /// Passes the [time](Self::confirmed_unix_secs) that was stored with the record.
-    pub const fn restore_confirmation(&mut self, unix_secs: u64) {
-        self.protocols.council.restore_confirmation(unix_secs);
+    /// Passes the [time](Self::held_unix_secs) that was stored with the record. A call after
+    /// [`restore_past`](Self::restore_past) changes nothing.
+    pub const fn restore_held_time(&mut self, unix_secs: u32) {
+        self.protocols.council.restore_held_time(unix_secs);
     }
 
     /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
@@ -207,8 +208,13 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        self.claim_checks.note_founder(self.now, founder);
-        self.protocols.council.note_mark(founder);
+        let (now, council) = (self.now, &mut self.protocols.council);
+        self.claim_checks.note_founder(now, founder);
+        council.note_mark(founder);
+        if founder == council.me().id && council.claimant().is_none() {
+            // The store may fail right after the founding.
+            council.note_held_claim(now, self.claim_checks.read_at(now));
+        }
     }
 
     /// Call this when the `founder` in the founding claim is that of this node's council.
@@ -254,7 +260,8 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
-        let Some(ToldClaim { founder, read_at }) = self.protocols.council.told_claim() else {
+        let Some(ToldClaim { founder, read_at, .. }) = self.protocols.council.told_claim(now)
+        else {
             return;
         };
         let clocks = self.protocols.clocks(now);

@@ -6,7 +6,7 @@ use heapless::Vec;
 
 use super::Node;
 use super::announcements::Announcements;
-use super::inquiry::encode_with_predecessor;
+use super::inquiry::encode_inquiry;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
 use crate::council::{
@@ -98,18 +98,22 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    /// The founder in the last reading, and how many milliseconds ago that ended. A reading from well before the
-    /// inquiry counts only if this node knows no council that fits it: the store may have failed since. Otherwise both
-    /// are 0.
-    pub(super) fn founder_to_tell(&self, now: Instant, council: &Council) -> (u64, u32) {
+    fn last_reading(&self, now: Instant, council: &Council) -> ToldClaim {
+        let unix_secs = council.unix_secs_at(now, self.founder_at);
+        ToldClaim { founder: self.founder, read_at: self.founder_at, unix_secs }
+    }
+
+    /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
+    /// store may have failed since.
+    pub(super) fn reading_to_tell(&self, now: Instant, council: &Council) -> ToldClaim {
         let counts = council.is_recent_reading(self.read_at(now))
             || council.claimant().is_none()
             || council.is_replaced_in(self.founder)
             || council.is_of_other_council(self.founder);
         if counts && self.founder != NOBODY {
-            (self.founder, now.millis_since(self.founder_at))
+            self.last_reading(now, council)
         } else {
-            (NOBODY, 0)
+            ToldClaim::NONE
         }
     }
 
@@ -138,19 +142,12 @@ impl ClaimChecks {
             self.warned =
                 if usize::from(self.warned) + 1 < voters.len() { self.warned + 1 } else { 0 };
             self.warns_at = now + WARNING_INTERVAL;
-            (
-                *next.unwrap_or(&leader),
-                ToldClaim { founder: self.founder, read_at: self.founder_at },
-            )
+            (*next.unwrap_or(&leader), self.last_reading(now, council))
         } else {
             return false;
         };
-        let inquiry = Inquiry {
-            founder: told.founder,
-            founder_age_ms: now.millis_since(told.read_at),
-            ..Inquiry::without_news(council.record().cluster, council.me().id)
-        };
-        encode_with_predecessor(protocols, to, &inquiry, out)
+        let own = Inquiry::without_news(council.record().cluster, council.me().id);
+        encode_inquiry(protocols, to, &told.told_in(now, own), out)
     }
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
@@ -310,6 +307,11 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.majority_until = now + QUESTION_TIME;
                 None
             }
+            ClaimStep::Held { unix_secs, is_unchecked } => {
+                let read_at = (check.age_ms != u32::MAX).then_some(at);
+                council.handle_held_claim(unix_secs, is_unchecked, read_at);
+                None
+            }
             ClaimStep::Denial => {
                 council.note_denied_claim(now, at);
                 None
@@ -326,6 +328,21 @@ impl<const N: usize> Node<N> {
             // If the list is full, the member asks again.
             let _ =
                 self.claim_checks.answers.push((slot as u16, ClaimCheck { cluster, age_ms, step }));
+        }
+    }
+
+    /// A reading that began at `read_at` has named the council. The voters may be unable to read the claim.
+    pub(super) fn share_held_claim(&mut self, now: Instant, read_at: Instant) {
+        self.protocols.update_least_term(now);
+        let Protocols { council, swim, .. } = &mut self.protocols;
+        council.note_held_claim(now, read_at);
+        let Some(check) = council.held_claim(now.millis_since(read_at)) else { return };
+        let voters = self.announcements.latest().addresses.iter();
+        for slot in
+            voters.filter(|it| **it != council.me().address).filter_map(|it| swim.slot_of(*it))
+        {
+            // If the list is full, the other voters tell this one later.
+            let _ = self.claim_checks.answers.push((slot as u16, check));
         }
     }
 

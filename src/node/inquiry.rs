@@ -8,7 +8,7 @@ use crate::address::Address;
 use crate::council::{Council, Inquiry, Rule, Voter};
 use crate::member::{Mark, Member};
 use crate::time::{Duration, Instant};
-use crate::wire::{Outgoing, leader};
+use crate::wire::{Builder, Outgoing, leader};
 
 /// A *round* is one datagram to each receiver. Rounds begin this far apart, or further.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -136,16 +136,13 @@ impl InquiryRounds {
 
     /// What this node tells in the present round.
     fn report(&self, council: &Council, now: Instant, checks: &ClaimChecks) -> Option<Inquiry> {
-        let (founder, founder_age_ms) = checks.founder_to_tell(now, council);
-        let own = council.inquiry(now)?;
-        Some(Inquiry {
+        let own = Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
-            founder,
-            founder_age_ms,
-            ..own
-        })
+            ..council.inquiry(now)?
+        };
+        Some(checks.reading_to_tell(now, council).told_in(now, own))
     }
 
     /// Encodes the next datagram of the present batch; returns `false` if there is none. `claim_checks` has this
@@ -180,7 +177,7 @@ impl InquiryRounds {
             // A seeker goes on reporting without being asked, because the questions may be lost.
             protocols.swim.set_mark(address, Mark::Inquirer, false);
         }
-        encode_with_predecessor(protocols, address, &inquiry, out)
+        encode_inquiry(protocols, address, &inquiry, out)
     }
 
     fn is_receiver<const N: usize>(
@@ -198,17 +195,22 @@ impl InquiryRounds {
     }
 }
 
-/// Encodes a datagram with the section. The predecessor is first, because the receiver needs it to judge a founder.
-pub(super) fn encode_with_predecessor<const N: usize>(
+/// Encodes a datagram with the section. It comes last, because the receiver needs the others to judge a founder.
+pub(super) fn encode_inquiry<const N: usize>(
     protocols: &mut Protocols<N>,
     to: Address,
     inquiry: &Inquiry,
     out: &mut Outgoing<'_>,
 ) -> bool {
-    let predecessor = protocols.council.predecessor_to_tell();
     protocols.swim.start_datagram(&to, out)
-        && predecessor.is_none_or(|it| leader::encode_predecessor(&it, &mut out.builder))
+        && encode_past_claims(&protocols.council, &mut out.builder)
         && leader::encode_inquiry(inquiry, &mut out.builder)
+}
+
+/// Appends what this node knows of the predecessor, and of when its own council last held the founding claim.
+pub(super) fn encode_past_claims(council: &Council, builder: &mut Builder<'_>) -> bool {
+    council.predecessor_to_tell().is_none_or(|it| leader::encode_predecessor(&it, builder))
+        && council.held_claim(u32::MAX).is_none_or(|it| leader::encode_claim_check(&it, builder))
 }
 
 /// Each voter may be the next elected node, so each has to know who is still seeking.

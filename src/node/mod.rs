@@ -197,7 +197,7 @@ impl<const N: usize> Node<N> {
         self.protocols.council.let_voters_go_first(&self.protocols.clocks(now));
         self.inquiry_rounds = InquiryRounds::NONE;
         self.removal_news = RemovalNews::NONE;
-        self.predecessor_news = PredecessorNews::NONE;
+        self.predecessor_news.init();
         self.end_news = EndNews::after_start(&self.protocols.council);
         self.claim_checks = ClaimChecks::NONE;
         self.first_term = self.protocols.council.record().state.id.term;

@@ -37,6 +37,11 @@ impl<const N: usize> PredecessorNews<N> {
     pub(super) const NONE: Self =
         Self { version: Version::ZERO, due_at: Instant::ZERO, next_slot: 0, rounds_left: [0; N] };
 
+    /// Leaves `rounds_left` alone, so that it needs no memory before its first use. A needless datagram is harmless.
+    pub(super) const fn init(&mut self) {
+        (self.version, self.due_at, self.next_slot) = (Version::ZERO, Instant::ZERO, 0);
+    }
+
     /// This `member` may not know the predecessor: it may have started just now, or have got a vote.
     pub(super) fn note_member(&mut self, protocols: &Protocols<N>, now: Instant, member: Address) {
         if protocols.council.predecessor_to_tell().is_some()

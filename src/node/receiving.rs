@@ -125,7 +125,7 @@ impl<const N: usize> Node<N> {
             if self.protocols.council.handle_removal(now, told) {
                 self.removal_news.begin(now);
             }
-            self.protocols.council.note_told_claim(now, told, self.first_term);
+            self.protocols.council.note_told_claim(now, told);
         }
         is_accepted
     }

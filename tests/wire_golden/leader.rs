@@ -31,6 +31,7 @@ const INQUIRY: Inquiry = Inquiry {
     reading: Reading::None,
     founder: 0,
     founder_age_ms: 0,
+    founder_unix_secs: 0,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -106,7 +107,12 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
         ),
         (
             "inquiry_founder",
-            OwnedSection::Inquiry(Inquiry { founder: 8, founder_age_ms: 5, ..INQUIRY }),
+            OwnedSection::Inquiry(Inquiry {
+                founder: 8,
+                founder_age_ms: 5,
+                founder_unix_secs: 100,
+                ..INQUIRY
+            }),
         ),
         (
             "ended",
@@ -200,7 +206,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..7_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..9_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
@@ -210,6 +216,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Denial,
                     ClaimStep::Majority,
                     ClaimStep::Refutation { news },
+                    ClaimStep::Held { unix_secs: news, is_unchecked: false },
+                    ClaimStep::Held { unix_secs: news, is_unchecked: true },
                 ][step];
                 OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
             }
@@ -250,6 +258,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     reading,
                     founder: from.rotate_left(age_ms),
                     founder_age_ms: age_ms.reverse_bits(),
+                    founder_unix_secs: age_ms.swap_bytes(),
                 })
             }),
     ]

@@ -11,19 +11,18 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 701 | 8 | the [Unix time](midge::Node::confirmed_unix_secs) when the claim last named the council; or 0 |
+//! | 705 | 4 | the [Unix time](midge::Node::held_unix_secs) when the claim last named the council; or 0 |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
-//! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
-//! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |
-//! | 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none |
-//! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
-//! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
-//! | 994 | 8 | the [first term](midge::Node::first_term) of the council; 0 if it is not known |
-//! | 1,002 | 18 | the former address of the voter, encoded like the address at 16; zeroes if there is none |
-//! | 1,020 | 4 | CRC-32C of all bytes before |
+//! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes
+//! | | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none | |
+//! 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none | | 977 | 16 |
+//! the cluster id and the term of the last council that is known to have ended; zeroes if there is none | | 993 | 1 | 1
+//! if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 | | 994 | 8 | the
+//! [first term](midge::Node::first_term) of the council; 0 if it is not known | | 1,002 | 18 | the former address of
+//! the voter, encoded like the address at 16; zeroes if there is none | | 1,020 | 4 | CRC-32C of all bytes before |
 //!
 //! Numbers are little endian. The voter returns to its former address when the machine has that address again. The
 //! term of a former council has the [`Exit`] as its number.
@@ -60,7 +59,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
-const CONFIRMED_AT: usize = NEWS_AT - 8;
+const HELD_AT: usize = NEWS_AT - 4;
 const NEWS_AT: usize = DOUBT_AT - 4;
 const DOUBT_AT: usize = PAST_AT - 1;
 const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
@@ -150,7 +149,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..CONFIRMED_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..HELD_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -211,8 +210,8 @@ impl StoredVoters {
 pub(crate) struct ClaimNotes {
     /// See [`midge::Node::first_term`].
     pub(crate) first_term: Term,
-    /// See [`midge::Node::confirmed_unix_secs`].
-    pub(crate) confirmed_unix_secs: u64,
+    /// See [`midge::Node::held_unix_secs`].
+    pub(crate) held_unix_secs: u32,
     /// The last council that the node knows to have ended.
     pub(crate) predecessor: Option<EndedCouncil>,
     pub(crate) past: Past,
@@ -228,7 +227,7 @@ pub(crate) struct ClaimNotes {
 impl ClaimNotes {
     pub(super) const NONE: Self = Self {
         first_term: Term::ZERO,
-        confirmed_unix_secs: 0,
+        held_unix_secs: 0,
         predecessor: None,
         past: Past::NONE,
         has_unused_id: false,
@@ -240,6 +239,7 @@ impl ClaimNotes {
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
+        slot[HELD_AT..NEWS_AT].copy_from_slice(&self.held_unix_secs.to_le_bytes());
         slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
         slot[DOUBT_AT] = self.past.doubts_end.into();
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
@@ -251,7 +251,6 @@ impl ClaimNotes {
             put(former_council_at(index), ended.cluster);
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
-        put(CONFIRMED_AT, self.confirmed_unix_secs);
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
@@ -265,7 +264,7 @@ impl ClaimNotes {
         };
         Self {
             first_term: term(FIRST_TERM_AT),
-            confirmed_unix_secs: number(&slot[CONFIRMED_AT..NEWS_AT]),
+            held_unix_secs: number(&slot[HELD_AT..NEWS_AT]) as u32,
             predecessor: council(PREDECESSOR_AT),
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),

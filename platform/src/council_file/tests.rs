@@ -172,7 +172,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
     let predecessor = Some(midge::council::EndedCouncil { cluster: u64::MAX, term: term(7) });
     let notes = ClaimNotes {
         first_term: largest().term,
-        confirmed_unix_secs: u64::MAX - 2,
+        held_unix_secs: u32::MAX - 2,
         predecessor,
         past: Past {
             councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {

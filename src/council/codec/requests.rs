@@ -40,6 +40,8 @@ const DENIAL: u8 = 3;
 const REFUTATION: u8 = 4;
 const QUESTION_FOR_ELECTION: u8 = 5;
 const MAJORITY: u8 = 6;
+const HELD: u8 = 7;
+const HELD_UNCHECKED: u8 = 8;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -170,7 +172,8 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let removal = knows_removal.then(|| read_term(r));
     let removal_age_ms = if knows_removal { r.varint() } else { 0 };
     let founder = r.u64();
-    let founder_age_ms = if founder == NOBODY { 0 } else { r.varint() };
+    let (founder_age_ms, founder_unix_secs) =
+        if founder == NOBODY { (0, 0) } else { (r.varint(), r.varint()) };
     Inquiry {
         cluster,
         from,
@@ -185,6 +188,7 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         reading,
         founder,
         founder_age_ms,
+        founder_unix_secs,
     }
 }
 
@@ -219,6 +223,9 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         }
         DENIAL => ClaimStep::Denial,
         MAJORITY => ClaimStep::Majority,
+        step @ (HELD | HELD_UNCHECKED) => {
+            ClaimStep::Held { unix_secs: r.varint(), is_unchecked: step == HELD_UNCHECKED }
+        }
         step => {
             r.check(step == REFUTATION);
             ClaimStep::Refutation { news: r.varint() }
@@ -312,6 +319,7 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         put_ids(b, [inquiry.founder]);
         if inquiry.founder != NOBODY {
             b.put_varint(inquiry.founder_age_ms);
+            b.put_varint(inquiry.founder_unix_secs);
         }
         true
     })
@@ -357,6 +365,10 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
             }
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
+            ClaimStep::Held { unix_secs, is_unchecked } => {
+                b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
+                b.put_varint(unix_secs);
+            }
             ClaimStep::Refutation { news } => {
                 b.put(&[REFUTATION]);
                 b.put_varint(news);

@@ -46,6 +46,9 @@ pub(crate) struct OpenInquiry {
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
     has_reading: bool,
+    /// The voters have returned, and this node knows of no reading that has named the council since. This outlasts the
+    /// inquiry.
+    pub(crate) is_unchecked: bool,
     /// When this node first saw its council lead after the inquiry, or after its start; zero = it has not yet.
     led_since: Instant,
     pub(crate) told_claim: ToldClaim,
@@ -66,6 +69,7 @@ impl OpenInquiry {
         has_failed: false,
         is_uncompared: false,
         has_reading: false,
+        is_unchecked: false,
         led_since: Instant::ZERO,
         told_claim: ToldClaim::NONE,
         old_candidate: NOBODY,
@@ -95,8 +99,13 @@ impl OpenInquiry {
 
     /// Whether the council may have begun to lead without knowing what the claim has shown at this instant.
     pub(crate) fn may_have_missed(&self, at: Instant) -> bool {
-        !self.has_reading
-            && (self.needs_claim || self.led_since == Instant::ZERO || at < self.led_since)
+        self.is_unchecked
+            || !self.has_reading && (self.led_since == Instant::ZERO || at < self.led_since)
+    }
+
+    /// A reading that began at this instant has named the council.
+    pub(crate) fn note_check(&mut self, at: Instant) {
+        self.is_unchecked &= at < self.joined_at;
     }
 
     /// A member has got a vote from an elected node that still waits. If its own part is about to end or has just
@@ -272,7 +281,7 @@ impl OpenInquiry {
     }
 
     pub(crate) const fn note_reading(&mut self) {
-        self.has_reading = true;
+        (self.has_reading, self.is_unchecked) = (true, false);
     }
 
     pub(crate) const fn has_reading(&self) -> bool {

@@ -46,8 +46,8 @@ pub(crate) struct Participation {
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
     pub(crate) has_past: bool,
-    /// The Unix time in seconds when the claim last named this council before the start of this node; 0 = never.
-    pub(crate) stored_confirmation: u64,
+    /// See [`Council::held_unix_secs`](crate::council::Council::held_unix_secs).
+    pub(crate) held_unix_secs: u32,
     /// Since its start, this node has led, or has had a sign that an elected node no longer waits.
     pub(crate) has_seen_lease: bool,
     /// Until when it [waits](crate::council::Council::awaits_lease) for that even if it has no vote.
@@ -75,7 +75,7 @@ impl Participation {
         successor_term: Term::ZERO,
         former: Past::NONE.councils,
         has_past: false,
-        stored_confirmation: 0,
+        held_unix_secs: 0,
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,
     };

@@ -16,7 +16,7 @@ fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, founder_age_ms: 
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let told =
         Inquiry { cluster: 0, founder, founder_age_ms, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(cluster.now, &told, term);
+    council.note_told_claim(cluster.now, &told);
 }
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
@@ -142,19 +142,23 @@ fn has_ended(cluster: &Cluster) -> bool {
     cluster.hosts[..3].iter().all(|host| host.node.council().ended().is_some())
 }
 
-/// The store may have been restored since, and an operator has time to repair that.
+/// After a reading, the store may have been restored from a backup, and an operator has time to repair that.
 #[test]
-fn leader_without_the_command_gives_way_only_to_a_reading_from_before_it_led() {
-    for is_earlier in [true, false] {
+fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
+    for has_read in [true, false] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
-        let before = cluster.now;
         (1..=3).for_each(|host| cluster.restart_host(host));
         cluster.start(9, None);
         cluster.run(30_000);
-        let read_at = if is_earlier { before } else { cluster.now };
-        read_on_the_last_host(&mut cluster, read_at);
+        set_clocks(&mut cluster, 100);
+        if has_read {
+            cluster.hosts[3].node.dismiss_told_end(cluster.now);
+        }
+        cluster.run(5_000);
+        let now = cluster.now;
+        read_on_the_last_host(&mut cluster, now);
         cluster.run(20_000);
-        assert_eq!(has_ended(&cluster), is_earlier);
+        assert_eq!(has_ended(&cluster), !has_read);
     }
 }
 
@@ -170,36 +174,87 @@ fn voter_passes_a_warning_on_to_its_leader() {
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let founder_age_ms = cluster.now.millis_since(before);
     let told = Inquiry { founder, founder_age_ms, ..Inquiry::without_news(id, 9) };
-    council.note_told_claim(cluster.now, &told, term);
+    council.note_told_claim(cluster.now, &told);
     cluster.run(20_000);
     assert!(has_ended(&cluster));
 }
 
-/// The voter has repaired the claim 20 s ago, and has restarted since. Its clock may have gone back by 60 s.
+/// The clock of each host shows this many seconds since the founding.
+fn set_clocks(cluster: &mut Cluster, secs: u64) {
+    for host in &mut cluster.hosts {
+        host.node.handle_unix_time(cluster.now, (1_800_000_000 + secs) * 1_000);
+        host.node.protocols.update_least_term(cluster.now);
+    }
+}
+
+/// The voter has repaired the claim at 80 s, and has restarted since. Its own clock does not matter, and in the last
+/// case, that of the reader is wrong.
 #[test]
-fn reading_from_before_the_stored_confirmation_does_not_end_the_council() {
-    for (age_secs, now_secs, ends) in [(10, 100, true), (30, 100, false), (30, 40, true)] {
-        let mut cluster = returning_beside_a_new_machine();
-        let node = &mut cluster.hosts[0].node;
-        node.restore_confirmation(1_800_000_080);
-        node.handle_unix_time(cluster.now, (1_800_000_000 + now_secs) * 1_000);
-        node.protocols.update_least_term(cluster.now);
-        tell_of_an_earlier_reading(&mut cluster, 0, age_secs * 1_000);
-        cluster.run(45_000);
-        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{age_secs}");
+fn reading_from_before_the_stored_time_does_not_end_the_council() {
+    for (read_secs, age_secs, ends) in [(90, 10, true), (70, 30, false), (20, 30, true)] {
+        for own_secs in [10, 81, 100, 200] {
+            let mut cluster = returning_beside_a_new_machine();
+            set_clocks(&mut cluster, 80);
+            let council = &mut cluster.hosts[0].node.protocols.council;
+            council.handle_held_claim(1_800_000_080, false, None);
+            set_clocks(&mut cluster, own_secs);
+            let council = &mut cluster.hosts[0].node.protocols.council;
+            let told = Inquiry {
+                founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
+                founder_age_ms: age_secs * 1_000,
+                founder_unix_secs: 1_800_000_000 + read_secs,
+                ..Inquiry::without_news(0, 9)
+            };
+            council.note_told_claim(cluster.now, &told);
+            cluster.run(45_000);
+            let has_ended = cluster.hosts[0].node.council().ended().is_some();
+            assert_eq!(has_ended, ends, "{read_secs}, {own_secs}");
+        }
     }
 }
 
 #[test]
-fn confirmation_has_the_unix_time_of_its_reading() {
-    let mut cluster = returning_beside_a_new_machine();
-    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_100_000);
-    let began_at = cluster.now;
+fn voters_learn_when_a_worker_has_found_the_claim_of_their_council() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(9, None);
+    cluster.run(10_000);
+    set_clocks(&mut cluster, 100);
+    let worker = cluster.position(9);
+    cluster.hosts[worker].node.note_claim_read_at(cluster.now);
     cluster.run(5_000);
-    read_on_the_voter(&mut cluster, began_at);
-    cluster.run(20_000);
-    let secs = cluster.hosts[0].node.confirmed_unix_secs(cluster.now);
-    assert!((1_800_000_099..=1_800_000_100).contains(&secs), "{secs}");
+    cluster.hosts[worker].node.dismiss_told_end(cluster.now);
+    cluster.run(100);
+    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
+}
+
+/// The voter has led without a reading, or has had one, and then leaves its vote to the new machine.
+#[test]
+fn new_voter_inherits_whether_its_council_leads_without_a_reading() {
+    for has_read in [false, true] {
+        let mut cluster = leading_beside_a_member(has_read);
+        set_clocks(&mut cluster, 100);
+        cluster.hosts[0].node.protocols.council.handle_held_claim(1_800_000_090, false, None);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_until("a successor", |it| it.leader() == Some(1));
+        cluster.remove(0);
+        assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_090);
+        cluster.start(9, None);
+        cluster.run(10_000);
+        let now = cluster.now;
+        read_on_the_last_host(&mut cluster, now);
+        cluster.run(20_000);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_none(), has_read);
+    }
+}
+
+#[test]
+fn founder_counts_its_claim_as_held() {
+    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
+    cluster.start(1, None);
+    set_clocks(&mut cluster, 100);
+    cluster.hosts[0].node.note_founder_in_claim(CLAIMANT);
+    cluster.found_at_once(0);
+    assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_100);
 }
 
 fn assert_leads_on(cluster: &mut Cluster) {
@@ -318,24 +373,6 @@ fn new_machine_tells_of_its_last_reading_from_long_before_the_inquiry() {
     run_until_the_end(&mut cluster);
 }
 
-/// The new machine has read the claim of a lost council, and was cut off while an operator replaced that.
-#[test]
-fn reading_from_before_the_founding_does_not_end_the_council() {
-    for (age_secs, ends) in [(10, true), (40, false)] {
-        let mut cluster = returning_beside_a_new_machine();
-        cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_030_000);
-        let node = &mut cluster.hosts[0].node;
-        node.protocols.update_least_term(cluster.now);
-        let (first_term, council) = (node.first_term(), &mut node.protocols.council);
-        let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
-        let own = council.inquiry(cluster.now).unwrap();
-        let told = Inquiry { cluster: 0, founder, founder_age_ms: age_secs * 1_000, ..own };
-        council.note_told_claim(cluster.now, &told, first_term);
-        cluster.run(45_000);
-        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{age_secs}");
-    }
-}
-
 /// The voter's command fails. One member has made the claim again, and another one has read a mark 1 s ago.
 #[test]
 fn told_removal_refutes_only_a_reading_from_before_it() {
@@ -363,7 +400,7 @@ fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows(
         node.note_claim_read_at(cluster.now);
         node.note_founder_in_claim(founder);
         let then = cluster.now + Duration::from_secs(60);
-        assert_eq!(node.claim_checks.founder_to_tell(then, node.council()).0, told);
+        assert_eq!(node.claim_checks.reading_to_tell(then, node.council()).founder, told);
     }
 }
 
@@ -590,6 +627,10 @@ fn rules_for_a_claim_that_replaces_the_council_are_needed() {
     assert_needed(
         Rule::WarnLeader,
         leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read,
+    );
+    assert_needed(
+        Rule::ShareHeldClaim,
+        new_voter_inherits_whether_its_council_leads_without_a_reading,
     );
     assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
     assert_needed(
