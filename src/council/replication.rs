@@ -77,9 +77,9 @@ impl Council {
         if message.term > self.record.term {
             self.enter_term(now, message.term);
         }
-        let had_vote = self.has_vote();
+        let (had_vote, before) = (self.has_vote(), self.record.state.id);
         let is_new = append.state.as_ref().is_some_and(|s| self.accept_state(message.cluster, s));
-        self.note_promise(now.mono, append, is_new);
+        self.note_promise(now.mono, message.from.id, append, before);
         if self.record.state.id >= append.committed {
             self.committed = self.committed.max(append.committed);
         }

@@ -4,8 +4,8 @@
 
 use super::promise::{HOLD_MAX, ROUNDING};
 use super::{
-    Announcement, Append, Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise,
-    Report, Rule, Version, Voter,
+    Announcement, Append, Council, LeaseEnd, Now, PROMISE_MS_MAX, Promise, Release,
+    RemainingPromise, Report, Rule, State, Version, Voter, Voters,
 };
 use crate::time::{Duration, Instant};
 
@@ -132,11 +132,22 @@ impl Council {
         self.record.state.release.filter(is_slewed)
     }
 
-    /// This voter has got a heartbeat. It may never have had the version with a longer lease.
-    pub(super) fn note_promise(&mut self, now: Instant, append: &Append, is_new: bool) {
+    /// This voter has got a heartbeat of the `leader`, and has had the version `before` until then. It may never have
+    /// had the version with a longer lease.
+    pub(super) fn note_promise(
+        &mut self,
+        now: Instant,
+        leader: u64,
+        append: &Append,
+        before: Version,
+    ) {
+        let State { id, constants, .. } = self.record.state;
+        let (is_new, has_skipped) = (id > before, id.seq > before.seq + 1);
         let [promise, floor] = [append.promise, append.floor].map(|it| it.hold.min(HOLD_MAX));
-        self.long_promise.note_lease(now, floor);
-        let is_long = promise > self.record.state.constants.lease() + ROUNDING;
+        // The floor of such a leader has no margin, and does not show how long the lease was.
+        let is_unknown = has_skipped && floor > Duration::ZERO && self.may_be_slewed(leader);
+        self.long_promise.note_lease(now, if is_unknown { constants.promise() } else { floor });
+        let is_long = promise > constants.lease() + ROUNDING;
         if is_long || is_new && self.slewed_release().is_some() {
             self.note_long_promise(now, promise);
         }
@@ -216,11 +227,22 @@ impl Council {
 
     /// Makes this elected node wait longer than the reports say. A release by a later agent needs no margin.
     pub(super) fn wait_for_slewed_clocks(&mut self, now: Instant) {
-        let is_exact = self.predecessor_has_released() && self.slewed_release().is_none();
-        if self.has_slewed_peer() && !self.is_founding() && !is_exact {
-            let earlier = self.election.earlier_leases();
-            let until = earlier.until.max(now) + self.margin_of_lease(now);
-            self.election.add_earlier_leases(Promise { until, ..earlier });
+        if !self.has_slewed_peer() || self.is_founding() {
+            return;
         }
+        let is_exact = self.predecessor_has_released() && self.slewed_release().is_none();
+        let margin = if is_exact { Duration::ZERO } else { self.margin_of_lease(now) };
+        let earlier = self.election.earlier_leases();
+        let until = (earlier.until.max(now) + margin).max(self.long_promise.leases_until);
+        self.election.add_earlier_leases(Promise { until, ..earlier });
+    }
+
+    /// Whether this elected node keeps a voter that these `voters` lack. Without such a voter, no node would wait for
+    /// more than the longest promise.
+    pub(super) fn keeps_slewed_voter(&self, now: &Now, voters: &Voters) -> bool {
+        let is_removed = |id| !voters.iter().any(|it| it.id == id);
+        self.leadership.lease.earlier_end_at(now)
+            > self.usable(now).longest_promise(&self.limits()).until
+            && self.peers.iter().any(|it| it.may_be_slewed && is_removed(it.voter.id))
     }
 }

@@ -7,9 +7,6 @@ use crate::time::{Duration, Instant};
 /// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
 const RECENT_READING: Duration = Duration::from_secs(3);
 
-/// Two Unix times may differ by this much, because they are whole seconds.
-const ROUNDING_SECS: u32 = 1;
-
 /// A claim that another member has read, and that may end this node's council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ToldClaim {
@@ -62,14 +59,10 @@ impl Council {
         }
     }
 
-    /// The Unix time of an earlier instant, in seconds; 0 without a clock.
-    pub(crate) fn unix_secs_at(&self, now: Instant, at: Instant) -> u32 {
-        (self.least_term.number() as u32).saturating_sub(now.millis_since(at) / 1_000)
-    }
-
-    /// A reading of this node that began at `read_at` has named this council. It also replaces a time in the future.
-    pub(crate) fn note_held_claim(&mut self, now: Instant, read_at: Instant) {
-        self.participation.held_unix_secs = self.unix_secs_at(now, read_at);
+    /// A reading of this node has named this council. It began at `read_at`, which is the time `unix_secs`. That also
+    /// replaces a time in the future.
+    pub(crate) fn note_held_claim(&mut self, read_at: Instant, unix_secs: u32) {
+        self.participation.held_unix_secs = unix_secs;
         self.inquiry.note_check(read_at);
     }
 
@@ -123,10 +116,10 @@ impl Council {
 
     /// Whether this council may have missed the `told` claim, and has not held the claim since, by the Unix time.
     fn counts(&self, now: Instant, told: ToldClaim) -> bool {
-        let read_secs = told.unix_secs.saturating_add(ROUNDING_SECS);
-        let held_after = self.held_unix_secs().saturating_sub(read_secs);
+        let held_after = self.held_unix_secs().saturating_sub(told.unix_secs);
         // If that time is still to come on the reader's clock, one of the clocks is wrong.
-        let is_outdated = (1..=now.millis_since(told.read_at) / 1_000).contains(&held_after);
+        let is_outdated =
+            (1..=now.millis_since(told.read_at).div_ceil(1_000)).contains(&held_after);
         (self.inquiry.is_open() || self.inquiry.may_have_missed(told.read_at))
             && (self.is_recent_reading(told.read_at) || !is_outdated)
     }

@@ -2,6 +2,7 @@
 //! methods. The section "Ending" of `docs/council.md` has the rules.
 
 use super::Node;
+use super::protocols::Protocols;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, ToldClaim,
     has_origin_of_claim, is_recovered,
@@ -208,12 +209,13 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        let (now, council) = (self.now, &mut self.protocols.council);
-        self.claim_checks.note_founder(now, founder);
+        let (now, Protocols { council, clock, .. }) = (self.now, &mut self.protocols);
+        self.claim_checks.note_founder(now, founder, clock.awake_since);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.
-            council.note_held_claim(now, self.claim_checks.read_at(now));
+            let read_at = self.claim_checks.read_at(now);
+            council.note_held_claim(read_at, clock.unix_secs_at(now, read_at));
         }
     }
 

@@ -6,6 +6,7 @@ use heapless::Vec;
 
 use super::Node;
 use super::announcements::Announcements;
+use super::clock::Clock;
 use super::inquiry::encode_inquiry;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
@@ -98,20 +99,25 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    fn last_reading(&self, now: Instant, council: &Council) -> ToldClaim {
-        let unix_secs = council.unix_secs_at(now, self.founder_at);
+    fn last_reading(&self, now: Instant, clock: &Clock) -> ToldClaim {
+        let unix_secs = clock.unix_secs_at(now, self.founder_at);
         ToldClaim { founder: self.founder, read_at: self.founder_at, unix_secs }
     }
 
     /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
     /// store may have failed since.
-    pub(super) fn reading_to_tell(&self, now: Instant, council: &Council) -> ToldClaim {
+    pub(super) fn reading_to_tell(
+        &self,
+        now: Instant,
+        council: &Council,
+        clock: &Clock,
+    ) -> ToldClaim {
         let counts = council.is_recent_reading(self.read_at(now))
             || council.claimant().is_none()
             || council.is_replaced_in(self.founder)
             || council.is_of_other_council(self.founder);
         if counts && self.founder != NOBODY {
-            self.last_reading(now, council)
+            self.last_reading(now, clock)
         } else {
             ToldClaim::NONE
         }
@@ -142,7 +148,7 @@ impl ClaimChecks {
             self.warned =
                 if usize::from(self.warned) + 1 < voters.len() { self.warned + 1 } else { 0 };
             self.warns_at = now + WARNING_INTERVAL;
-            (*next.unwrap_or(&leader), self.last_reading(now, council))
+            (*next.unwrap_or(&leader), self.last_reading(now, &protocols.clock))
         } else {
             return false;
         };
@@ -150,7 +156,10 @@ impl ClaimChecks {
         encode_inquiry(protocols, to, &told.told_in(now, own), out)
     }
 
-    pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
+    /// `awake_since` is the end of the last pause. The answer of the store may be from long before that, so such a
+    /// reading has no date for a warning.
+    pub(super) fn note_founder(&mut self, now: Instant, founder: u64, awake_since: Instant) {
+        self.warns_at = if self.read_at(now) < awake_since { Instant::FAR_FUTURE } else { now };
         (self.founder, self.founder_at) = (founder, now.max(self.read_at));
     }
 
@@ -276,6 +285,7 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
+        self.protocols.update_least_term(now);
         let council = &mut self.protocols.council;
         let at = now - Duration::from_millis(check.age_ms.into());
         let cluster = check.cluster;
@@ -333,9 +343,8 @@ impl<const N: usize> Node<N> {
 
     /// A reading that began at `read_at` has named the council. The voters may be unable to read the claim.
     pub(super) fn share_held_claim(&mut self, now: Instant, read_at: Instant) {
-        self.protocols.update_least_term(now);
-        let Protocols { council, swim, .. } = &mut self.protocols;
-        council.note_held_claim(now, read_at);
+        let Protocols { council, swim, clock, .. } = &mut self.protocols;
+        council.note_held_claim(read_at, clock.unix_secs_at(now, read_at));
         let Some(check) = council.held_claim(now.millis_since(read_at)) else { return };
         let voters = self.announcements.latest().addresses.iter();
         for slot in

@@ -135,14 +135,20 @@ impl InquiryRounds {
     }
 
     /// What this node tells in the present round.
-    fn report(&self, council: &Council, now: Instant, checks: &ClaimChecks) -> Option<Inquiry> {
+    fn report<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        checks: &ClaimChecks,
+    ) -> Option<Inquiry> {
+        let Protocols { council, clock, .. } = protocols;
         let own = Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
             ..council.inquiry(now)?
         };
-        Some(checks.reading_to_tell(now, council).told_in(now, own))
+        Some(checks.reading_to_tell(now, council, clock).told_in(now, own))
     }
 
     /// Encodes the next datagram of the present batch; returns `false` if there is none. `claim_checks` has this
@@ -160,7 +166,7 @@ impl InquiryRounds {
         // The node may have learned of its council since the batch began.
         let clocks = protocols.clocks(now);
         protocols.council.update_inquiry(&clocks);
-        let inquiry = self.report(&protocols.council, now, claim_checks);
+        let inquiry = self.report(protocols, now, claim_checks);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);

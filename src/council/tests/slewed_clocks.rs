@@ -229,14 +229,58 @@ fn voter_withholds_its_vote_for_a_lease_that_only_the_floor_shows() {
     cluster.node(3).note_slewed_clocks(|voter| voter.id == 2);
     cluster.cut = List::from([3]);
     let (id, longest) = (cluster.version_of(3), Constants::DEFAULT.promise());
-    let promise = RemainingPromise { true_ns: NO_TRUE_TIME, hold: LEASE };
-    let floor = RemainingPromise { hold: longest, ..promise };
-    let append =
-        Append { number: 999, id, committed: id, promise, floor, stand: false, state: None };
-    let heartbeat = cluster.message(1, 3, 0, Body::Append(append));
-    cluster.deliver(3, &heartbeat).unwrap();
+    send_floor(&mut cluster, 0, longest);
     let (withheld, _) = get_vote(&mut cluster, id, true);
     assert!(withheld + on_fast_clock(longest) > on_slow_clock(longest), "{withheld:?}");
+}
+
+/// Node 1 sends node 3 a heartbeat with this floor, and a version that is this much `newer`.
+fn send_floor(cluster: &mut Cluster, newer: u64, floor: Duration) {
+    let mut state = cluster.node(3).record().state.clone();
+    let committed = state.id;
+    state.id.seq += newer;
+    let promise = RemainingPromise { true_ns: NO_TRUE_TIME, hold: Duration::from_millis(100) };
+    let floor = RemainingPromise { hold: floor, ..promise };
+    let (id, state) = (state.id, Some(state));
+    let append = Append { number: 999, id, committed, promise, floor, stand: false, state };
+    let heartbeat = cluster.message(1, 3, 0, Body::Append(append));
+    cluster.deliver(3, &heartbeat).unwrap();
+}
+
+/// The lease is short now. The floor has a margin that the voter cuts off, or comes from an old node, and has none.
+#[test]
+fn elected_node_waits_for_a_lease_that_only_the_floor_shows() {
+    let longest = Constants::DEFAULT.promise();
+    for (newer, floor) in [(1, on_slow_clock(longest)), (3, LEASE)] {
+        let mut cluster = Cluster::with_three_voters(3);
+        change_lease(&mut cluster, 200);
+        cluster.run(8_000);
+        cluster.node(3).note_slewed_clocks(|voter| voter.id == 1);
+        send_floor(&mut cluster, newer, floor);
+        cluster.cut = List::from([1]);
+        let waited = Duration::from_millis(cluster.run_until_led_by(&[3]));
+        assert!(waited > on_slow_clock(longest), "{newer}: {waited:?}");
+    }
+}
+
+#[test]
+fn elected_node_keeps_an_old_voter_while_it_waits_for_more_than_the_longest_promise() {
+    let mut cluster = Cluster::with_three_voters(4);
+    cluster.run(4_000);
+    let (now, long) = (cluster.now(), Constants { promise_ms: 80_000, ..Constants::DEFAULT });
+    cluster.node(1).change_constants(&now, long).unwrap();
+    cluster.run(4_000);
+    cluster.cut = List::from([1]);
+    cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
+    let now = cluster.now();
+    cluster.node(2).note_slewed_clocks(|voter| voter.id == 1);
+    cluster.node(2).handle_disruption(&now);
+    let target = [2, 3, 4].map(|id| cluster.node(id).me()).into_iter().collect();
+    for expected in [Err(ChangeError::Busy), Ok(())] {
+        cluster.run(8_000);
+        let now = cluster.now();
+        assert_eq!(cluster.node(2).change_voters(&now, &target), expected);
+    }
 }
 
 /// The voter has restarted, and has missed that the longest promise was lowered.

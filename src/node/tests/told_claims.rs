@@ -135,7 +135,7 @@ fn read_on_the_last_host(cluster: &mut Cluster, read_at: Instant) {
     let at = cluster.hosts.len() - 1;
     let checks = &mut cluster.hosts[at].node.claim_checks;
     checks.note_reading(read_at);
-    checks.note_founder(read_at, founder);
+    checks.note_founder(read_at, founder, Instant::ZERO);
 }
 
 fn has_ended(cluster: &Cluster) -> bool {
@@ -400,7 +400,10 @@ fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows(
         node.note_claim_read_at(cluster.now);
         node.note_founder_in_claim(founder);
         let then = cluster.now + Duration::from_secs(60);
-        assert_eq!(node.claim_checks.reading_to_tell(then, node.council()).founder, told);
+        assert_eq!(
+            node.claim_checks.reading_to_tell(then, node.council(), &node.protocols.clock).founder,
+            told
+        );
     }
 }
 
