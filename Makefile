@@ -30,6 +30,8 @@ PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft
 # - musl-gcc links the program, without unwind tables, without a build id, and without padding between pages.
 # - Values are computed again, instead of kept in registers for later. Blocks are laid out for few jumps.
 # - The outliner turns repeated instructions into functions.
+# - The inliner's costs are four times the usual ones, so its bonus for a function with one caller counts a quarter. The
+#   whole bonus makes huge functions, whose variables are far from the stack pointer.
 # - A `match` becomes comparisons, because these are smaller than a table of addresses.
 # - The portable code for encryption is the smallest, and fast enough.
 # - `no_io_statics` removes the messages of std::io::Error, which the agent never prints.
@@ -41,6 +43,7 @@ TINY_FLAGS := $(SYMBOLS) -Zunstable-options -Cpanic=immediate-abort -Zlocation-d
 	-Clink-arg=-Wl,--no-eh-frame-hdr -Clink-arg=-Wl,-z,common-page-size=16 \
 	-Cllvm-args=-disable-machine-licm -Cllvm-args=-disable-machine-cse -Cllvm-args=-apply-ext-tsp-for-size \
 	-Cllvm-args=-enable-machine-outliner \
+	-Cllvm-args=-inline-threshold=20 -Cllvm-args=-inline-instr-cost=20 -Cllvm-args=-inline-call-penalty=100 \
 	-Cjump-tables=no $(PORTABLE_CIPHER)
 BUILD_STD := -Zbuild-std=std,panic_abort -Zbuild-std-features=optimize_for_size
 
