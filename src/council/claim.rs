@@ -184,6 +184,7 @@ impl Council {
         let usable = self.usable(now);
         let longest = usable.longest_promise(&constants);
         self.promises.limit(longest);
+        self.remember_old_voter(now.mono);
         self.limit_long_promise(now.mono, constants.promise());
         let longest_wait = self.with_room_for_margin(longest);
         self.election.limit_earlier_leases(longest_wait);

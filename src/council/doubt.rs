@@ -3,6 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::CLAIM_TIME;
+use super::told_claim::RECENT_READING;
 use super::{Council, EndedCouncil, Rule, Term, ToldClaim};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
@@ -110,6 +111,8 @@ pub(super) struct Doubt {
     news_at: Instant,
     /// The news is a claim that a member has told of.
     is_of_told_claim: bool,
+    /// Silence confirms such a claim only if it was read at this instant or later.
+    recent_since: Instant,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -123,6 +126,7 @@ impl Doubt {
         news: 0,
         news_at: Instant::ZERO,
         is_of_told_claim: false,
+        recent_since: Instant::ZERO,
         told: 0,
     };
 
@@ -187,6 +191,7 @@ impl Council {
             news,
             news_at,
             is_of_told_claim,
+            recent_since: self.inquires_since().unwrap_or(now) - RECENT_READING,
             told: 0,
         };
         true
@@ -196,14 +201,19 @@ impl Council {
     /// if this node has to believe that at once.
     pub(crate) fn doubt_told_claim(&mut self, now: Instant, sign_at: Instant) -> bool {
         self.inquiry.told_claim = ToldClaim::NONE;
+        self.renew_doubt(now, sign_at);
+        let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
+        self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour)
+    }
+
+    /// If this node doubts an end, only a reading that begins after this later sign can refute that.
+    pub(super) fn renew_doubt(&mut self, now: Instant, sign_at: Instant) {
         if self.doubt.has_news() && self.doubt.rumour.sign_at < sign_at {
             self.doubt.rumour.sign_at = sign_at;
             if self.participation.checks_end {
                 self.inquiry.ask_for_claim_since(now, sign_at);
             }
         }
-        let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
-        self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour)
     }
 
     /// A reading has named this council, but has begun too early to refute the doubt. The next one gets its time.
@@ -221,6 +231,19 @@ impl Council {
     /// Whether a reading that began after this instant has named this council.
     pub(super) fn is_confirmed_since(&self, at: Instant) -> bool {
         at < self.doubt.confirmed_at
+    }
+
+    /// Returns whether the time of a doubt is over, so that this node believes the end. An operator may have repaired
+    /// the claim long after an old reading, so only another reading ends that doubt.
+    pub(crate) fn handle_doubt_timeout(&mut self, now: Instant) -> bool {
+        let Doubt { rumour, until, news_at, is_of_told_claim, recent_since, .. } = self.doubt;
+        let is_over = self.doubt.is_open() && until <= now;
+        let is_old = is_of_told_claim && rumour.sign_at.max(news_at) < recent_since;
+        if is_over && is_old && self.follows(Rule::KeepDoubtOfOldReading) {
+            self.doubt.until = now + TIME_IN_INQUIRY;
+            return false;
+        }
+        is_over
     }
 
     /// When this node believes the end that it doubts, unless the claim has named its council by then.

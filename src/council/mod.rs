@@ -216,6 +216,8 @@ pub struct Council {
     old_race: OldRace,
     long_promise: LongPromise,
     missed: MissedVersions,
+    /// Until when a lease of a voter of the first release may last; zero = it is over.
+    old_voter_counts_until: Instant,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -254,6 +256,7 @@ impl Council {
         old_race: OldRace::NONE,
         long_promise: LongPromise::NONE,
         missed: MissedVersions::NONE,
+        old_voter_counts_until: Instant::ZERO,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

@@ -2,6 +2,7 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
+use super::local::Peer;
 use super::promise::{HOLD_MAX, ROUNDING};
 use super::{
     Announcement, Append, Council, LeaseEnd, Now, PROMISE_MS_MAX, Promise, Release,
@@ -81,8 +82,19 @@ impl Council {
         self.peers.get(id).map_or(self.has_slewed_peer(), |peer| peer.may_be_slewed)
     }
 
+    /// The leases of an old voter outlast its upgrade, its removal, and a new machine at its address.
+    pub(super) fn remember_old_voter(&mut self, now: Instant) {
+        let longest = self.record.state.constants.promise();
+        if self.peers.iter().any(|peer| peer.runs_first_release && peer.may_be_slewed) {
+            self.old_voter_counts_until = now + longest + margin(longest);
+        } else if now >= self.old_voter_counts_until {
+            self.old_voter_counts_until = Instant::ZERO;
+        }
+    }
+
     fn has_slewed_peer(&self) -> bool {
-        self.peers.iter().any(|peer| peer.may_be_slewed)
+        self.old_voter_counts_until != Instant::ZERO
+            || self.peers.iter().any(|peer| peer.may_be_slewed)
     }
 
     /// The `promise` as this leader sends it to the node `to`. A voter refuses more than the longest promise.
@@ -237,12 +249,13 @@ impl Council {
         self.election.add_earlier_leases(Promise { until, ..earlier });
     }
 
-    /// Whether this elected node keeps a voter that these `voters` lack. Without such a voter, no node would wait for
-    /// more than the longest promise.
+    /// Whether this elected node keeps a voter that these `voters` lack. That voter may still lead, and a node that has
+    /// never known it would wait for no more than the longest promise.
     pub(super) fn keeps_slewed_voter(&self, now: &Now, voters: &Voters) -> bool {
         let is_removed = |id| !voters.iter().any(|it| it.id == id);
+        let may_lead = |it: &Peer| it.may_be_slewed && it.accepted.term != self.record.term;
         self.leadership.lease.earlier_end_at(now)
             > self.usable(now).longest_promise(&self.limits()).until
-            && self.peers.iter().any(|it| it.may_be_slewed && is_removed(it.voter.id))
+            && self.peers.iter().any(|it| may_lead(it) && is_removed(it.voter.id))
     }
 }

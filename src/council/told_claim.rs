@@ -5,7 +5,7 @@ use super::{ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Role, Ru
 use crate::time::{Duration, Instant};
 
 /// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
-const RECENT_READING: Duration = Duration::from_secs(3);
+pub(super) const RECENT_READING: Duration = Duration::from_secs(3);
 
 /// A claim that another member has read, and that may end this node's council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -66,12 +66,14 @@ impl Council {
         self.inquiry.note_check(read_at);
     }
 
-    /// What this node tells of the time; `None` if it knows none. `age_ms` is that of a reading that has just ended.
+    /// What this node tells of the time; `None` if it has no news. `age_ms` is that of a reading that has just ended.
     pub(crate) fn held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
         let (cluster, unix_secs) = (self.record.cluster, self.held_unix_secs());
         let leads = self.role == Role::Leader && !self.inquiry.is_open();
-        let step = ClaimStep::Held { unix_secs, is_unchecked: leads && self.inquiry.is_unchecked };
-        let tells = cluster != 0 && unix_secs != 0 && self.follows(Rule::ShareHeldClaim);
+        let is_unchecked = leads && self.inquiry.is_unchecked;
+        let step = ClaimStep::Held { unix_secs, is_unchecked };
+        let tells =
+            cluster != 0 && (unix_secs != 0 || is_unchecked) && self.follows(Rule::ShareHeldClaim);
         tells.then_some(ClaimCheck { cluster, age_ms, step })
     }
 
@@ -103,6 +105,7 @@ impl Council {
             && self.follows(Rule::JudgeToldClaim)
         {
             self.note_mark(claim.founder);
+            self.renew_doubt(now, read_at);
             if read_at >= self.inquiry.told_claim.read_at {
                 self.inquiry.told_claim = claim;
             }
@@ -116,10 +119,10 @@ impl Council {
 
     /// Whether this council may have missed the `told` claim, and has not held the claim since, by the Unix time.
     fn counts(&self, now: Instant, told: ToldClaim) -> bool {
-        let held_after = self.held_unix_secs().saturating_sub(told.unix_secs);
-        // If that time is still to come on the reader's clock, one of the clocks is wrong.
-        let is_outdated =
-            (1..=now.millis_since(told.read_at).div_ceil(1_000)).contains(&held_after);
+        // Either clock may be wrong, so both have to say so.
+        let own_secs = (self.least_term.number() as u32)
+            .saturating_sub(now.millis_since(told.read_at).div_ceil(1_000));
+        let is_outdated = told.unix_secs.max(own_secs) < self.held_unix_secs();
         (self.inquiry.is_open() || self.inquiry.may_have_missed(told.read_at))
             && (self.is_recent_reading(told.read_at) || !is_outdated)
     }

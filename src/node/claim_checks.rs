@@ -32,8 +32,11 @@ const SLOW_BATCH: u32 = 2;
 /// A member stays asked for this long after a question, and news of a majority counts as long.
 const QUESTION_TIME: Duration = Duration::from_secs(2);
 
-/// A member warns a voter of another claim at most this often.
-const WARNING_INTERVAL: Duration = Duration::from_secs(1);
+/// A member tells voters of its last reading at most this often.
+const NEWS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// It tells of one that has named the council this many times, because datagrams may be lost.
+const SHARES: u8 = 5;
 
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
@@ -43,10 +46,12 @@ pub(super) struct ClaimChecks {
     founder: u64,
     /// When that reading ended.
     founder_at: Instant,
-    /// When this node may [warn](Self::encode_warning) the next voter of that reading.
-    warns_at: Instant,
-    /// The position of that voter in the announcement.
+    /// When this node may tell voters of that reading again.
+    tells_at: Instant,
+    /// The position in the announcement of the next voter that it [warns](Self::encode_warning).
     warned: u8,
+    /// How many more times it [shares](Node::share_held_claim) a reading that has named its council.
+    shares_left: u8,
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
@@ -75,8 +80,9 @@ impl ClaimChecks {
         read_at: Instant::ZERO,
         founder: 0,
         founder_at: Instant::ZERO,
-        warns_at: Instant::ZERO,
+        tells_at: Instant::ZERO,
         warned: 0,
+        shares_left: 0,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
         denied_at: Instant::ZERO,
@@ -141,13 +147,13 @@ impl ClaimChecks {
         let council = &mut protocols.council;
         let (to, told) = if let Some(told) = council.take_told_claim() {
             (leader, told)
-        } else if now >= self.warns_at && council.warns_leader_of(self.founder, term) {
+        } else if now >= self.tells_at && council.warns_leader_of(self.founder, term) {
             // The leader is the first of these voters. A voter warns only the leader.
             let voters = &announcements.latest().addresses;
             let next = voters.get(usize::from(self.warned)).filter(|_| !council.has_vote());
             self.warned =
                 if usize::from(self.warned) + 1 < voters.len() { self.warned + 1 } else { 0 };
-            self.warns_at = now + WARNING_INTERVAL;
+            self.tells_at = now + NEWS_INTERVAL;
             (*next.unwrap_or(&leader), self.last_reading(now, &protocols.clock))
         } else {
             return false;
@@ -156,11 +162,11 @@ impl ClaimChecks {
         encode_inquiry(protocols, to, &told.told_in(now, own), out)
     }
 
-    /// `awake_since` is the end of the last pause. The answer of the store may be from long before that, so such a
-    /// reading has no date for a warning.
+    /// `awake_since` is the end of the last pause. A reading from before that may have ended right at its start.
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64, awake_since: Instant) {
-        self.warns_at = if self.read_at(now) < awake_since { Instant::FAR_FUTURE } else { now };
-        (self.founder, self.founder_at) = (founder, now.max(self.read_at));
+        let began_at = self.read_at(now);
+        self.founder = founder;
+        self.founder_at = if began_at < awake_since { began_at } else { now.max(began_at) };
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts
@@ -195,7 +201,7 @@ impl ClaimChecks {
     /// The last reading has named this council.
     pub(super) fn note_confirmed(&mut self, now: Instant, cluster: u64) {
         (self.confirmed, self.confirmed_at) = (cluster, self.read_at(now));
-        self.asked_until = Instant::ZERO;
+        (self.asked_until, self.shares_left, self.tells_at) = (Instant::ZERO, SHARES, now);
     }
 
     /// Encodes the next answer or question; returns `false` if none is due. With `needs_sign_since`, this node needs a
@@ -341,17 +347,20 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// A reading that began at `read_at` has named the council. The voters may be unable to read the claim.
-    pub(super) fn share_held_claim(&mut self, now: Instant, read_at: Instant) {
-        let Protocols { council, swim, clock, .. } = &mut self.protocols;
-        council.note_held_claim(read_at, clock.unix_secs_at(now, read_at));
-        let Some(check) = council.held_claim(now.millis_since(read_at)) else { return };
-        let voters = self.announcements.latest().addresses.iter();
-        for slot in
-            voters.filter(|it| **it != council.me().address).filter_map(|it| swim.slot_of(*it))
-        {
-            // If the list is full, the other voters tell this one later.
-            let _ = self.claim_checks.answers.push((slot as u16, check));
+    /// Tells the voters of a reading that has named the council, if that is due. They may be unable to read the claim.
+    pub(super) fn share_held_claim(&mut self, now: Instant) {
+        let (Protocols { council, swim, .. }, checks) = (&self.protocols, &mut self.claim_checks);
+        if checks.shares_left == 0 || now < checks.tells_at {
+            return;
+        }
+        (checks.shares_left, checks.tells_at) = (checks.shares_left - 1, now + NEWS_INTERVAL);
+        let check = council.held_claim(now.millis_since(checks.confirmed_at));
+        let Some(check) = check.filter(|it| it.cluster == checks.confirmed) else { return };
+        let others =
+            self.announcements.latest().addresses.iter().filter(|it| **it != council.me().address);
+        for slot in others.filter_map(|it| swim.slot_of(*it)) {
+            // If the list is full, the next round has room.
+            let _ = checks.answers.push((slot as u16, check));
         }
     }
 

@@ -243,7 +243,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
-        if self.protocols.council.doubts_until().is_some_and(|until| until <= now) {
+        if self.protocols.council.handle_doubt_timeout(now) {
             self.believe_doubted_end(now);
         }
         self.handle_council_timeout(now);

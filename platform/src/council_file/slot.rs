@@ -16,13 +16,14 @@
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
-//! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes
-//! | | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none | |
-//! 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none | | 977 | 16 |
-//! the cluster id and the term of the last council that is known to have ended; zeroes if there is none | | 993 | 1 | 1
-//! if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 | | 994 | 8 | the
-//! [first term](midge::Node::first_term) of the council; 0 if it is not known | | 1,002 | 18 | the former address of
-//! the voter, encoded like the address at 16; zeroes if there is none | | 1,020 | 4 | CRC-32C of all bytes before |
+//! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
+//! | 961 | 8 | the id that the node has offered for the claim before it joined its council; 0 if there is none |
+//! | 969 | 8 | the founder in the first claim that the node has read for its council; 0 if there is none |
+//! | 977 | 16 | the cluster id and the term of the last council that is known to have ended; zeroes if there is none |
+//! | 993 | 1 | 1 if the node has taken its id at the end of a council, and has not offered it for a claim; else 0 |
+//! | 994 | 8 | the [first term](midge::Node::first_term) of the council; 0 if it is not known |
+//! | 1,002 | 18 | the former address of the voter, encoded like the address at 16; zeroes if there is none |
+//! | 1,020 | 4 | CRC-32C of all bytes before |
 //!
 //! Numbers are little endian. The voter returns to its former address when the machine has that address again. The
 //! term of a former council has the [`Exit`] as its number.

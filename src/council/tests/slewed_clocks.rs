@@ -263,8 +263,8 @@ fn elected_node_waits_for_a_lease_that_only_the_floor_shows() {
     }
 }
 
-#[test]
-fn elected_node_keeps_an_old_voter_while_it_waits_for_more_than_the_longest_promise() {
+/// The leader is cut off. Node 2 has restarted, and is about to be elected. The longest promise is 80 s.
+fn waiting_beside_old_voters() -> Cluster {
     let mut cluster = Cluster::with_three_voters(4);
     cluster.run(4_000);
     let (now, long) = (cluster.now(), Constants { promise_ms: 80_000, ..Constants::DEFAULT });
@@ -273,13 +273,49 @@ fn elected_node_keeps_an_old_voter_while_it_waits_for_more_than_the_longest_prom
     cluster.cut = List::from([1]);
     cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
     let now = cluster.now();
-    cluster.node(2).note_slewed_clocks(|voter| voter.id == 1);
+    cluster.node(2).note_slewed_clocks(|_| true);
     cluster.node(2).handle_disruption(&now);
+    cluster
+}
+
+#[test]
+fn elected_node_keeps_an_old_voter_while_it_waits_for_more_than_the_longest_promise() {
+    let mut cluster = waiting_beside_old_voters();
     let target = [2, 3, 4].map(|id| cluster.node(id).me()).into_iter().collect();
     for expected in [Err(ChangeError::Busy), Ok(())] {
         cluster.run(8_000);
         let now = cluster.now();
         assert_eq!(cluster.node(2).change_voters(&now, &target), expected);
+    }
+}
+
+/// An old voter that leaves waits for only 5 s.
+#[test]
+fn elected_node_removes_an_old_voter_that_follows_it_at_once() {
+    let mut cluster = waiting_beside_old_voters();
+    let target = [1, 2, 4].map(|id| cluster.node(id).me()).into_iter().collect();
+    cluster.run(8_000);
+    let now = cluster.now();
+    assert_eq!(cluster.node(2).change_voters(&now, &target), Ok(()));
+}
+
+/// Gossip shows a later release at the address of the leader: it has restarted, or another machine has the address.
+#[test]
+fn margin_outlasts_the_last_old_voter_for_the_longest_promise() {
+    for (pause_ms, has_margin) in [(0, true), (5_000, false)] {
+        let mut cluster = Cluster::with_three_voters(3);
+        for is_old in [true, false] {
+            cluster.node(2).note_first_release(|voter| is_old && voter.id == 1);
+            cluster.node(2).note_slewed_clocks(|voter| is_old && voter.id == 1);
+            cluster.run(if is_old { 4_000 } else { pause_ms });
+        }
+        let now = cluster.now();
+        cluster.node(1).start_round(&now).unwrap();
+        cluster.run(1);
+        cluster.cut = List::from([1]);
+        cluster.lost = |it| it.from.id == 3 && matches!(it.body, Body::PreVote { .. });
+        let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+        assert_eq!(waited > on_slow_clock(LEASE), has_margin, "{waited:?}");
     }
 }
 

@@ -210,7 +210,8 @@ fn councils_that_have_ended_in_order_displace_no_lost_one() {
     assert_eq!(council.past().councils.map(|it| it.ended.cluster), [first, nights[2], 3, 1]);
 }
 
-/// Host 1 is paused while its driver reads the claim. Meanwhile its council is lost, and the first one leads again.
+/// Host 1 is paused while its driver reads the claim. Meanwhile its council is lost, and the first one leads again,
+/// with its own claim.
 #[test]
 fn reading_from_before_a_pause_ends_no_council() {
     let (mut cluster, disks) = Cluster::with_a_former_voter();
@@ -220,6 +221,7 @@ fn reading_from_before_a_pause_ends_no_council() {
     cluster.start_lost_voters(&disks);
     cluster.run(20_000);
     let leader = cluster.leader().unwrap();
+    cluster.hosts[leader].node.dismiss_told_end(cluster.now);
     let (from, told) = (cluster.hosts[leader].address, cluster.hosts[leader].node.announcement());
     let node = &mut paused.node;
     node.handle_timeout(cluster.now);

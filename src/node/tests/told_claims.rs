@@ -175,8 +175,8 @@ fn voter_passes_a_warning_on_to_its_leader() {
     let founder_age_ms = cluster.now.millis_since(before);
     let told = Inquiry { founder, founder_age_ms, ..Inquiry::without_news(id, 9) };
     council.note_told_claim(cluster.now, &told);
-    cluster.run(20_000);
-    assert!(has_ended(&cluster));
+    cluster.run(1_000);
+    cluster.run_without_leader(20_000);
 }
 
 /// The clock of each host shows this many seconds since the founding.
@@ -187,30 +187,42 @@ fn set_clocks(cluster: &mut Cluster, secs: u64) {
     }
 }
 
-/// The voter has repaired the claim at 80 s, and has restarted since. Its own clock does not matter, and in the last
-/// case, that of the reader is wrong.
+/// The voter has repaired the claim at 80 s, and has restarted since. The reading has ended 30 s ago.
 #[test]
-fn reading_from_before_the_stored_time_does_not_end_the_council() {
-    for (read_secs, age_secs, ends) in [(90, 10, true), (70, 30, false), (20, 30, true)] {
-        for own_secs in [10, 81, 100, 200] {
-            let mut cluster = returning_beside_a_new_machine();
-            set_clocks(&mut cluster, 80);
-            let council = &mut cluster.hosts[0].node.protocols.council;
-            council.handle_held_claim(1_800_000_080, false, None);
-            set_clocks(&mut cluster, own_secs);
-            let council = &mut cluster.hosts[0].node.protocols.council;
-            let told = Inquiry {
-                founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
-                founder_age_ms: age_secs * 1_000,
-                founder_unix_secs: 1_800_000_000 + read_secs,
-                ..Inquiry::without_news(0, 9)
-            };
-            council.note_told_claim(cluster.now, &told);
-            cluster.run(45_000);
-            let has_ended = cluster.hosts[0].node.council().ended().is_some();
-            assert_eq!(has_ended, ends, "{read_secs}, {own_secs}");
-        }
+fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() {
+    for (read_secs, own_secs, doubts) in
+        [(70, 100, false), (90, 120, true), (90, 81, true), (70, 200, true)]
+    {
+        let mut cluster = returning_beside_a_new_machine();
+        set_clocks(&mut cluster, 80);
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        council.handle_held_claim(1_800_000_080, false, None);
+        set_clocks(&mut cluster, own_secs);
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        let told = Inquiry {
+            founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
+            founder_age_ms: 30_000,
+            founder_unix_secs: 1_800_000_000 + read_secs,
+            ..Inquiry::without_news(0, 9)
+        };
+        council.note_told_claim(cluster.now, &told);
+        cluster.run(45_000);
+        assert_eq!(cluster.leader().is_none(), doubts, "{read_secs}, {own_secs}");
     }
+}
+
+#[test]
+fn voters_learn_of_a_reading_although_the_first_datagrams_are_lost() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(9, None);
+    cluster.run(10_000);
+    set_clocks(&mut cluster, 100);
+    cluster.hosts[3].cut = true;
+    cluster.hosts[3].node.dismiss_told_end(cluster.now);
+    cluster.run(1_200);
+    cluster.hosts[3].cut = false;
+    cluster.run(3_000);
+    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
 }
 
 #[test]
@@ -364,13 +376,42 @@ fn slow_answer_with_a_removal_does_not_refute_a_later_reading() {
     run_until_the_end(&mut cluster);
 }
 
-/// The store has failed for all nodes since that reading.
+/// The store has failed for all nodes since that reading. It may have either claim when it returns.
 #[test]
-fn new_machine_tells_of_its_last_reading_from_long_before_the_inquiry() {
-    let mut cluster = returning_beside_a_new_machine();
-    cluster.hosts[1].node.note_claim_read_at(cluster.now - Duration::from_secs(15));
-    read_on_the_new_machine(&mut cluster, "recovery");
-    run_until_the_end(&mut cluster);
+fn old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one() {
+    for is_repaired in [true, false] {
+        let mut cluster = returning_beside_a_new_machine();
+        let read_at = cluster.now - Duration::from_secs(15);
+        read_on_the_last_host(&mut cluster, read_at);
+        cluster.hosts[1].node.pass_end_check(cluster.now);
+        cluster.run_without_leader(100_000);
+        assert!(cluster.hosts[0].node.council().ended().is_none());
+        let now = cluster.now;
+        if is_repaired {
+            read_on_the_voter(&mut cluster, now);
+            cluster.run_until("a leader", |it| it.leader() == Some(0));
+        } else {
+            read_on_the_last_host(&mut cluster, now);
+            run_until_the_end(&mut cluster);
+        }
+    }
+}
+
+/// Only a member can read the claim, and does so again after a while.
+#[test]
+fn all_voters_forget_their_council_when_a_new_reading_confirms_an_old_one() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let before = cluster.now;
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.start(9, None);
+    cluster.run(30_000);
+    read_on_the_last_host(&mut cluster, before);
+    cluster.run(3_000);
+    cluster.run_without_leader(60_000);
+    let now = cluster.now;
+    read_on_the_last_host(&mut cluster, now);
+    cluster.run_without_leader(45_000);
+    assert!(has_ended(&cluster));
 }
 
 /// The voter's command fails. One member has made the claim again, and another one has read a mark 1 s ago.
@@ -634,6 +675,10 @@ fn rules_for_a_claim_that_replaces_the_council_are_needed() {
     assert_needed(
         Rule::ShareHeldClaim,
         new_voter_inherits_whether_its_council_leads_without_a_reading,
+    );
+    assert_needed(
+        Rule::KeepDoubtOfOldReading,
+        old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one,
     );
     assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
     assert_needed(
