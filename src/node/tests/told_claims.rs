@@ -21,7 +21,7 @@ fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, founder_age_ms: 
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
 /// the claim.
-fn returning_beside_a_new_machine() -> Cluster {
+pub(super) fn returning_beside_a_new_machine() -> Cluster {
     let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
     cluster.start(1, None);
     cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
@@ -38,7 +38,7 @@ fn returning_beside_a_new_machine() -> Cluster {
 }
 
 /// The new machine reads a claim of this kind.
-fn read_on_the_new_machine(cluster: &mut Cluster, case: &str) {
+pub(super) fn read_on_the_new_machine(cluster: &mut Cluster, case: &str) {
     let council = cluster.hosts[0].node.council();
     let Record { cluster: id, term, .. } = *council.record();
     let later = term.next_generation().unwrap();
@@ -81,201 +81,6 @@ fn elected_node_gives_way_to_the_claim_that_a_new_machine_has_read() {
     }
 }
 
-/// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
-fn leading_beside_a_member(has_read: bool) -> Cluster {
-    let mut cluster = returning_beside_a_new_machine();
-    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_030_000);
-    if has_read {
-        let now = cluster.now;
-        read_on_the_voter(&mut cluster, now);
-    }
-    cluster.run_until("a leader", |it| it.leader() == Some(0));
-    cluster.run_until("no inquiry", |it| it.hosts[1].node.inquires_since().is_none());
-    cluster
-}
-
-/// The store has failed for all nodes since that reading.
-#[test]
-fn leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read() {
-    for case in ["recovery", "later generation", "other founder"] {
-        let mut cluster = leading_beside_a_member(false);
-        cluster.hosts[1].node.note_claim_read_at(cluster.now);
-        read_on_the_new_machine(&mut cluster, case);
-        cluster.run(1_500);
-        run_until_the_end(&mut cluster);
-    }
-}
-
-/// An operator has removed that claim since the member's reading.
-#[test]
-fn later_reading_of_the_leader_refutes_a_late_member_for_good() {
-    let mut cluster = leading_beside_a_member(false);
-    read_on_the_new_machine(&mut cluster, "recovery");
-    cluster.run(10);
-    let began_at = cluster.now;
-    cluster.run(1_500);
-    cluster.run_without_leader(10_000);
-    read_on_the_voter(&mut cluster, began_at);
-    cluster.run_until("a leader", |it| it.leader() == Some(0));
-    assert_leads_on(&mut cluster);
-}
-
-/// The recovery has happened beside a running council, and may have been abandoned.
-#[test]
-fn leader_that_has_read_the_claim_in_its_inquiry_ignores_a_late_member() {
-    let mut cluster = leading_beside_a_member(true);
-    read_on_the_new_machine(&mut cluster, "recovery");
-    assert_leads_on(&mut cluster);
-}
-
-/// The last host has read the mark of a recovery at this instant.
-fn read_on_the_last_host(cluster: &mut Cluster, read_at: Instant) {
-    let Record { cluster: id, term, .. } = *cluster.hosts[0].node.council().record();
-    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let at = cluster.hosts.len() - 1;
-    let checks = &mut cluster.hosts[at].node.claim_checks;
-    checks.note_reading(read_at);
-    checks.note_founder(read_at, founder, Instant::ZERO);
-}
-
-fn has_ended(cluster: &Cluster) -> bool {
-    cluster.hosts[..3].iter().all(|host| host.node.council().ended().is_some())
-}
-
-/// After a reading, the store may have been restored from a backup, and an operator has time to repair that.
-#[test]
-fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
-    for has_read in [true, false] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        (1..=3).for_each(|host| cluster.restart_host(host));
-        cluster.start(9, None);
-        cluster.run(30_000);
-        set_clocks(&mut cluster, 100);
-        if has_read {
-            cluster.hosts[3].node.dismiss_told_end(cluster.now);
-        }
-        cluster.run(5_000);
-        let now = cluster.now;
-        read_on_the_last_host(&mut cluster, now);
-        cluster.run(20_000);
-        assert_eq!(has_ended(&cluster), !has_read);
-    }
-}
-
-#[test]
-fn voter_passes_a_warning_on_to_its_leader() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let before = cluster.now;
-    (1..=3).for_each(|host| cluster.restart_host(host));
-    cluster.run(30_000);
-    let follower = (cluster.leader().unwrap() + 1) % 3;
-    let council = &mut cluster.hosts[follower].node.protocols.council;
-    let Record { cluster: id, term, .. } = *council.record();
-    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let founder_age_ms = cluster.now.millis_since(before);
-    let told = Inquiry { founder, founder_age_ms, ..Inquiry::without_news(id, 9) };
-    council.note_told_claim(cluster.now, &told);
-    cluster.run(1_000);
-    cluster.run_without_leader(20_000);
-}
-
-/// The clock of each host shows this many seconds since the founding.
-fn set_clocks(cluster: &mut Cluster, secs: u64) {
-    for host in &mut cluster.hosts {
-        host.node.handle_unix_time(cluster.now, (1_800_000_000 + secs) * 1_000);
-        host.node.protocols.update_least_term(cluster.now);
-    }
-}
-
-/// The voter has repaired the claim at 80 s, and has restarted since. The reading has ended 30 s ago.
-#[test]
-fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() {
-    for (read_secs, own_secs, doubts) in
-        [(70, 100, false), (90, 120, true), (90, 81, true), (70, 200, true)]
-    {
-        let mut cluster = returning_beside_a_new_machine();
-        set_clocks(&mut cluster, 80);
-        let council = &mut cluster.hosts[0].node.protocols.council;
-        council.handle_held_claim(1_800_000_080, false, None);
-        set_clocks(&mut cluster, own_secs);
-        let council = &mut cluster.hosts[0].node.protocols.council;
-        let told = Inquiry {
-            founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
-            founder_age_ms: 30_000,
-            founder_unix_secs: 1_800_000_000 + read_secs,
-            ..Inquiry::without_news(0, 9)
-        };
-        council.note_told_claim(cluster.now, &told);
-        cluster.run(45_000);
-        assert_eq!(cluster.leader().is_none(), doubts, "{read_secs}, {own_secs}");
-    }
-}
-
-#[test]
-fn voters_learn_of_a_reading_although_the_first_datagrams_are_lost() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    cluster.start(9, None);
-    cluster.run(10_000);
-    set_clocks(&mut cluster, 100);
-    cluster.hosts[3].cut = true;
-    cluster.hosts[3].node.dismiss_told_end(cluster.now);
-    cluster.run(1_200);
-    cluster.hosts[3].cut = false;
-    cluster.run(3_000);
-    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
-}
-
-#[test]
-fn voters_learn_when_a_worker_has_found_the_claim_of_their_council() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    cluster.start(9, None);
-    cluster.run(10_000);
-    set_clocks(&mut cluster, 100);
-    let worker = cluster.position(9);
-    cluster.hosts[worker].node.note_claim_read_at(cluster.now);
-    cluster.run(5_000);
-    cluster.hosts[worker].node.dismiss_told_end(cluster.now);
-    cluster.run(100);
-    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
-}
-
-/// The voter has led without a reading, or has had one, and then leaves its vote to the new machine.
-#[test]
-fn new_voter_inherits_whether_its_council_leads_without_a_reading() {
-    for has_read in [false, true] {
-        let mut cluster = leading_beside_a_member(has_read);
-        set_clocks(&mut cluster, 100);
-        cluster.hosts[0].node.protocols.council.handle_held_claim(1_800_000_090, false, None);
-        cluster.hosts[0].node.leave(cluster.now);
-        cluster.run_until("a successor", |it| it.leader() == Some(1));
-        cluster.remove(0);
-        assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_090);
-        cluster.start(9, None);
-        cluster.run(10_000);
-        let now = cluster.now;
-        read_on_the_last_host(&mut cluster, now);
-        cluster.run(20_000);
-        assert_eq!(cluster.hosts[0].node.council().ended().is_none(), has_read);
-    }
-}
-
-#[test]
-fn founder_counts_its_claim_as_held() {
-    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
-    cluster.start(1, None);
-    set_clocks(&mut cluster, 100);
-    cluster.hosts[0].node.note_founder_in_claim(CLAIMANT);
-    cluster.found_at_once(0);
-    assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_100);
-}
-
-fn assert_leads_on(cluster: &mut Cluster) {
-    for _ in 0..300 {
-        cluster.run(100);
-        assert_eq!(cluster.leader(), Some(0));
-    }
-}
-
 /// The store is from a backup.
 #[test]
 fn elected_node_ignores_the_claim_of_its_predecessor_that_a_new_machine_has_read() {
@@ -305,7 +110,7 @@ fn claim_of_a_council_that_was_lost_does_not_count_as_a_backup() {
 }
 
 /// The first host forgets its council, and no node leads before that.
-fn run_until_the_end(cluster: &mut Cluster) {
+pub(super) fn run_until_the_end(cluster: &mut Cluster) {
     cluster.run_until("the end", |it| {
         assert_eq!(it.leader(), None);
         it.hosts[0].node.council().ended().is_some()
@@ -313,7 +118,7 @@ fn run_until_the_end(cluster: &mut Cluster) {
 }
 
 /// The voter's reading has begun at this instant, and has found its own claim.
-fn read_on_the_voter(cluster: &mut Cluster, began_at: Instant) {
+pub(super) fn read_on_the_voter(cluster: &mut Cluster, began_at: Instant) {
     let node = &mut cluster.hosts[0].node;
     let founder = node.council().mark().written_into(node.council().record().cluster);
     node.note_claim_read_at(began_at);
@@ -376,44 +181,6 @@ fn slow_answer_with_a_removal_does_not_refute_a_later_reading() {
     run_until_the_end(&mut cluster);
 }
 
-/// The store has failed for all nodes since that reading. It may have either claim when it returns.
-#[test]
-fn old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one() {
-    for is_repaired in [true, false] {
-        let mut cluster = returning_beside_a_new_machine();
-        let read_at = cluster.now - Duration::from_secs(15);
-        read_on_the_last_host(&mut cluster, read_at);
-        cluster.hosts[1].node.pass_end_check(cluster.now);
-        cluster.run_without_leader(100_000);
-        assert!(cluster.hosts[0].node.council().ended().is_none());
-        let now = cluster.now;
-        if is_repaired {
-            read_on_the_voter(&mut cluster, now);
-            cluster.run_until("a leader", |it| it.leader() == Some(0));
-        } else {
-            read_on_the_last_host(&mut cluster, now);
-            run_until_the_end(&mut cluster);
-        }
-    }
-}
-
-/// Only a member can read the claim, and does so again after a while.
-#[test]
-fn all_voters_forget_their_council_when_a_new_reading_confirms_an_old_one() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let before = cluster.now;
-    (1..=3).for_each(|host| cluster.restart_host(host));
-    cluster.start(9, None);
-    cluster.run(30_000);
-    read_on_the_last_host(&mut cluster, before);
-    cluster.run(3_000);
-    cluster.run_without_leader(60_000);
-    let now = cluster.now;
-    read_on_the_last_host(&mut cluster, now);
-    cluster.run_without_leader(45_000);
-    assert!(has_ended(&cluster));
-}
-
 /// The voter's command fails. One member has made the claim again, and another one has read a mark 1 s ago.
 #[test]
 fn told_removal_refutes_only_a_reading_from_before_it() {
@@ -426,25 +193,6 @@ fn told_removal_refutes_only_a_reading_from_before_it() {
         tell_of_an_earlier_reading(&mut cluster, 0, 1_000);
         cluster.run(45_000);
         assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{removal_age_ms}");
-    }
-}
-
-/// The store has failed since that reading.
-#[test]
-fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    let node = &mut cluster.hosts[1].node;
-    let Record { cluster: id, term, .. } = *node.council().record();
-    let own = node.council().mark().written_into(id);
-    let later = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    for (founder, told) in [(own, 0), (later, later)] {
-        node.note_claim_read_at(cluster.now);
-        node.note_founder_in_claim(founder);
-        let then = cluster.now + Duration::from_secs(60);
-        assert_eq!(
-            node.claim_checks.reading_to_tell(then, node.council(), &node.protocols.clock).founder,
-            told
-        );
     }
 }
 
@@ -518,107 +266,6 @@ fn all_voters_doubt_the_newer_claim_of_which_the_elected_node_is_told() {
     }
 }
 
-#[test]
-fn worker_tells_a_voter_of_the_predecessor_when_it_meets_that() {
-    let mut cluster = Cluster::founded(3);
-    cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
-    cluster.run(5_000);
-    let worker = cluster.hosts.iter().position(|it| !it.node.council().has_vote()).unwrap();
-    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
-    cluster.hosts[worker].node.note_predecessor(ended);
-    cluster.restart_host(1);
-    cluster.run(10_000);
-    assert_eq!(cluster.hosts[cluster.position(1)].node.council().predecessor(), Some(ended));
-}
-
-#[test]
-fn new_worker_learns_of_the_predecessor() {
-    let mut cluster = Cluster::founded(3);
-    cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
-    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
-    cluster.hosts.iter_mut().for_each(|host| host.node.note_predecessor(ended));
-    cluster.run(10_000);
-    cluster.start(9, None);
-    cluster.run(10_000);
-    let council = cluster.hosts[cluster.position(9)].node.council();
-    assert_eq!((council.has_vote(), council.predecessor()), (false, Some(ended)));
-}
-
-/// Only one node knows the predecessor. Further members join all the time, or that node leaves at once.
-#[test]
-fn new_worker_learns_of_the_predecessor_while_the_fleet_changes() {
-    for leaves in [false, true] {
-        let mut cluster = Cluster::founded(3);
-        cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
-        cluster.run(10_000);
-        let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
-        let worker = cluster.hosts.iter().position(|it| !it.node.council().has_vote()).unwrap();
-        cluster.hosts[worker].node.note_predecessor(ended);
-        cluster.start(9, None);
-        cluster.run(900);
-        if leaves {
-            cluster.hosts[worker].node.leave(cluster.now);
-        }
-        for host in 10..14 {
-            cluster.start(host, None);
-            cluster.run(if leaves { 20 } else { 900 });
-        }
-        let council = cluster.hosts[cluster.position(9)].node.council();
-        assert_eq!(council.predecessor(), Some(ended), "{leaves}");
-    }
-}
-
-#[test]
-fn all_workers_that_join_at_once_learn_of_the_predecessor() {
-    let mut cluster = Cluster::founded(3);
-    cluster.run_until("three voters", |it| it.hosts[2].node.council().has_vote());
-    cluster.run(10_000);
-    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
-    let before = cluster.hosts.len();
-    cluster.hosts[before - 1].node.note_predecessor(ended);
-    for host in 10..26 - before as u8 {
-        cluster.start(host, None);
-    }
-    cluster.run(10_000);
-    for host in &cluster.hosts[before..] {
-        assert_eq!(host.node.council().predecessor(), Some(ended));
-    }
-}
-
-#[test]
-fn members_tell_a_new_voter_of_the_predecessor_if_their_leader_is_of_the_first_release() {
-    let mut cluster = Cluster { first_release: List::from([1]), ..Cluster::new() };
-    cluster.start(1, None);
-    cluster.found_at_once(0);
-    cluster.start(2, None);
-    cluster.run(5_000);
-    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
-    cluster.hosts[1].node.note_predecessor(ended);
-    cluster.start(3, None);
-    cluster.run_until("a vote", |it| it.hosts[2].node.council().has_vote());
-    cluster.run(5_000);
-    assert_eq!(cluster.hosts[2].node.council().predecessor(), Some(ended));
-}
-
-#[test]
-fn new_voters_and_new_machines_learn_of_the_predecessor() {
-    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
-    cluster.start(1, None);
-    cluster.found_at_once(0);
-    cluster.id = None;
-    let ended = EndedCouncil { cluster: 7 << 32, term: Term::from_token(1).unwrap() };
-    cluster.hosts[0].node.note_predecessor(ended);
-    cluster.start(2, None);
-    cluster.start(3, None);
-    cluster.run_until("three voters", |it| it.hosts.iter().all(|it| it.node.council().has_vote()));
-    assert!(cluster.hosts.iter().all(|host| host.node.council().predecessor() == Some(ended)));
-
-    let mut cluster = returning_beside_a_new_machine();
-    cluster.hosts[0].node.note_predecessor(ended);
-    cluster.run(500);
-    assert_eq!(cluster.hosts[1].node.council().predecessor(), Some(ended));
-}
-
 /// The reader tells them at the very start of the inquiry, and is gone before they have stored their votes.
 #[test]
 fn voters_with_slow_disks_remember_the_mark_until_one_is_elected() {
@@ -668,19 +315,6 @@ fn rules_for_a_claim_that_replaces_the_council_are_needed() {
         Rule::DoubtToldClaim,
         later_reading_refutes_the_claim_that_a_new_machine_has_read,
     );
-    assert_needed(
-        Rule::WarnLeader,
-        leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read,
-    );
-    assert_needed(
-        Rule::ShareHeldClaim,
-        new_voter_inherits_whether_its_council_leads_without_a_reading,
-    );
-    assert_needed(
-        Rule::KeepDoubtOfOldReading,
-        old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one,
-    );
-    assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
     assert_needed(
         Rule::NoTraceWhenOutrun,
         voter_from_a_snapshot_leaves_no_trace_if_its_council_has_a_later_generation,

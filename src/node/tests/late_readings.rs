@@ -1,0 +1,276 @@
+//! A member has read the founding claim long before an inquiry, or reaches the voters only after it.
+
+use super::last_node::CLAIMANT;
+use super::told_claims::{
+    read_on_the_new_machine, read_on_the_voter, returning_beside_a_new_machine, run_until_the_end,
+};
+use super::*;
+use crate::council::{ClaimMark, Inquiry};
+
+/// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
+fn leading_beside_a_member(has_read: bool) -> Cluster {
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_030_000);
+    if has_read {
+        let now = cluster.now;
+        read_on_the_voter(&mut cluster, now);
+    }
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+    cluster.run_until("no inquiry", |it| it.hosts[1].node.inquires_since().is_none());
+    cluster
+}
+
+/// The store has failed for all nodes since that reading.
+#[test]
+fn leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read() {
+    for case in ["recovery", "later generation", "other founder"] {
+        let mut cluster = leading_beside_a_member(false);
+        cluster.hosts[1].node.note_claim_read_at(cluster.now);
+        read_on_the_new_machine(&mut cluster, case);
+        cluster.run(1_500);
+        run_until_the_end(&mut cluster);
+    }
+}
+
+/// An operator has removed that claim since the member's reading.
+#[test]
+fn later_reading_of_the_leader_refutes_a_late_member_for_good() {
+    let mut cluster = leading_beside_a_member(false);
+    read_on_the_new_machine(&mut cluster, "recovery");
+    cluster.run(10);
+    let began_at = cluster.now;
+    cluster.run(1_500);
+    cluster.run_without_leader(10_000);
+    read_on_the_voter(&mut cluster, began_at);
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+    assert_leads_on(&mut cluster);
+}
+
+/// The recovery has happened beside a running council, and may have been abandoned.
+#[test]
+fn leader_that_has_read_the_claim_in_its_inquiry_ignores_a_late_member() {
+    let mut cluster = leading_beside_a_member(true);
+    read_on_the_new_machine(&mut cluster, "recovery");
+    assert_leads_on(&mut cluster);
+}
+
+/// The last host has read the mark of a recovery at this instant.
+fn read_on_the_last_host(cluster: &mut Cluster, read_at: Instant) {
+    let Record { cluster: id, term, .. } = *cluster.hosts[0].node.council().record();
+    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    let at = cluster.hosts.len() - 1;
+    let checks = &mut cluster.hosts[at].node.claim_checks;
+    checks.note_reading(read_at);
+    checks.note_founder(read_at, founder, Instant::ZERO);
+}
+
+fn has_ended(cluster: &Cluster) -> bool {
+    cluster.hosts[..3].iter().all(|host| host.node.council().ended().is_some())
+}
+
+/// After a reading, the store may have been restored from a backup, and an operator has time to repair that.
+#[test]
+fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
+    for has_read in [true, false] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        (1..=3).for_each(|host| cluster.restart_host(host));
+        cluster.start(9, None);
+        cluster.run(30_000);
+        set_clocks(&mut cluster, 100);
+        if has_read {
+            cluster.hosts[3].node.dismiss_told_end(cluster.now);
+        }
+        cluster.run(5_000);
+        let now = cluster.now;
+        read_on_the_last_host(&mut cluster, now);
+        cluster.run(20_000);
+        assert_eq!(has_ended(&cluster), !has_read);
+    }
+}
+
+#[test]
+fn voter_passes_a_warning_on_to_its_leader() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let before = cluster.now;
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.run(30_000);
+    let follower = (cluster.leader().unwrap() + 1) % 3;
+    let council = &mut cluster.hosts[follower].node.protocols.council;
+    let Record { cluster: id, term, .. } = *council.record();
+    let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    let founder_age_ms = cluster.now.millis_since(before);
+    let told = Inquiry { founder, founder_age_ms, ..Inquiry::without_news(id, 9) };
+    council.note_told_claim(cluster.now, &told);
+    cluster.run(1_000);
+    cluster.run_without_leader(20_000);
+}
+
+/// The clock of each host shows this many seconds since the founding.
+fn set_clocks(cluster: &mut Cluster, secs: u64) {
+    for host in &mut cluster.hosts {
+        host.node.handle_unix_time(cluster.now, (1_800_000_000 + secs) * 1_000);
+        host.node.protocols.update_least_term(cluster.now);
+    }
+}
+
+/// The voter has repaired the claim at 80 s, and has restarted since. The reading has ended 30 s ago.
+#[test]
+fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() {
+    for (read_secs, own_secs, doubts) in
+        [(70, 100, false), (90, 120, true), (90, 81, true), (70, 200, true)]
+    {
+        let mut cluster = returning_beside_a_new_machine();
+        set_clocks(&mut cluster, 80);
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        council.handle_held_claim(1_800_000_080, false, None);
+        set_clocks(&mut cluster, own_secs);
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        let told = Inquiry {
+            founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
+            founder_age_ms: 30_000,
+            founder_unix_secs: 1_800_000_000 + read_secs,
+            ..Inquiry::without_news(0, 9)
+        };
+        council.note_told_claim(cluster.now, &told);
+        cluster.run(45_000);
+        assert_eq!(cluster.leader().is_none(), doubts, "{read_secs}, {own_secs}");
+    }
+}
+
+#[test]
+fn voters_learn_of_a_reading_although_the_first_datagrams_are_lost() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(9, None);
+    cluster.run(10_000);
+    set_clocks(&mut cluster, 100);
+    cluster.hosts[3].cut = true;
+    cluster.hosts[3].node.dismiss_told_end(cluster.now);
+    cluster.run(1_200);
+    cluster.hosts[3].cut = false;
+    cluster.run(3_000);
+    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
+}
+
+#[test]
+fn voters_learn_when_a_worker_has_found_the_claim_of_their_council() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(9, None);
+    cluster.run(10_000);
+    set_clocks(&mut cluster, 100);
+    let worker = cluster.position(9);
+    cluster.hosts[worker].node.note_claim_read_at(cluster.now);
+    cluster.run(5_000);
+    cluster.hosts[worker].node.dismiss_told_end(cluster.now);
+    cluster.run(100);
+    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
+}
+
+/// The voter has led without a reading, or has had one, and then leaves its vote to the new machine.
+#[test]
+fn new_voter_inherits_whether_its_council_leads_without_a_reading() {
+    for has_read in [false, true] {
+        let mut cluster = leading_beside_a_member(has_read);
+        set_clocks(&mut cluster, 100);
+        cluster.hosts[0].node.protocols.council.handle_held_claim(1_800_000_090, false, None);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_until("a successor", |it| it.leader() == Some(1));
+        cluster.remove(0);
+        assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_090);
+        cluster.start(9, None);
+        cluster.run(10_000);
+        let now = cluster.now;
+        read_on_the_last_host(&mut cluster, now);
+        cluster.run(20_000);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_none(), has_read);
+    }
+}
+
+#[test]
+fn founder_counts_its_claim_as_held() {
+    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
+    cluster.start(1, None);
+    set_clocks(&mut cluster, 100);
+    cluster.hosts[0].node.note_founder_in_claim(CLAIMANT);
+    cluster.found_at_once(0);
+    assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_100);
+}
+
+fn assert_leads_on(cluster: &mut Cluster) {
+    for _ in 0..300 {
+        cluster.run(100);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+/// The store has failed for all nodes since that reading. It may have either claim when it returns.
+#[test]
+fn old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one() {
+    for is_repaired in [true, false] {
+        let mut cluster = returning_beside_a_new_machine();
+        let read_at = cluster.now - Duration::from_secs(15);
+        read_on_the_last_host(&mut cluster, read_at);
+        cluster.hosts[1].node.pass_end_check(cluster.now);
+        cluster.run_without_leader(100_000);
+        assert!(cluster.hosts[0].node.council().ended().is_none());
+        let now = cluster.now;
+        if is_repaired {
+            read_on_the_voter(&mut cluster, now);
+            cluster.run_until("a leader", |it| it.leader() == Some(0));
+        } else {
+            read_on_the_last_host(&mut cluster, now);
+            run_until_the_end(&mut cluster);
+        }
+    }
+}
+
+/// Only a member can read the claim, and does so again after a while.
+#[test]
+fn all_voters_forget_their_council_when_a_new_reading_confirms_an_old_one() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let before = cluster.now;
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.start(9, None);
+    cluster.run(30_000);
+    read_on_the_last_host(&mut cluster, before);
+    cluster.run(3_000);
+    cluster.run_without_leader(60_000);
+    let now = cluster.now;
+    read_on_the_last_host(&mut cluster, now);
+    cluster.run_without_leader(45_000);
+    assert!(has_ended(&cluster));
+}
+
+/// The store has failed since that reading.
+#[test]
+fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let node = &mut cluster.hosts[1].node;
+    let Record { cluster: id, term, .. } = *node.council().record();
+    let own = node.council().mark().written_into(id);
+    let later = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
+    for (founder, told) in [(own, 0), (later, later)] {
+        node.note_claim_read_at(cluster.now);
+        node.note_founder_in_claim(founder);
+        let then = cluster.now + Duration::from_secs(60);
+        assert_eq!(
+            node.claim_checks.reading_to_tell(then, node.council(), &node.protocols.clock).founder,
+            told
+        );
+    }
+}
+
+#[test]
+fn rules_for_late_readings_are_needed() {
+    assert_needed(
+        Rule::WarnLeader,
+        leader_without_a_reading_gives_way_to_the_claim_that_a_late_member_has_read,
+    );
+    assert_needed(
+        Rule::ShareHeldClaim,
+        new_voter_inherits_whether_its_council_leads_without_a_reading,
+    );
+    assert_needed(
+        Rule::KeepDoubtOfOldReading,
+        old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one,
+    );
+}
