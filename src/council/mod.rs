@@ -218,6 +218,8 @@ pub struct Council {
     missed: MissedVersions,
     /// Until when a lease of a voter of the first release may last; zero = it is over.
     old_voter_counts_until: Instant,
+    /// The last leader that may have run the first release. It may have been upgraded since.
+    slewed_leader: u64,
     /// This node has begun to found a council alone, and has not restarted since.
     founds_alone: bool,
     /// The term of the last version before a forced recovery. `None` after the next commit, and after a restart.
@@ -257,6 +259,7 @@ impl Council {
         long_promise: LongPromise::NONE,
         missed: MissedVersions::NONE,
         old_voter_counts_until: Instant::ZERO,
+        slewed_leader: NOBODY,
         founds_alone: false,
         recovers_from: None,
         other_promise: OtherPromise::NONE,

@@ -139,8 +139,12 @@ impl Council {
 
     /// The release in this node's version, if its leader may have counted the client leases on a slewed clock.
     fn slewed_release(&self) -> Option<Release> {
-        let is_slewed =
-            |it: &Release| it.holder != self.settings.me.id && self.may_be_slewed(it.holder);
+        let was_slewed =
+            |id| id == self.slewed_leader && self.old_voter_counts_until != Instant::ZERO;
+        let is_slewed = |it: &Release| {
+            it.holder != self.settings.me.id
+                && (self.may_be_slewed(it.holder) || was_slewed(it.holder))
+        };
         self.record.state.release.filter(is_slewed)
     }
 
@@ -156,6 +160,9 @@ impl Council {
         let State { id, constants, .. } = self.record.state;
         let (is_new, has_skipped) = (id > before, id.seq > before.seq + 1);
         let [promise, floor] = [append.promise, append.floor].map(|it| it.hold.min(HOLD_MAX));
+        if self.may_be_slewed(leader) {
+            self.slewed_leader = leader;
+        }
         // The floor of such a leader has no margin, and does not show how long the lease was.
         let is_unknown = has_skipped && floor > Duration::ZERO && self.may_be_slewed(leader);
         self.long_promise.note_lease(now, if is_unknown { constants.promise() } else { floor });
@@ -250,12 +257,13 @@ impl Council {
     }
 
     /// Whether this elected node keeps a voter that these `voters` lack. That voter may still lead, and a node that has
-    /// never known it would wait for no more than the longest promise.
+    /// never known it would wait for no more than the longest promise. But a voter that leaves cannot wait.
     pub(super) fn keeps_slewed_voter(&self, now: &Now, voters: &Voters) -> bool {
         let is_removed = |id| !voters.iter().any(|it| it.id == id);
         let may_lead = |it: &Peer| it.may_be_slewed && it.accepted.term != self.record.term;
         self.leadership.lease.earlier_end_at(now)
             > self.usable(now).longest_promise(&self.limits()).until
+            && !self.is_any_voter_leaving()
             && self.peers.iter().any(|it| may_lead(it) && is_removed(it.voter.id))
     }
 }

@@ -7,6 +7,9 @@ use crate::time::{Duration, Instant};
 /// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
 pub(super) const RECENT_READING: Duration = Duration::from_secs(3);
 
+/// Two readings with the same Unix time are at most this far apart.
+const SECOND: Duration = Duration::from_secs(1);
+
 /// A claim that another member has read, and that may end this node's council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ToldClaim {
@@ -97,13 +100,20 @@ impl Council {
     /// Notes the claim that a member has `told` of, if it may end this council. The elected node may be unable to read
     /// the claim, and that member may be gone by the time of the election.
     pub(crate) fn note_told_claim(&mut self, now: Instant, told: &Inquiry) {
+        let (founder, unix_secs) = (told.founder, told.founder_unix_secs);
+        let last = self.participation.last_told_claim;
+        // A repetition may have waited in the socket during a pause, and would seem a new reading.
+        let is_repeated = unix_secs != 0 && (founder, unix_secs) == (last.founder, last.unix_secs);
         let read_at = now - Duration::from_millis(told.founder_age_ms.into());
-        let claim = ToldClaim { founder: told.founder, read_at, unix_secs: told.founder_unix_secs };
+        let read_at =
+            if is_repeated && read_at > last.read_at + SECOND { last.read_at } else { read_at };
+        let claim = ToldClaim { founder, read_at, unix_secs };
         if (self.is_of_other_council(claim.founder) || self.is_replaced_in(claim.founder))
             && !self.only_answers()
             && self.counts(now, claim)
             && self.follows(Rule::JudgeToldClaim)
         {
+            self.participation.last_told_claim = claim;
             self.note_mark(claim.founder);
             self.renew_doubt(now, read_at);
             if read_at >= self.inquiry.told_claim.read_at {
@@ -119,10 +129,11 @@ impl Council {
 
     /// Whether this council may have missed the `told` claim, and has not held the claim since, by the Unix time.
     fn counts(&self, now: Instant, told: ToldClaim) -> bool {
-        // Either clock may be wrong, so both have to say so.
-        let own_secs = (self.least_term.number() as u32)
-            .saturating_sub(now.millis_since(told.read_at).div_ceil(1_000));
-        let is_outdated = told.unix_secs.max(own_secs) < self.held_unix_secs();
+        let age_secs = now.millis_since(told.read_at).div_ceil(1_000);
+        // Either clock may be wrong, so the later date counts. A stored time in the future is from a wrong clock.
+        let read_secs =
+            told.unix_secs.max((self.least_term.number() as u32).saturating_sub(age_secs));
+        let is_outdated = (1..=age_secs).contains(&self.held_unix_secs().saturating_sub(read_secs));
         (self.inquiry.is_open() || self.inquiry.may_have_missed(told.read_at))
             && (self.is_recent_reading(told.read_at) || !is_outdated)
     }

@@ -210,7 +210,7 @@ impl<const N: usize> Node<N> {
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
         let (now, Protocols { council, clock, .. }) = (self.now, &mut self.protocols);
-        self.claim_checks.note_founder(now, founder, clock.awake_since);
+        self.claim_checks.note_founder(now, founder);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.

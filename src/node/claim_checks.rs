@@ -98,11 +98,8 @@ impl ClaimChecks {
         self.read_at = at;
     }
 
-    /// `awake_since` is the end of the last pause. A reading from before that may have ended right at its start.
-    pub(super) fn note_founder(&mut self, now: Instant, founder: u64, awake_since: Instant) {
-        let began_at = self.read_at(now);
-        self.founder = founder;
-        self.founder_at = if began_at < awake_since { began_at } else { now.max(began_at) };
+    pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
+        (self.founder, self.founder_at) = (founder, now.max(self.read_at));
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts

@@ -299,6 +299,30 @@ fn elected_node_removes_an_old_voter_that_follows_it_at_once() {
     assert_eq!(cluster.node(2).change_voters(&now, &target), Ok(()));
 }
 
+#[test]
+fn elected_node_keeps_no_old_voter_while_another_one_leaves() {
+    let mut cluster = waiting_beside_old_voters();
+    cluster.node(3).request_replacement();
+    cluster.run(8_000);
+    let (now, target) = (cluster.now(), [cluster.node(2).me()].into_iter().collect());
+    assert_eq!(cluster.node(2).change_voters(&now, &target), Ok(()));
+}
+
+/// The old leader is upgraded before its successor is elected.
+#[test]
+fn release_of_an_old_leader_needs_a_margin_after_its_upgrade() {
+    let mut cluster = Cluster::with_three_voters(3);
+    for is_old in [true, false] {
+        cluster.node(2).note_first_release(|voter| is_old && voter.id == 1);
+        cluster.node(2).note_slewed_clocks(|voter| is_old && voter.id == 1);
+        cluster.run(if is_old { 4_000 } else { 0 });
+    }
+    let now = cluster.now();
+    cluster.node(1).transfer(&now, 2).unwrap();
+    let waited = Duration::from_millis(cluster.run_until_led_by(&[2]));
+    assert!(on_fast_clock(LEASE) + waited > LEASE, "{waited:?}");
+}
+
 /// Gossip shows a later release at the address of the leader: it has restarted, or another machine has the address.
 #[test]
 fn margin_outlasts_the_last_old_voter_for_the_longest_promise() {

@@ -61,7 +61,7 @@ fn read_on_the_last_host(cluster: &mut Cluster, read_at: Instant) {
     let at = cluster.hosts.len() - 1;
     let checks = &mut cluster.hosts[at].node.claim_checks;
     checks.note_reading(read_at);
-    checks.note_founder(read_at, founder, Instant::ZERO);
+    checks.note_founder(read_at, founder);
 }
 
 fn has_ended(cluster: &Cluster) -> bool {
@@ -113,12 +113,18 @@ fn set_clocks(cluster: &mut Cluster, secs: u64) {
     }
 }
 
-/// The voter has repaired the claim at 80 s, and has restarted since. The reading has ended 30 s ago.
+/// The voter has repaired the claim at 80 s, and has restarted since. The reading has ended 30 s ago. In the last case,
+/// the clock of the voter was ahead at the repair.
 #[test]
 fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() {
-    for (read_secs, own_secs, doubts) in
-        [(70, 100, false), (90, 120, true), (90, 81, true), (70, 200, true)]
-    {
+    for (read_secs, own_secs, doubts) in [
+        (70, 100, false),
+        (90, 120, true),
+        (90, 81, true),
+        (70, 200, true),
+        (70, 10, false),
+        (10, 40, true),
+    ] {
         let mut cluster = returning_beside_a_new_machine();
         set_clocks(&mut cluster, 80);
         let council = &mut cluster.hosts[0].node.protocols.council;
@@ -135,6 +141,24 @@ fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() 
         cluster.run(45_000);
         assert_eq!(cluster.leader().is_none(), doubts, "{read_secs}, {own_secs}");
     }
+}
+
+/// The datagrams have waited for 15 s in the socket of the paused voter.
+#[test]
+fn repetition_of_an_old_reading_does_not_count_as_a_new_one() {
+    let mut cluster = returning_beside_a_new_machine();
+    for _ in 0..3 {
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        let told = Inquiry {
+            founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
+            founder_age_ms: 10_000,
+            founder_unix_secs: 1_800_000_010,
+            ..Inquiry::without_news(0, 9)
+        };
+        council.note_told_claim(cluster.now, &told);
+        cluster.run_without_leader(15_000);
+    }
+    assert!(cluster.hosts[0].node.council().ended().is_none());
 }
 
 #[test]
