@@ -34,7 +34,7 @@ pub struct Inquiry {
     pub removal_age_ms: u32,
     /// How far the sender has got with its reading of the founding claim.
     pub reading: Reading,
-    /// The founder in the claim that the sender has read in this inquiry, or just before it; 0 = none.
+    /// The founder in the sender's last reading of the claim, if that is recent or may end a council; 0 = none.
     pub founder: u64,
     /// How many milliseconds ago that reading has ended; 0 without a founder.
     pub founder_age_ms: u32,
@@ -147,7 +147,7 @@ impl Council {
     /// Opens or ends an inquiry if it is time for that. Call this before anything else happens at `now`.
     pub(crate) fn update_inquiry(&mut self, now: &Now) {
         self.note_first_lease(now);
-        if self.claim(now).is_ok() {
+        if !self.inquiry.has_seen_leading() && self.claim(now).is_ok() {
             self.inquiry.note_leading(now.mono);
         }
         if self.record.cluster != 0 {

@@ -160,11 +160,12 @@ impl Council {
         let State { id, constants, .. } = self.record.state;
         let (is_new, has_skipped) = (id > before, id.seq > before.seq + 1);
         let [promise, floor] = [append.promise, append.floor].map(|it| it.hold.min(HOLD_MAX));
-        if self.may_be_slewed(leader) {
+        let is_slewed = self.may_be_slewed(leader);
+        if is_slewed {
             self.slewed_leader = leader;
         }
         // The floor of such a leader has no margin, and does not show how long the lease was.
-        let is_unknown = has_skipped && floor > Duration::ZERO && self.may_be_slewed(leader);
+        let is_unknown = is_slewed && has_skipped && floor > Duration::ZERO;
         self.long_promise.note_lease(now, if is_unknown { constants.promise() } else { floor });
         let is_long = promise > constants.lease() + ROUNDING;
         if is_long || is_new && self.slewed_release().is_some() {

@@ -90,17 +90,20 @@ impl OpenInquiry {
         self.is_open = false;
     }
 
+    pub(crate) fn has_seen_leading(&self) -> bool {
+        self.led_since != Instant::ZERO
+    }
+
     /// The council leads now.
     pub(crate) fn note_leading(&mut self, now: Instant) {
-        if self.led_since == Instant::ZERO {
+        if !self.has_seen_leading() {
             self.led_since = now;
         }
     }
 
     /// Whether the council may have begun to lead without knowing what the claim has shown at this instant.
     pub(crate) fn may_have_missed(&self, at: Instant) -> bool {
-        self.is_unchecked
-            || !self.has_reading && (self.led_since == Instant::ZERO || at < self.led_since)
+        self.is_unchecked || !self.has_reading && (!self.has_seen_leading() || at < self.led_since)
     }
 
     /// A reading that began at this instant has named the council.
