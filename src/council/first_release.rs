@@ -3,7 +3,7 @@
 //! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
 use super::local::Peer;
-use super::{Council, LONGEST_WRITE, NOBODY, Role, Term, Version, Voter};
+use super::{Constants, Council, LONGEST_WRITE, NOBODY, Role, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
 /// After this many terms without a leader, this node assumes that a voter of the first release has a slow disk.
@@ -74,6 +74,14 @@ impl Council {
     /// Whether this node knows that a peer runs the first release.
     pub(super) fn has_old_peer(&self) -> bool {
         self.peers.iter().any(|peer| peer.runs_first_release)
+    }
+
+    /// A voter of the first release says only in an acknowledgement that it leaves, and exits 5 s later. So it needs
+    /// frequent heartbeats, however long the lease is.
+    pub(super) fn pause_between_heartbeats(&self) -> Duration {
+        let pause = self.record.state.constants.heartbeat();
+        let may_be_old = self.peers.iter().any(|peer| peer.may_be_slewed);
+        if may_be_old { pause.min(Constants::LONGEST_RESEND_INTERVAL) } else { pause }
     }
 
     /// Call this when the term of this node has risen.

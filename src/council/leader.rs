@@ -27,7 +27,8 @@ impl Council {
         self.delay_wait_for_end_check(now);
         self.peers.send_to_all();
         self.extend_lease(now);
-        self.leadership.note_heartbeat(now.mono, &self.record.state.constants);
+        let pause = self.pause_between_heartbeats();
+        self.leadership.note_heartbeat(now.mono, pause, &self.record.state.constants);
     }
 
     /// Notes what follows if this node has a lease. If it leads for certain, it has not been away.

@@ -124,9 +124,11 @@ impl<const N: usize> Swim<N> {
         self.is_known_to_lack(address, LOCKS_PROTOCOL)
     }
 
-    /// Whether a member is known to speak a later protocol than that of the first release.
-    pub(crate) fn runs_later_release(&self, address: Address) -> bool {
-        self.find(&address).is_some_and(|slot| self.row(slot).protocol_high >= LOCKS_PROTOCOL)
+    /// Whether the member with this address and node id is known to speak a later protocol than that of the first
+    /// release.
+    pub(crate) fn runs_later_release(&self, address: Address, id: u64) -> bool {
+        let row = self.find(&address).map(|slot| self.row(slot));
+        row.is_some_and(|row| row.id == id && row.protocol_high >= LOCKS_PROTOCOL)
     }
 
     /// Whether a live member may speak only the protocol of the first release.

@@ -66,10 +66,12 @@ impl<const N: usize> Protocols<N> {
         self.council.set_least_term(Term::at_unix_secs(self.unix_secs(now)));
     }
 
-    /// Tells the council which voters run the first release.
+    /// Tells the council which voters run the first release. A member with another id says nothing about the voter
+    /// whose address it has: that voter may still run, and lead.
     pub(super) fn note_first_release_voters(&mut self) {
         self.council.note_first_release(|voter| self.swim.runs_first_release(voter.address));
-        self.council.note_slewed_clocks(|voter| !self.swim.runs_later_release(voter.address));
+        self.council
+            .note_slewed_clocks(|voter| !self.swim.runs_later_release(voter.address, voter.id));
     }
 
     /// Tells the council which voters gossip does not show as alive.

@@ -38,6 +38,7 @@ mod moved_voters;
 mod new_part;
 mod node_ids;
 mod old_elections;
+mod old_voters;
 mod predecessor_news;
 mod recovered_councils;
 mod recovery;

@@ -136,10 +136,10 @@ impl Leadership {
         self.has_had_lease = true;
     }
 
-    /// Stores that this leader sends a heartbeat to all peers, and when the next one is due. If no quorum acknowledges
-    /// the heartbeat, its repetition is due after an eighth of a lease.
-    pub(crate) fn note_heartbeat(&mut self, now: Instant, constants: &Constants) {
-        self.heartbeat_at = now + constants.heartbeat();
+    /// Stores that this leader sends a heartbeat to all peers, and that the next one is due after the `pause`. If no
+    /// quorum acknowledges the heartbeat, its repetition is due after an eighth of a lease.
+    pub(crate) fn note_heartbeat(&mut self, now: Instant, pause: Duration, constants: &Constants) {
+        self.heartbeat_at = now + pause;
         self.last_heartbeat = self.lease.last_heartbeat();
         self.repeat_at = now + constants.repetition_interval();
     }

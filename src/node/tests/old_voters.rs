@@ -1,0 +1,45 @@
+//! Voters of the first release beside a long lease.
+
+use super::*;
+
+/// Three voters, of which host 1 leads. The longest promise equals the lease.
+fn with_long_lease(first_release: &[u8]) -> Cluster {
+    let mut cluster = Cluster { first_release: first_release.into(), ..Cluster::new() };
+    cluster.start(1, None);
+    let constants = Constants { promise_ms: 40_000, ..Constants::of_lease(40_000) };
+    cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+    cluster.start(2, None);
+    cluster.start(3, None);
+    cluster.run(200_000);
+    assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), 3));
+    cluster
+}
+
+/// Such a voter says only in an acknowledgement that it leaves, and waits for 5 s.
+#[test]
+fn old_voter_gets_a_heartbeat_each_second() {
+    for (first_release, longest_pause_ms) in [(&[3][..], 1_000), (&[], 10_000)] {
+        let mut cluster = with_long_lease(first_release);
+        let heard_at = |it: &Cluster| it.hosts[0].node.council().peers().next().unwrap().heard_at;
+        let mut times = List::new();
+        for _ in 0..250 {
+            cluster.run(100);
+            times.push(heard_at(&cluster));
+        }
+        let longest = times.windows(2).map(|it| it[1].since(it[0])).max().unwrap();
+        assert_eq!(longest, Duration::from_millis(longest_pause_ms));
+    }
+}
+
+/// The old leader goes on running without its address, and its clock may be 10% slow. The other voters restart, and so
+/// forget its release.
+#[test]
+fn new_machine_at_the_address_of_a_voter_does_not_show_the_release_of_that_voter() {
+    let mut cluster = with_long_lease(&[1]);
+    cluster.remove(0);
+    cluster.first_release.clear();
+    cluster.start(1, None);
+    (2..=3).for_each(|host| cluster.restart_host(host));
+    cluster.run_without_leader(40_000 * 10 / 9);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+}
