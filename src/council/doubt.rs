@@ -64,8 +64,11 @@ pub enum ClaimStep {
     /// The sender is a voter, and tells another one that has asked that a majority of the voters is live. The receiver
     /// may have missed a change of the voters.
     Majority,
-    /// The sender tells a voter unasked when the council last held the claim. The age is that of a reading that the
-    /// sender has just finished; otherwise [`u32::MAX`].
+    /// The sender is a voter that knows of no reading since the last inquiry began. It asks for [`Held`](Self::Held)
+    /// from a member that has had one. Nobody reads the claim because of this question.
+    HeldQuestion,
+    /// The sender tells a voter when the council last held the claim. The age is that of a reading that the sender has
+    /// just finished, or that the voter has asked for; otherwise [`u32::MAX`].
     Held {
         /// The Unix time in seconds at the start of the latest reading that is known to have named the council.
         unix_secs: u32,

@@ -135,7 +135,9 @@ impl Council {
     fn begin_inquiry(&mut self, now: Instant) {
         self.inquiry = OpenInquiry::new(now);
         // The readers do not report to a member without a vote.
-        self.inquiry.is_unchecked = self.has_vote();
+        if self.has_vote() {
+            self.inquiry.note_unchecked(now);
+        }
         self.forget_removal();
         self.peers.clear_readings();
         self.peers.clear_touches();

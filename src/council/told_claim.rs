@@ -1,7 +1,8 @@
 //! A member may have read in the founding claim that its council was replaced, while the voters cannot read the claim.
 //! So it tells them. The section "The inquiry" of `docs/council.md` has the rules.
 
-use super::{ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Role, Rule, Term};
+use super::ended::has_origin_of_claim;
+use super::{ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Record, Role, Rule, Term};
 use crate::time::{Duration, Instant};
 
 /// A reading from this long before an inquiry counts as one of it. The reader may be gone before it can read again.
@@ -73,17 +74,30 @@ impl Council {
     pub(crate) fn held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
         let (cluster, unix_secs) = (self.record.cluster, self.held_unix_secs());
         let leads = self.role == Role::Leader && !self.inquiry.is_open();
-        let is_unchecked = leads && self.inquiry.is_unchecked;
+        let is_unchecked = leads && self.inquiry.unchecked_since().is_some();
         let step = ClaimStep::Held { unix_secs, is_unchecked };
         let tells =
             cluster != 0 && (unix_secs != 0 || is_unchecked) && self.follows(Rule::ShareHeldClaim);
         tells.then_some(ClaimCheck { cluster, age_ms, step })
     }
 
-    /// Handles the fields of [`ClaimStep::Held`]. `read_at` is the start of a reading that the sender has just
-    /// finished.
+    /// What this voter asks the members while its council is unchecked. It may have missed the news of a reading.
+    pub(crate) fn held_question(&self, now: Instant) -> Option<ClaimCheck> {
+        let Record { cluster, term, .. } = *self.record;
+        let age_ms = now.millis_since(self.inquiry.unchecked_since()?);
+        let uses_claim = self.held_unix_secs() != 0 || has_origin_of_claim(cluster, term);
+        (uses_claim
+            && self.has_vote()
+            && !self.inquiry.is_open()
+            && self.follows(Rule::ShareHeldClaim))
+        .then_some(ClaimCheck { cluster, age_ms, step: ClaimStep::HeldQuestion })
+    }
+
+    /// Handles the fields of [`ClaimStep::Held`]. `read_at` is the start of the sender's last reading, if it tells of
+    /// one.
     pub(crate) fn handle_held_claim(
         &mut self,
+        now: Instant,
         unix_secs: u32,
         is_unchecked: bool,
         read_at: Option<Instant>,
@@ -91,7 +105,9 @@ impl Council {
         // One clock that is ahead must not make all voters ignore the readings of the next years.
         let unix_secs = unix_secs.min(self.least_term.number() as u32);
         self.participation.held_unix_secs = self.held_unix_secs().max(unix_secs);
-        self.inquiry.is_unchecked |= is_unchecked;
+        if is_unchecked {
+            self.inquiry.note_unchecked(now);
+        }
         if let Some(at) = read_at {
             self.inquiry.note_check(at);
         }

@@ -11,7 +11,7 @@ use super::protocols::{Protocols, is_live};
 use crate::address::Address;
 use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
-use crate::member::Member;
+use crate::member::{Member, Swim};
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
@@ -45,13 +45,15 @@ pub(super) struct ClaimChecks {
     warned: u8,
     /// How many more times it [shares](Node::share_held_claim) a reading that has named its council.
     shares_left: u8,
+    /// When this voter may [ask](Node::ask_for_held_claim) the next member for such a reading.
+    asks_at: Instant,
     /// When the last reading began that has named the council `confirmed`.
     confirmed_at: Instant,
     confirmed: u64,
     /// When the last reading for an [end check](Node::end_check_since) began that has not named the council `denied`.
     denied_at: Instant,
     denied: u64,
-    /// The answers that are due, each with the slot of its receiver.
+    /// The answers and other single datagrams that are due, each with the slot of its receiver.
     answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
@@ -76,6 +78,7 @@ impl ClaimChecks {
         tells_at: Instant::ZERO,
         warned: 0,
         shares_left: 0,
+        asks_at: Instant::ZERO,
         confirmed_at: Instant::ZERO,
         confirmed: 0,
         denied_at: Instant::ZERO,
@@ -177,12 +180,21 @@ impl ClaimChecks {
             self.next_at = now + INTERVAL;
         }
         self.left = self.left.checked_sub(1)?;
+        let (_, member) = self.next_member(swim)?;
+        let cluster = council.record().cluster;
+        Some((member.address, ClaimCheck { cluster, age_ms: now.millis_since(since), step }))
+    }
+
+    /// The other live members in turn, each with its slot.
+    fn next_member<'a, const N: usize>(
+        &mut self,
+        swim: &'a Swim<N>,
+    ) -> Option<(usize, Member<'a>)> {
         let is_receiver = |(_, member): &(usize, Member<'_>)| !member.own && member.is_live();
         let next_from = |slot| swim.members(slot).find(is_receiver);
         let (slot, member) = next_from(self.next_slot).or_else(|| next_from(0))?;
         self.next_slot = slot + 1;
-        let cluster = council.record().cluster;
-        Some((member.address, ClaimCheck { cluster, age_ms: now.millis_since(since), step }))
+        Some((slot, member))
     }
 }
 
@@ -258,8 +270,12 @@ impl<const N: usize> Node<N> {
             }
             ClaimStep::Held { unix_secs, is_unchecked } => {
                 let read_at = (check.age_ms != u32::MAX).then_some(at);
-                council.handle_held_claim(unix_secs, is_unchecked, read_at);
+                council.handle_held_claim(now, unix_secs, is_unchecked, read_at);
                 None
+            }
+            ClaimStep::HeldQuestion => {
+                let held = self.claim_checks.held_since(now, at, council);
+                held.map(|it| (it.age_ms, it.step))
             }
             ClaimStep::Denial => {
                 council.note_denied_claim(now, at);

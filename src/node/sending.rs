@@ -16,6 +16,7 @@ impl<const N: usize> Node<N> {
         let has_run = self.run_own_requests(now);
         self.end_news.check_pause(&self.protocols, now);
         self.share_held_claim(now);
+        self.ask_for_held_claim(now);
         let needs_sign = self.needs_lease_as_sign(now);
         if needs_sign && self.protocols.council.claim(&self.protocols.clocks(now)).is_ok() {
             self.end_news.renew(&self.protocols, now, now);

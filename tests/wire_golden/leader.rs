@@ -206,7 +206,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..9_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..10_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
@@ -215,6 +215,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::QuestionAfterRestart { term, news, delays_election: true },
                     ClaimStep::Denial,
                     ClaimStep::Majority,
+                    ClaimStep::HeldQuestion,
                     ClaimStep::Refutation { news },
                     ClaimStep::Held { unix_secs: news, is_unchecked: false },
                     ClaimStep::Held { unix_secs: news, is_unchecked: true },

@@ -147,6 +147,8 @@ pub struct CouncilFile {
     last: Slot,
     /// When `last` is copied; [`Instant::FAR_FUTURE`] if both slots have the last record.
     copy_at: Instant,
+    /// From this instant, the last write is long enough ago for one that can wait.
+    idle_at: Instant,
     /// The write that is under way confirms no change of the record.
     is_copying: bool,
     /// A write has succeeded since the agent's start. The adoption of a file is no write.
@@ -176,6 +178,7 @@ impl CouncilFile {
             had_damaged_slot: false,
             last: [0; SLOT_BYTES],
             copy_at: Instant::FAR_FUTURE,
+            idle_at: Instant::ZERO,
             is_copying: false,
             has_written: false,
         }
@@ -208,6 +211,9 @@ impl CouncilFile {
             || ![0, first_founder].contains(&notes.first_founder)
         {
             (self.copy_at, self.has_changed) = (now, true);
+        } else if notes.held_unix_secs != self.notes.held_unix_secs {
+            // Members read the claim often while no node leads, and these writes must not delay the election.
+            self.copy_at = self.copy_at.min(self.idle_at.max(now));
         }
         self.notes = notes;
     }
@@ -396,10 +402,11 @@ impl CouncilFile {
                         self.lacks_reserve = answer[1] != 0;
                         self.has_written |= self.next_write.place != Place::Found;
                         self.next_write.finish(Some(answer[2].into()));
+                        let elected_at =
+                            now + now.since(self.started_at).times(WRITES_OF_AN_ELECTION);
+                        self.idle_at = elected_at + COPY_AFTER;
                         if self.copy_at != Instant::FAR_FUTURE {
-                            let write_time = now.since(self.started_at);
-                            let pause = if self.has_changed { Duration::ZERO } else { COPY_AFTER };
-                            self.copy_at = now + pause + write_time.times(WRITES_OF_AN_ELECTION);
+                            self.copy_at = if self.has_changed { elected_at } else { self.idle_at };
                         }
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);

@@ -42,6 +42,7 @@ const QUESTION_FOR_ELECTION: u8 = 5;
 const MAJORITY: u8 = 6;
 const HELD: u8 = 7;
 const HELD_UNCHECKED: u8 = 8;
+const HELD_QUESTION: u8 = 9;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -223,6 +224,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         }
         DENIAL => ClaimStep::Denial,
         MAJORITY => ClaimStep::Majority,
+        HELD_QUESTION => ClaimStep::HeldQuestion,
         step @ (HELD | HELD_UNCHECKED) => {
             ClaimStep::Held { unix_secs: r.varint(), is_unchecked: step == HELD_UNCHECKED }
         }
@@ -365,6 +367,7 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
             }
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
+            ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),
             ClaimStep::Held { unix_secs, is_unchecked } => {
                 b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
                 b.put_varint(unix_secs);

@@ -46,9 +46,9 @@ pub(crate) struct OpenInquiry {
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
     has_reading: bool,
-    /// The voters have returned, and this node knows of no reading that has named the council since. This outlasts the
-    /// inquiry.
-    pub(crate) is_unchecked: bool,
+    /// When this node has learned that the voters have returned; zero = a reading has named the council since. This
+    /// outlasts the inquiry.
+    unchecked_since: Instant,
     /// When this node first saw its council lead after the inquiry, or after its start; zero = it has not yet.
     led_since: Instant,
     pub(crate) told_claim: ToldClaim,
@@ -69,7 +69,7 @@ impl OpenInquiry {
         has_failed: false,
         is_uncompared: false,
         has_reading: false,
-        is_unchecked: false,
+        unchecked_since: Instant::ZERO,
         led_since: Instant::ZERO,
         told_claim: ToldClaim::NONE,
         old_candidate: NOBODY,
@@ -103,12 +103,24 @@ impl OpenInquiry {
 
     /// Whether the council may have begun to lead without knowing what the claim has shown at this instant.
     pub(crate) fn may_have_missed(&self, at: Instant) -> bool {
-        self.is_unchecked || !self.has_reading && (!self.has_seen_leading() || at < self.led_since)
+        self.unchecked_since().is_some()
+            || !self.has_reading && (!self.has_seen_leading() || at < self.led_since)
+    }
+
+    /// Since when the council is *unchecked*: the voters have returned, and no reading is known to have named it.
+    pub(crate) fn unchecked_since(&self) -> Option<Instant> {
+        (self.unchecked_since != Instant::ZERO).then_some(self.unchecked_since)
+    }
+
+    pub(crate) fn note_unchecked(&mut self, now: Instant) {
+        self.unchecked_since = self.unchecked_since().unwrap_or(now);
     }
 
     /// A reading that began at this instant has named the council.
     pub(crate) fn note_check(&mut self, at: Instant) {
-        self.is_unchecked &= at < self.joined_at;
+        if at >= self.joined_at {
+            self.unchecked_since = Instant::ZERO;
+        }
     }
 
     /// A member has got a vote from an elected node that still waits. If its own part is about to end or has just
@@ -284,7 +296,7 @@ impl OpenInquiry {
     }
 
     pub(crate) const fn note_reading(&mut self) {
-        (self.has_reading, self.is_unchecked) = (true, false);
+        (self.has_reading, self.unchecked_since) = (true, Instant::ZERO);
     }
 
     pub(crate) const fn has_reading(&self) -> bool {

@@ -1,7 +1,7 @@
-//! What a member tells the voters unasked of its last reading of the founding claim. They may be unable to read it.
+//! What a member tells the voters of its last reading of the founding claim. They may be unable to read it.
 
 use super::ClaimChecks;
-use crate::council::{Council, Inquiry, NOBODY, Role, ToldClaim};
+use crate::council::{ClaimCheck, Council, Inquiry, NOBODY, Role, ToldClaim};
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::clock::Clock;
@@ -36,6 +36,17 @@ impl ClaimChecks {
         } else {
             ToldClaim::NONE
         }
+    }
+
+    /// The news of the last reading that has named the council, if that has begun after `since`.
+    pub(super) fn held_since(
+        &self,
+        now: Instant,
+        since: Instant,
+        council: &Council,
+    ) -> Option<ClaimCheck> {
+        let check = council.held_claim(now.millis_since(self.confirmed_at))?;
+        self.has_confirmed(check.cluster, since).then_some(check)
     }
 
     /// Warns the voters in turn if the last reading has shown another council, or passes such a warning on. The leader
@@ -80,13 +91,25 @@ impl<const N: usize> Node<N> {
             return;
         }
         (checks.shares_left, checks.tells_at) = (checks.shares_left - 1, now + NEWS_INTERVAL);
-        let check = council.held_claim(now.millis_since(checks.confirmed_at));
-        let Some(check) = check.filter(|it| it.cluster == checks.confirmed) else { return };
+        let Some(check) = checks.held_since(now, Instant::ZERO, council) else { return };
         let others =
             self.announcements.latest().addresses.iter().filter(|it| **it != council.me().address);
         for slot in others.filter_map(|it| swim.slot_of(*it)) {
             // If the list is full, the next round has room.
             let _ = checks.answers.push((slot as u16, check));
+        }
+    }
+
+    /// Asks the next member for such a reading, if this voter lacks one, and that is due.
+    pub(in crate::node) fn ask_for_held_claim(&mut self, now: Instant) {
+        let (Protocols { council, swim, .. }, checks) = (&self.protocols, &mut self.claim_checks);
+        if now >= checks.asks_at
+            && let Some(question) = council.held_question(now)
+            && let Some((slot, _)) = checks.next_member(swim)
+        {
+            checks.asks_at = now + NEWS_INTERVAL;
+            // If the list is full, this member is asked in the next round.
+            let _ = checks.answers.push((slot as u16, question));
         }
     }
 }

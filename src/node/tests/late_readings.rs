@@ -88,6 +88,50 @@ fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
     }
 }
 
+/// The member has read the claim before the voters returned, or afterwards while its link was down.
+#[test]
+fn voters_ask_for_a_reading_whose_news_they_have_missed() {
+    for is_later in [true, false] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.start(8, None);
+        cluster.run(10_000);
+        set_clocks(&mut cluster, 50);
+        cluster.hosts[3].node.dismiss_told_end(cluster.now);
+        cluster.run(10_000);
+        (1..=3).for_each(|host| cluster.restart_host(host));
+        cluster.start(9, None);
+        cluster.run(30_000);
+        set_clocks(&mut cluster, 100);
+        let reader = cluster.position(8);
+        if is_later {
+            cluster.hosts[reader].cut = true;
+            cluster.hosts[reader].node.dismiss_told_end(cluster.now);
+            cluster.run(8_000);
+            cluster.hosts[reader].cut = false;
+        }
+        cluster.run(20_000);
+        let now = cluster.now;
+        read_on_the_last_host(&mut cluster, now);
+        cluster.run(20_000);
+        let voters = [1, 2, 3].map(|host| cluster.hosts[cluster.position(host)].node.council());
+        assert_eq!(voters.map(|it| it.ended().is_none()), [is_later; 3]);
+        assert!(voters.iter().all(|it| it.held_question(cluster.now).is_none()));
+    }
+}
+
+#[test]
+fn voters_of_a_council_without_a_claim_ask_for_no_reading() {
+    let mut cluster = Cluster::new();
+    (1..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(60_000);
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    cluster.run(30_000);
+    assert!(cluster.leader().is_some());
+    assert!(cluster.hosts.iter().all(|it| it.node.council().held_question(cluster.now).is_none()));
+}
+
 #[test]
 fn voter_passes_a_warning_on_to_its_leader() {
     let mut cluster = Cluster::founded_with_the_claim(1_000);
@@ -128,7 +172,7 @@ fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() 
         let mut cluster = returning_beside_a_new_machine();
         set_clocks(&mut cluster, 80);
         let council = &mut cluster.hosts[0].node.protocols.council;
-        council.handle_held_claim(1_800_000_080, false, None);
+        council.handle_held_claim(cluster.now, 1_800_000_080, false, None);
         set_clocks(&mut cluster, own_secs);
         let council = &mut cluster.hosts[0].node.protocols.council;
         let told = Inquiry {
@@ -195,7 +239,12 @@ fn new_voter_inherits_whether_its_council_leads_without_a_reading() {
     for has_read in [false, true] {
         let mut cluster = leading_beside_a_member(has_read);
         set_clocks(&mut cluster, 100);
-        cluster.hosts[0].node.protocols.council.handle_held_claim(1_800_000_090, false, None);
+        cluster.hosts[0].node.protocols.council.handle_held_claim(
+            cluster.now,
+            1_800_000_090,
+            false,
+            None,
+        );
         cluster.hosts[0].node.leave(cluster.now);
         cluster.run_until("a successor", |it| it.leader() == Some(1));
         cluster.remove(0);

@@ -78,6 +78,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             }
             ClaimStep::Denial => ("denial", None),
             ClaimStep::Majority => ("majority", None),
+            ClaimStep::HeldQuestion => ("held_question", None),
             ClaimStep::Held { unix_secs, is_unchecked } => {
                 output.number("unix_secs", unix_secs.into());
                 output.flag("unchecked", is_unchecked);
