@@ -2,8 +2,7 @@
 //! founding claim, but the claim may have changed since. So the voter *doubts* the end until it or another member has
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
-use super::local::CLAIM_TIME;
-use super::told_claim::RECENT_READING;
+use super::local::{CLAIM_TIME, FAILURE_TIME};
 use super::{Council, EndedCouncil, Rule, Term, ToldClaim};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
@@ -65,13 +64,11 @@ pub enum ClaimStep {
     /// may have missed a change of the voters.
     Majority,
     /// The sender is a voter that knows of no reading since the last inquiry began. It asks for [`Held`](Self::Held)
-    /// from a member that has had one. Nobody reads the claim because of this question.
+    /// from a member that knows of one. Nobody reads the claim because of this question.
     HeldQuestion,
-    /// The sender tells a voter when the council last held the claim. The age is that of a reading that the sender has
-    /// just finished, or that the voter has asked for; otherwise [`u32::MAX`].
+    /// The sender tells of the last reading that it knows to have named the council. The age is [`u32::MAX`] if it only
+    /// tells that the council is unchecked.
     Held {
-        /// The Unix time in seconds at the start of the latest reading that is known to have named the council.
-        unix_secs: u32,
         /// The sender leads, and knows of no such reading since the last inquiry began.
         is_unchecked: bool,
     },
@@ -103,6 +100,7 @@ impl Rumour {
 pub(super) struct Doubt {
     /// [`Rumour::NONE`] = this node has no doubt.
     rumour: Rumour,
+    /// When the doubt began, or the last pause of this node ended.
     opened_at: Instant,
     /// When the node believes the end without the claim; [`Instant::FAR_FUTURE`] = it has restarted since the news.
     until: Instant,
@@ -114,8 +112,6 @@ pub(super) struct Doubt {
     news_at: Instant,
     /// The news is a claim that a member has told of.
     is_of_told_claim: bool,
-    /// Silence confirms such a claim only if it was read at this instant or later.
-    recent_since: Instant,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -129,7 +125,6 @@ impl Doubt {
         news: 0,
         news_at: Instant::ZERO,
         is_of_told_claim: false,
-        recent_since: Instant::ZERO,
         told: 0,
     };
 
@@ -194,7 +189,6 @@ impl Council {
             news,
             news_at,
             is_of_told_claim,
-            recent_since: self.inquires_since().unwrap_or(now) - RECENT_READING,
             told: 0,
         };
         true
@@ -237,12 +231,14 @@ impl Council {
     }
 
     /// Returns whether the time of a doubt is over, so that this node believes the end. An operator may have repaired
-    /// the claim long after an old reading, so only another reading ends that doubt.
+    /// the claim long after a told reading, and a pause of either node hides its age. So silence ends that doubt only
+    /// after another reading.
     pub(crate) fn handle_doubt_timeout(&mut self, now: Instant) -> bool {
-        let Doubt { rumour, until, news_at, is_of_told_claim, recent_since, .. } = self.doubt;
+        let Doubt { rumour, opened_at, until, news_at, is_of_told_claim, .. } = self.doubt;
         let is_over = self.doubt.is_open() && until <= now;
-        let is_old = is_of_told_claim && rumour.sign_at.max(news_at) < recent_since;
-        if is_over && is_old && self.follows(Rule::KeepDoubtOfOldReading) {
+        let has_second_sign = rumour.sign_at.max(news_at) >= opened_at + FAILURE_TIME;
+        if is_over && is_of_told_claim && !has_second_sign && self.follows(Rule::AwaitSecondReading)
+        {
             self.doubt.until = now + TIME_IN_INQUIRY;
             return false;
         }

@@ -38,8 +38,6 @@ pub struct Inquiry {
     pub founder: u64,
     /// How many milliseconds ago that reading has ended; 0 without a founder.
     pub founder_age_ms: u32,
-    /// The Unix time in seconds at that end, by the clock of the reader; 0 without a founder or a clock.
-    pub founder_unix_secs: u32,
 }
 
 impl Inquiry {
@@ -59,7 +57,6 @@ impl Inquiry {
             reading: Reading::None,
             founder: 0,
             founder_age_ms: 0,
-            founder_unix_secs: 0,
         }
     }
 }

@@ -101,6 +101,7 @@ pub use request::{Answered, ChangeError, Changes, LeaderRequest, Outcome};
 #[cfg(test)]
 pub(crate) use rules::mutation;
 pub use rules::{Rule, Rules};
+pub use slewed_clocks::Releases;
 pub use term::{NOBODY, Term, Version};
 pub(crate) use told_claim::ToldClaim;
 pub(crate) use trace::Trace;

@@ -1,7 +1,7 @@
 //! What a node remembers of its former councils. Their voters may have been lost, and may return. The section "Ending"
 //! of `docs/council.md` has the rules.
 
-use super::{Council, EndedCouncil, has_origin_of_claim};
+use super::{Council, EndedCouncil, Releases, has_origin_of_claim};
 use crate::time::Instant;
 
 /// How many former councils a node remembers.
@@ -32,8 +32,8 @@ impl FormerCouncil {
     pub const NONE: Self = Self { ended: EndedCouncil::NONE, exit: Exit::Inferred };
 }
 
-/// What a node needs after a restart to deal with ended councils. Store it whenever it changes, and pass it to
-/// [`Node::restore_past`](crate::Node::restore_past).
+/// What a node needs after a restart to deal with ended councils and old voters. Store it whenever it changes, and pass
+/// it to [`Node::restore_past`](crate::Node::restore_past).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Past {
     /// The former councils, the latest one first. But one whose trace is in the node's id stays the first.
@@ -43,22 +43,29 @@ pub struct Past {
     /// The [id](super::ToldEnd::id) of the latest news that this voter doubts. Without a doubt: that of the last news
     /// that was refuted. 0 = none.
     pub news: u32,
+    /// Which releases the other voters run.
+    pub releases: Releases,
 }
 
 impl Past {
     /// The past of a new node.
-    pub const NONE: Self =
-        Self { councils: [FormerCouncil::NONE; FORMER_COUNCILS], doubts_end: false, news: 0 };
+    pub const NONE: Self = Self {
+        councils: [FormerCouncil::NONE; FORMER_COUNCILS],
+        doubts_end: false,
+        news: 0,
+        releases: Releases::Unknown,
+    };
 }
 
 impl Council {
     /// See [`Past`].
     #[must_use]
-    pub const fn past(&self) -> Past {
+    pub fn past(&self) -> Past {
         Past {
             councils: self.participation.former,
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,
+            releases: self.releases(),
         }
     }
 
@@ -70,6 +77,7 @@ impl Council {
         if self.participation.former[0] == FormerCouncil::NONE {
             self.participation.former = past.councils;
         }
+        self.restore_releases(now, past.releases);
         if self.has_vote() {
             self.doubt.news = past.news;
             if past.doubts_end {

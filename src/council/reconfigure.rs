@@ -47,10 +47,7 @@ impl Council {
         let configuration = &self.record.state.configuration;
         // While the configuration is joint, no other change can begin. A change that still waits for its learners is
         // replaced by the new change.
-        if configuration.is_joint()
-            || self.awaits_claim_for(now.mono, target)
-            || self.keeps_slewed_voter(now, target)
-        {
+        if configuration.is_joint() || self.awaits_claim_for(now.mono, target) {
             return Err(ChangeError::Busy);
         }
         if self.awaits_learners() && are_same_voters(self.change.target(), target) {

@@ -173,8 +173,8 @@ pub enum Rule {
     DoubtToldClaim,
     /// A member tells of such a claim after the inquiry, too, because the leader may have had no reading.
     WarnLeader,
-    /// Silence does not make a voter believe a reading from well before its inquiry.
-    KeepDoubtOfOldReading,
+    /// Silence does not make a voter believe a single reading of which a member has told.
+    AwaitSecondReading,
     /// The nodes tell each other when their council last held the claim, and whether it leads without a reading.
     ShareHeldClaim,
     /// The members tell each other which council has given the claim back before theirs.

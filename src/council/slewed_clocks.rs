@@ -2,11 +2,10 @@
 //! other nodes add margins while a voter may run that release. The section "Voters with slewed clocks" of
 //! `docs/council.md` has the rules.
 
-use super::local::Peer;
 use super::promise::{HOLD_MAX, ROUNDING};
 use super::{
-    Announcement, Append, Council, LeaseEnd, Now, PROMISE_MS_MAX, Promise, Release,
-    RemainingPromise, Report, Rule, State, Version, Voter, Voters,
+    Announcement, Append, Council, LeaseEnd, PROMISE_MS_MAX, Promise, Release, RemainingPromise,
+    Report, Rule, State, Version, Voter,
 };
 use crate::time::{Duration, Instant};
 
@@ -21,6 +20,18 @@ fn margin(span: Duration) -> Duration {
 /// This margin covers a slow clock alone.
 fn slow_margin(span: Duration) -> Duration {
     span.scale(1, 8)
+}
+
+/// What a node knows of the releases that the other voters run. After a restart, it adds margins for slewed clocks
+/// unless it knows better, so it stores this with its [`Past`](super::Past).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Releases {
+    /// A voter may run any release.
+    Unknown = 0,
+    /// All run a later release than the first.
+    Later = 1,
+    /// A lease of a node of the first release may last.
+    First = 2,
 }
 
 /// A promise that was longer than the present lease.
@@ -84,11 +95,33 @@ impl Council {
 
     /// The leases of an old voter outlast its upgrade, its removal, and a new machine at its address.
     pub(super) fn remember_old_voter(&mut self, now: Instant) {
-        let longest = self.record.state.constants.promise();
         if self.peers.iter().any(|peer| peer.runs_first_release && peer.may_be_slewed) {
-            self.old_voter_counts_until = now + longest + margin(longest);
+            self.note_old_voter(now);
         } else if now >= self.old_voter_counts_until {
             self.old_voter_counts_until = Instant::ZERO;
+        }
+    }
+
+    fn note_old_voter(&mut self, now: Instant) {
+        let longest = self.record.state.constants.promise();
+        self.old_voter_counts_until = now + longest + margin(longest);
+    }
+
+    pub(super) fn releases(&self) -> Releases {
+        if self.old_voter_counts_until != Instant::ZERO {
+            Releases::First
+        } else if self.peers.iter().all(|peer| peer.runs_later_release) {
+            Releases::Later
+        } else {
+            Releases::Unknown
+        }
+    }
+
+    pub(super) fn restore_releases(&mut self, now: Instant, releases: Releases) {
+        match releases {
+            Releases::Unknown => {}
+            Releases::Later => self.peers.note_slewed_clocks(|_| false),
+            Releases::First => self.note_old_voter(now),
         }
     }
 
@@ -163,6 +196,11 @@ impl Council {
         let is_slewed = self.may_be_slewed(leader);
         if is_slewed {
             self.slewed_leader = leader;
+        }
+        let longest = self.limits().promise();
+        if floor > longest + longest.scale(1, 128) && self.follows(Rule::AllowForSlewing) {
+            // Only a margin makes a leader wait that long. This node may never have known the old voter.
+            self.note_old_voter(now);
         }
         // The floor of such a leader has no margin, and does not show how long the lease was.
         let is_unknown = is_slewed && has_skipped && floor > Duration::ZERO;
@@ -255,16 +293,5 @@ impl Council {
         let earlier = self.election.earlier_leases();
         let until = (earlier.until.max(now) + margin).max(self.long_promise.leases_until);
         self.election.add_earlier_leases(Promise { until, ..earlier });
-    }
-
-    /// Whether this elected node keeps a voter that these `voters` lack. That voter may still lead, and a node that has
-    /// never known it would wait for no more than the longest promise. But a voter that leaves cannot wait.
-    pub(super) fn keeps_slewed_voter(&self, now: &Now, voters: &Voters) -> bool {
-        let is_removed = |id| !voters.iter().any(|it| it.id == id);
-        let may_lead = |it: &Peer| it.may_be_slewed && it.accepted.term != self.record.term;
-        self.leadership.lease.earlier_end_at(now)
-            > self.usable(now).longest_promise(&self.limits()).until
-            && !self.is_any_voter_leaving()
-            && self.peers.iter().any(|it| may_lead(it) && is_removed(it.voter.id))
     }
 }

@@ -2,7 +2,6 @@
 //! methods. The section "Ending" of `docs/council.md` has the rules.
 
 use super::Node;
-use super::protocols::Protocols;
 use crate::council::{
     ClaimMark, EndedCouncil, MarkOutcome, NOBODY, Past, Relation, Term, ToldClaim,
     has_origin_of_claim, is_recovered,
@@ -59,20 +58,6 @@ impl<const N: usize> Node<N> {
         if term != Term::ZERO {
             self.first_term = self.first_term.min(term);
         }
-    }
-
-    /// The Unix time in seconds when the founding claim last named the council of this node, as far as this node knows;
-    /// 0 = never. A voter ignores what a member has read before that. So store it with each record, and pass it to
-    /// [`restore_held_time`](Self::restore_held_time) after a restart.
-    #[must_use]
-    pub const fn held_unix_secs(&self) -> u32 {
-        self.protocols.council.held_unix_secs()
-    }
-
-    /// Passes the [time](Self::held_unix_secs) that was stored with the record. A call after
-    /// [`restore_past`](Self::restore_past) changes nothing.
-    pub const fn restore_held_time(&mut self, unix_secs: u32) {
-        self.protocols.council.restore_held_time(unix_secs);
     }
 
     /// Call this after a restart, with the last council that this node has known to have ended. This node may have had
@@ -209,13 +194,12 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        let (now, Protocols { council, clock, .. }) = (self.now, &mut self.protocols);
+        let (now, council) = (self.now, &mut self.protocols.council);
         self.claim_checks.note_founder(now, founder);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.
-            let read_at = self.claim_checks.read_at(now);
-            council.note_held_claim(read_at, clock.unix_secs_at(now, read_at));
+            council.note_held_claim(self.claim_checks.read_at(now));
         }
     }
 
@@ -262,8 +246,7 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
-        let Some(ToldClaim { founder, read_at, .. }) = self.protocols.council.told_claim(now)
-        else {
+        let Some(ToldClaim { founder, read_at }) = self.protocols.council.told_claim() else {
             return;
         };
         let clocks = self.protocols.clocks(now);

@@ -236,7 +236,6 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
-        self.protocols.update_least_term(now);
         let council = &mut self.protocols.council;
         let at = now - Duration::from_millis(check.age_ms.into());
         let cluster = check.cluster;
@@ -268,15 +267,11 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.majority_until = now + QUESTION_TIME;
                 None
             }
-            ClaimStep::Held { unix_secs, is_unchecked } => {
-                let read_at = (check.age_ms != u32::MAX).then_some(at);
-                council.handle_held_claim(now, unix_secs, is_unchecked, read_at);
+            ClaimStep::Held { is_unchecked } => {
+                self.handle_held_claim(now, (check.age_ms != u32::MAX).then_some(at), is_unchecked);
                 None
             }
-            ClaimStep::HeldQuestion => {
-                let held = self.claim_checks.held_since(now, at, council);
-                held.map(|it| (it.age_ms, it.step))
-            }
+            ClaimStep::HeldQuestion => council.held_since(now, at).map(|it| (it.age_ms, it.step)),
             ClaimStep::Denial => {
                 council.note_denied_claim(now, at);
                 None

@@ -39,11 +39,6 @@ impl Clock {
         if has_clock { self.unix_ms.saturating_add(now.since(self.unix_at).as_millis()) } else { 0 }
     }
 
-    /// The Unix time of an earlier instant, in seconds.
-    pub(super) fn unix_secs_at(&self, now: Instant, at: Instant) -> u32 {
-        (self.unix_ms(now).saturating_sub(now.since(at).as_millis()) / 1_000) as u32
-    }
-
     /// The present Unix time in seconds.
     pub(super) fn unix_secs(&self, now: Instant) -> u64 {
         self.unix_ms(now) / 1_000

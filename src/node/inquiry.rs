@@ -141,14 +141,14 @@ impl InquiryRounds {
         now: Instant,
         checks: &ClaimChecks,
     ) -> Option<Inquiry> {
-        let Protocols { council, clock, .. } = protocols;
+        let council = &protocols.council;
         let own = Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
             ..council.inquiry(now)?
         };
-        Some(checks.reading_to_tell(now, council, clock).told_in(now, own))
+        Some(checks.reading_to_tell(now, council).told_in(now, own))
     }
 
     /// Encodes the next datagram of the present batch; returns `false` if there is none. `claim_checks` has this
@@ -213,10 +213,10 @@ pub(super) fn encode_inquiry<const N: usize>(
         && leader::encode_inquiry(inquiry, &mut out.builder)
 }
 
-/// Appends what this node knows of the predecessor, and of when its own council last held the founding claim.
+/// Appends what this node knows of the predecessor, and whether it leads an unchecked council.
 pub(super) fn encode_past_claims(council: &Council, builder: &mut Builder<'_>) -> bool {
     council.predecessor_to_tell().is_none_or(|it| leader::encode_predecessor(&it, builder))
-        && council.held_claim(u32::MAX).is_none_or(|it| leader::encode_claim_check(&it, builder))
+        && council.unchecked_news().is_none_or(|it| leader::encode_claim_check(&it, builder))
 }
 
 /// Each voter may be the next elected node, so each has to know who is still seeking.

@@ -125,7 +125,7 @@ impl<const N: usize> Node<N> {
             if self.protocols.council.handle_removal(now, told) {
                 self.removal_news.begin(now);
             }
-            self.protocols.council.note_told_claim(now, told);
+            self.handle_told_claim(now, from, told);
         }
         is_accepted
     }
@@ -234,6 +234,8 @@ impl<const N: usize> Node<N> {
             self.claim_checks.note_old_sender(&self.protocols.council, &message);
         }
         let handled = self.protocols.council.handle_message(&clocks, &message);
+        // The message may have brought new voters, whose releases are stored with it.
+        self.protocols.note_first_release_voters();
         match handled {
             Err(Refused::OtherFounders) => {
                 self.reports.report(now, Event::OtherFounders { from });

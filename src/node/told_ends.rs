@@ -18,7 +18,7 @@ impl<const N: usize> Node<N> {
         let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
         council.refute_doubt(read_at);
         council.note_confirmed_claim(read_at);
-        council.note_held_claim(read_at, self.protocols.clock.unix_secs_at(now, read_at));
+        council.note_held_claim(read_at);
         self.claim_checks.note_confirmed(now, council.record().cluster);
     }
 

@@ -31,7 +31,6 @@ const INQUIRY: Inquiry = Inquiry {
     reading: Reading::None,
     founder: 0,
     founder_age_ms: 0,
-    founder_unix_secs: 0,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -107,12 +106,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
         ),
         (
             "inquiry_founder",
-            OwnedSection::Inquiry(Inquiry {
-                founder: 8,
-                founder_age_ms: 5,
-                founder_unix_secs: 100,
-                ..INQUIRY
-            }),
+            OwnedSection::Inquiry(Inquiry { founder: 8, founder_age_ms: 5, ..INQUIRY }),
         ),
         (
             "ended",
@@ -217,8 +211,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Majority,
                     ClaimStep::HeldQuestion,
                     ClaimStep::Refutation { news },
-                    ClaimStep::Held { unix_secs: news, is_unchecked: false },
-                    ClaimStep::Held { unix_secs: news, is_unchecked: true },
+                    ClaimStep::Held { is_unchecked: false },
+                    ClaimStep::Held { is_unchecked: true },
                 ][step];
                 OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
             }
@@ -259,7 +253,6 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     reading,
                     founder: from.rotate_left(age_ms),
                     founder_age_ms: age_ms.reverse_bits(),
-                    founder_unix_secs: age_ms.swap_bytes(),
                 })
             }),
     ]

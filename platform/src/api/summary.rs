@@ -12,6 +12,10 @@ use super::Api;
 use crate::council_file::{NewId, Trouble};
 use crate::text::printable;
 
+/// Why no node leads while this voter doubts the end of its council.
+const DOUBT: &str = "no leader: a member has said that this cluster has ended. If this lasts, start a node with \
+                     --bootstrap-cmd that reaches the store";
+
 /// What to do if the members belong to two councils.
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
 To have one cluster, keep the one with the greater token (if equal, either one); stop midge on all nodes of the other \
@@ -249,8 +253,11 @@ impl<const N: usize> Summary<'_, N> {
 
     /// Writes why this node does not lead, although it is elected.
     fn write_no_lease(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no leader: this node is elected and ")?;
         let council = self.node.council();
+        if council.past().doubts_end {
+            return f.write_str(DOUBT);
+        }
+        f.write_str("no leader: this node is elected and ")?;
         if let Some(at) = council.claim_starts_at(&self.now) {
             let mut awaited = self.node.awaited_members().peekable();
             if awaited.peek().is_some() {
@@ -285,10 +292,7 @@ impl<const N: usize> Summary<'_, N> {
             counts.iter_mut().for_each(|set| set.answering = set.live);
         }
         if self.node.council().past().doubts_end {
-            return f.write_str(
-                "no leader: a member has said that this cluster has ended. If this lasts, start a node with \
-                 --bootstrap-cmd that reaches the store",
-            );
+            return f.write_str(DOUBT);
         }
         if self.node.may_have_leader(self.now.mono) {
             f.write_str("no known leader: neither the last one nor a voter confirms it. Check that this node reaches ")?;

@@ -13,7 +13,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{Record, Term};
+use midge::council::{Past, Record, Releases, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -203,16 +203,20 @@ impl CouncilFile {
         self.notes
     }
 
-    /// Sets the notes for the next write. Only what the node knows of the claim and of ends can change without the
-    /// record, and then gets a write of its own. Call this only if the owner has written a record, or has one to write.
+    /// Sets the notes for the next write. What the node knows of the claim, of ends and of releases can change without
+    /// the record, and then gets a write of its own. Call this only if the owner has written a record, or has one to
+    /// write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
-        if (notes.predecessor, notes.offer, notes.past) != (predecessor, offer, past)
+        let releases = notes.past.releases;
+        if (notes.predecessor, notes.offer, notes.past)
+            != (predecessor, offer, Past { releases, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
+            || (past.releases, releases) == (Releases::Later, Releases::First)
         {
             (self.copy_at, self.has_changed) = (now, true);
-        } else if notes.held_unix_secs != self.notes.held_unix_secs {
-            // Members read the claim often while no node leads, and these writes must not delay the election.
+        } else if releases != past.releases {
+            // A node learns of releases right after its start, when an election needs the disk.
             self.copy_at = self.copy_at.min(self.idle_at.max(now));
         }
         self.notes = notes;

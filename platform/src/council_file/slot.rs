@@ -11,7 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 705 | 4 | the [Unix time](midge::Node::held_unix_secs) when the claim last named the council; or 0 |
+//! | 708 | 1 | the [releases](Releases) of the voters: 1 = later ones than the first; 2 = the first, too; else unknown |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
@@ -33,7 +33,7 @@ use core::fmt;
 use heapless::Vec;
 use midge::Address;
 use midge::council::{
-    EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, Past, Record, Term, Voter,
+    EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, Past, Record, Releases, Term, Voter,
 };
 use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
@@ -60,7 +60,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
-const HELD_AT: usize = NEWS_AT - 4;
+const RELEASES_AT: usize = NEWS_AT - 1;
 const NEWS_AT: usize = DOUBT_AT - 4;
 const DOUBT_AT: usize = PAST_AT - 1;
 const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
@@ -150,7 +150,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..HELD_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..RELEASES_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -211,8 +211,6 @@ impl StoredVoters {
 pub(crate) struct ClaimNotes {
     /// See [`midge::Node::first_term`].
     pub(crate) first_term: Term,
-    /// See [`midge::Node::held_unix_secs`].
-    pub(crate) held_unix_secs: u32,
     /// The last council that the node knows to have ended.
     pub(crate) predecessor: Option<EndedCouncil>,
     pub(crate) past: Past,
@@ -228,7 +226,6 @@ pub(crate) struct ClaimNotes {
 impl ClaimNotes {
     pub(super) const NONE: Self = Self {
         first_term: Term::ZERO,
-        held_unix_secs: 0,
         predecessor: None,
         past: Past::NONE,
         has_unused_id: false,
@@ -240,7 +237,7 @@ impl ClaimNotes {
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
-        slot[HELD_AT..NEWS_AT].copy_from_slice(&self.held_unix_secs.to_le_bytes());
+        slot[RELEASES_AT] = self.past.releases as u8;
         slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
         slot[DOUBT_AT] = self.past.doubts_end.into();
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
@@ -265,12 +262,15 @@ impl ClaimNotes {
         };
         Self {
             first_term: term(FIRST_TERM_AT),
-            held_unix_secs: number(&slot[HELD_AT..NEWS_AT]) as u32,
             predecessor: council(PREDECESSOR_AT),
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
+                releases: [Releases::Later, Releases::First]
+                    .into_iter()
+                    .find(|it| *it as u8 == slot[RELEASES_AT])
+                    .unwrap_or(Releases::Unknown),
             },
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),

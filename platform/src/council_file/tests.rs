@@ -172,9 +172,9 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
     let predecessor = Some(midge::council::EndedCouncil { cluster: u64::MAX, term: term(7) });
     let notes = ClaimNotes {
         first_term: largest().term,
-        held_unix_secs: u32::MAX - 2,
         predecessor,
         past: Past {
+            releases: midge::council::Releases::First,
             councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {
                 FormerCouncil {
                     ended: midge::council::EndedCouncil {

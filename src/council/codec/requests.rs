@@ -173,8 +173,7 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let removal = knows_removal.then(|| read_term(r));
     let removal_age_ms = if knows_removal { r.varint() } else { 0 };
     let founder = r.u64();
-    let (founder_age_ms, founder_unix_secs) =
-        if founder == NOBODY { (0, 0) } else { (r.varint(), r.varint()) };
+    let founder_age_ms = if founder == NOBODY { 0 } else { r.varint() };
     Inquiry {
         cluster,
         from,
@@ -189,7 +188,6 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         reading,
         founder,
         founder_age_ms,
-        founder_unix_secs,
     }
 }
 
@@ -225,9 +223,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         DENIAL => ClaimStep::Denial,
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
-        step @ (HELD | HELD_UNCHECKED) => {
-            ClaimStep::Held { unix_secs: r.varint(), is_unchecked: step == HELD_UNCHECKED }
-        }
+        step @ (HELD | HELD_UNCHECKED) => ClaimStep::Held { is_unchecked: step == HELD_UNCHECKED },
         step => {
             r.check(step == REFUTATION);
             ClaimStep::Refutation { news: r.varint() }
@@ -321,7 +317,6 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         put_ids(b, [inquiry.founder]);
         if inquiry.founder != NOBODY {
             b.put_varint(inquiry.founder_age_ms);
-            b.put_varint(inquiry.founder_unix_secs);
         }
         true
     })
@@ -368,9 +363,8 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),
-            ClaimStep::Held { unix_secs, is_unchecked } => {
+            ClaimStep::Held { is_unchecked } => {
                 b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
-                b.put_varint(unix_secs);
             }
             ClaimStep::Refutation { news } => {
                 b.put(&[REFUTATION]);

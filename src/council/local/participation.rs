@@ -1,9 +1,7 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
-use crate::council::{
-    ClaimMark, EndedCouncil, FORMER_COUNCILS, FormerCouncil, Past, Term, ToldClaim,
-};
+use crate::council::{ClaimMark, EndedCouncil, FORMER_COUNCILS, FormerCouncil, Past, Term};
 use crate::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,10 +46,8 @@ pub(crate) struct Participation {
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
     pub(crate) has_past: bool,
-    /// See [`Council::held_unix_secs`](crate::council::Council::held_unix_secs).
-    pub(crate) held_unix_secs: u32,
-    /// The last reading of another claim that this node has taken from a member.
-    pub(crate) last_told_claim: ToldClaim,
+    /// When the last reading began that is known to have named this council; zero = none is known.
+    pub(crate) held_at: Instant,
     /// Since its start, this node has led, or has had a sign that an elected node no longer waits.
     pub(crate) has_seen_lease: bool,
     /// Until when it [waits](crate::council::Council::awaits_lease) for that even if it has no vote.
@@ -79,8 +75,7 @@ impl Participation {
         successor_term: Term::ZERO,
         former: Past::NONE.councils,
         has_past: false,
-        held_unix_secs: 0,
-        last_told_claim: ToldClaim::NONE,
+        held_at: Instant::ZERO,
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,
     };

@@ -46,6 +46,8 @@ pub(crate) struct Peer {
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
     pub(crate) runs_first_release: bool,
+    /// It ran a later release when this node last knew of it.
+    pub(crate) runs_later_release: bool,
     /// It runs the first release, or its release is not known.
     pub(crate) may_be_slewed: bool,
     /// It has stored the last version that it has acknowledged well within an election timeout.
@@ -105,6 +107,7 @@ impl Peer {
             is_leaving: false,
             gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
             runs_first_release: false,
+            runs_later_release: false,
             may_be_slewed: false,
             writes_quickly: false,
             is_silent: false,
@@ -183,8 +186,13 @@ impl Peers {
         self.peers.iter_mut().for_each(|peer| peer.runs_first_release = runs_it(&peer.voter));
     }
 
+    /// A peer keeps its later release while it is away, until the first one shows at its address.
     pub(crate) fn note_slewed_clocks(&mut self, may_be_slewed: impl Fn(&Voter) -> bool) {
-        self.peers.iter_mut().for_each(|peer| peer.may_be_slewed = may_be_slewed(&peer.voter));
+        for peer in &mut self.peers {
+            let was_later = peer.runs_later_release && !peer.runs_first_release;
+            peer.runs_later_release = was_later || !may_be_slewed(&peer.voter);
+            peer.may_be_slewed = !peer.runs_later_release;
+        }
     }
 
     pub(crate) fn relocate(&mut self, voter: &Voter) {

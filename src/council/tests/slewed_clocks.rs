@@ -278,34 +278,21 @@ fn waiting_beside_old_voters() -> Cluster {
     cluster
 }
 
+/// Node 2 replaces the old leader at once, and fails. The new voter has never known the old leader.
 #[test]
-fn elected_node_keeps_an_old_voter_while_it_waits_for_more_than_the_longest_promise() {
+fn new_voter_inherits_a_wait_of_more_than_the_longest_promise() {
     let mut cluster = waiting_beside_old_voters();
     let target = [2, 3, 4].map(|id| cluster.node(id).me()).into_iter().collect();
-    for expected in [Err(ChangeError::Busy), Ok(())] {
-        cluster.run(8_000);
-        let now = cluster.now();
-        assert_eq!(cluster.node(2).change_voters(&now, &target), expected);
-    }
-}
-
-/// An old voter that leaves waits for only 5 s.
-#[test]
-fn elected_node_removes_an_old_voter_that_follows_it_at_once() {
-    let mut cluster = waiting_beside_old_voters();
-    let target = [1, 2, 4].map(|id| cluster.node(id).me()).into_iter().collect();
-    cluster.run(8_000);
+    cluster.run(3_000);
     let now = cluster.now();
-    assert_eq!(cluster.node(2).change_voters(&now, &target), Ok(()));
-}
-
-#[test]
-fn elected_node_keeps_no_old_voter_while_another_one_leaves() {
-    let mut cluster = waiting_beside_old_voters();
-    cluster.node(3).request_replacement();
-    cluster.run(8_000);
-    let (now, target) = (cluster.now(), [cluster.node(2).me()].into_iter().collect());
-    assert_eq!(cluster.node(2).change_voters(&now, &target), Ok(()));
+    cluster.node(2).change_voters(&now, &target).unwrap();
+    cluster.run(1_000);
+    assert_eq!(cluster.node(4).past().releases, Releases::First);
+    cluster.cut = List::from([1, 2]);
+    let longest = Duration::from_secs(80);
+    cluster.run(longest.as_millis());
+    let waited = Duration::from_millis(84_000 + cluster.run_until_led_by(&[4]));
+    assert!(waited > on_slow_clock(longest), "{waited:?}");
 }
 
 /// The old leader is upgraded before its successor is elected.

@@ -1,12 +1,12 @@
 //! What a member tells the voters of its last reading of the founding claim. They may be unable to read it.
 
 use super::ClaimChecks;
-use crate::council::{ClaimCheck, Council, Inquiry, NOBODY, Role, ToldClaim};
+use crate::address::Address;
+use crate::council::{Council, Inquiry, NOBODY, Role, ToldClaim};
 use crate::node::Node;
 use crate::node::announcements::Announcements;
-use crate::node::clock::Clock;
 use crate::node::inquiry::encode_inquiry;
-use crate::node::protocols::Protocols;
+use crate::node::protocols::{PAUSE, Protocols};
 use crate::time::{Duration, Instant};
 use crate::wire::Outgoing;
 
@@ -14,39 +14,19 @@ use crate::wire::Outgoing;
 const NEWS_INTERVAL: Duration = Duration::from_secs(1);
 
 impl ClaimChecks {
-    fn last_reading(&self, now: Instant, clock: &Clock) -> ToldClaim {
-        let unix_secs = clock.unix_secs_at(now, self.founder_at);
-        ToldClaim { founder: self.founder, read_at: self.founder_at, unix_secs }
+    /// The last reading, unless a later one has named the council.
+    fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
+        let claim = ToldClaim { founder: self.founder, read_at: self.founder_at };
+        (self.founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
     }
 
     /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
     /// store may have failed since.
-    pub(in crate::node) fn reading_to_tell(
-        &self,
-        now: Instant,
-        council: &Council,
-        clock: &Clock,
-    ) -> ToldClaim {
+    pub(in crate::node) fn reading_to_tell(&self, now: Instant, council: &Council) -> ToldClaim {
         let counts = council.is_recent_reading(self.read_at(now))
             || council.claimant().is_none()
-            || council.is_replaced_in(self.founder)
-            || council.is_of_other_council(self.founder);
-        if counts && self.founder != NOBODY {
-            self.last_reading(now, clock)
-        } else {
-            ToldClaim::NONE
-        }
-    }
-
-    /// The news of the last reading that has named the council, if that has begun after `since`.
-    pub(super) fn held_since(
-        &self,
-        now: Instant,
-        since: Instant,
-        council: &Council,
-    ) -> Option<ClaimCheck> {
-        let check = council.held_claim(now.millis_since(self.confirmed_at))?;
-        self.has_confirmed(check.cluster, since).then_some(check)
+            || council.may_be_ended_by(self.founder);
+        self.last_reading(council).filter(|_| counts).unwrap_or(ToldClaim::NONE)
     }
 
     /// Warns the voters in turn if the last reading has shown another council, or passes such a warning on. The leader
@@ -67,14 +47,17 @@ impl ClaimChecks {
         let council = &mut protocols.council;
         let (to, told) = if let Some(told) = council.take_told_claim() {
             (leader, told)
-        } else if now >= self.tells_at && council.warns_leader_of(self.founder, term) {
+        } else if now >= self.tells_at
+            && council.warns_leader_of(self.founder, term)
+            && let Some(told) = self.last_reading(council)
+        {
             // The leader is the first of these voters. A voter warns only the leader.
             let voters = &announcements.latest().addresses;
             let next = voters.get(usize::from(self.warned)).filter(|_| !council.has_vote());
             self.warned =
                 if usize::from(self.warned) + 1 < voters.len() { self.warned + 1 } else { 0 };
             self.tells_at = now + NEWS_INTERVAL;
-            (*next.unwrap_or(&leader), self.last_reading(now, &protocols.clock))
+            (*next.unwrap_or(&leader), told)
         } else {
             return false;
         };
@@ -84,6 +67,45 @@ impl ClaimChecks {
 }
 
 impl<const N: usize> Node<N> {
+    /// Handles the reading of which a member has `told`. If it is outdated, the member learns that now: this node
+    /// forgets the later reading when it restarts.
+    pub(in crate::node) fn handle_told_claim(
+        &mut self,
+        now: Instant,
+        from: Address,
+        told: &Inquiry,
+    ) {
+        let (Protocols { council, swim, .. }, claim) =
+            (&mut self.protocols, ToldClaim::of(now, told));
+        council.note_told_claim(now, claim);
+        if council.may_be_ended_by(claim.founder)
+            && let Some(held) = council.held_since(now, claim.read_at)
+            && let Some(slot) = swim.slot_of(from)
+        {
+            // If the list is full, the member warns again.
+            let _ = self.claim_checks.answers.push((slot as u16, held));
+        }
+    }
+
+    /// Handles [`ClaimStep::Held`](crate::council::ClaimStep::Held), which may have the start of a reading.
+    pub(super) fn handle_held_claim(
+        &mut self,
+        now: Instant,
+        read_at: Option<Instant>,
+        is_unchecked: bool,
+    ) {
+        // A datagram that has waited in the socket makes its reading seem later than it was.
+        let may_have_waited =
+            self.protocols.was_paused(now) || now.since(self.protocols.clock.awake_since) < PAUSE;
+        let council = &mut self.protocols.council;
+        if let Some(at) = read_at.filter(|_| !may_have_waited) {
+            council.note_held_claim(at);
+        }
+        if is_unchecked {
+            council.note_unchecked(now);
+        }
+    }
+
     /// Tells the voters of a reading that has named the council, if that is due.
     pub(in crate::node) fn share_held_claim(&mut self, now: Instant) {
         let (Protocols { council, swim, .. }, checks) = (&self.protocols, &mut self.claim_checks);
@@ -91,7 +113,7 @@ impl<const N: usize> Node<N> {
             return;
         }
         (checks.shares_left, checks.tells_at) = (checks.shares_left - 1, now + NEWS_INTERVAL);
-        let Some(check) = checks.held_since(now, Instant::ZERO, council) else { return };
+        let Some(check) = council.held_since(now, Instant::ZERO) else { return };
         let others =
             self.announcements.latest().addresses.iter().filter(|it| **it != council.me().address);
         for slot in others.filter_map(|it| swim.slot_of(*it)) {

@@ -2,10 +2,11 @@
 
 use super::last_node::CLAIMANT;
 use super::told_claims::{
-    read_on_the_new_machine, read_on_the_voter, returning_beside_a_new_machine, run_until_the_end,
+    has_given_way, read_on_the_new_machine, read_on_the_voter, returning_beside_a_new_machine,
+    run_until_the_end,
 };
 use super::*;
-use crate::council::{ClaimMark, Inquiry};
+use crate::council::{ClaimCheck, ClaimMark, ClaimStep, ToldClaim};
 
 /// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
 fn leading_beside_a_member(has_read: bool) -> Cluster {
@@ -76,7 +77,6 @@ fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
         (1..=3).for_each(|host| cluster.restart_host(host));
         cluster.start(9, None);
         cluster.run(30_000);
-        set_clocks(&mut cluster, 100);
         if has_read {
             cluster.hosts[3].node.dismiss_told_end(cluster.now);
         }
@@ -84,7 +84,7 @@ fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
         let now = cluster.now;
         read_on_the_last_host(&mut cluster, now);
         cluster.run(20_000);
-        assert_eq!(has_ended(&cluster), !has_read);
+        assert_eq!((has_given_way(&cluster), cluster.leader().is_some()), (!has_read, has_read));
     }
 }
 
@@ -92,16 +92,12 @@ fn leader_without_the_command_gives_way_until_a_member_has_found_its_claim() {
 #[test]
 fn voters_ask_for_a_reading_whose_news_they_have_missed() {
     for is_later in [true, false] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        cluster.start(8, None);
-        cluster.run(10_000);
-        set_clocks(&mut cluster, 50);
+        let mut cluster = founded_with_a_member();
         cluster.hosts[3].node.dismiss_told_end(cluster.now);
         cluster.run(10_000);
         (1..=3).for_each(|host| cluster.restart_host(host));
         cluster.start(9, None);
         cluster.run(30_000);
-        set_clocks(&mut cluster, 100);
         let reader = cluster.position(8);
         if is_later {
             cluster.hosts[reader].cut = true;
@@ -114,8 +110,8 @@ fn voters_ask_for_a_reading_whose_news_they_have_missed() {
         read_on_the_last_host(&mut cluster, now);
         cluster.run(20_000);
         let voters = [1, 2, 3].map(|host| cluster.hosts[cluster.position(host)].node.council());
-        assert_eq!(voters.map(|it| it.ended().is_none()), [is_later; 3]);
-        assert!(voters.iter().all(|it| it.held_question(cluster.now).is_none()));
+        assert_eq!(voters.map(|it| it.past().doubts_end), [!is_later; 3]);
+        assert!(!is_later || voters.iter().all(|it| it.held_question(cluster.now).is_none()));
     }
 }
 
@@ -142,95 +138,105 @@ fn voter_passes_a_warning_on_to_its_leader() {
     let council = &mut cluster.hosts[follower].node.protocols.council;
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let founder_age_ms = cluster.now.millis_since(before);
-    let told = Inquiry { founder, founder_age_ms, ..Inquiry::without_news(id, 9) };
-    council.note_told_claim(cluster.now, &told);
+    council.note_told_claim(cluster.now, ToldClaim { founder, read_at: before });
     cluster.run(1_000);
     cluster.run_without_leader(20_000);
 }
 
-/// The clock of each host shows this many seconds since the founding.
-fn set_clocks(cluster: &mut Cluster, secs: u64) {
-    for host in &mut cluster.hosts {
-        host.node.handle_unix_time(cluster.now, (1_800_000_000 + secs) * 1_000);
-        host.node.protocols.update_least_term(cluster.now);
-    }
+/// Three voters with a clock, and a member at host 8.
+fn founded_with_a_member() -> Cluster {
+    let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+    cluster.found_at_once(0);
+    cluster.id = None;
+    (2..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(60_000);
+    cluster.start(8, None);
+    cluster.run(10_000);
+    cluster
 }
 
-/// The voter has repaired the claim at 80 s, and has restarted since. The reading has ended 30 s ago. In the last case,
-/// the clock of the voter was ahead at the repair.
+/// The store was restored from a backup, and an operator may have repaired it. It fails when the voters restart.
 #[test]
-fn voter_ignores_a_reading_only_if_both_clocks_date_it_before_the_stored_time() {
-    for (read_secs, own_secs, doubts) in [
-        (70, 100, false),
-        (90, 120, true),
-        (90, 81, true),
-        (70, 200, true),
-        (70, 10, false),
-        (10, 40, true),
-    ] {
-        let mut cluster = returning_beside_a_new_machine();
-        set_clocks(&mut cluster, 80);
-        let council = &mut cluster.hosts[0].node.protocols.council;
-        council.handle_held_claim(cluster.now, 1_800_000_080, false, None);
-        set_clocks(&mut cluster, own_secs);
-        let council = &mut cluster.hosts[0].node.protocols.council;
-        let told = Inquiry {
-            founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
-            founder_age_ms: 30_000,
-            founder_unix_secs: 1_800_000_000 + read_secs,
-            ..Inquiry::without_news(0, 9)
-        };
-        council.note_told_claim(cluster.now, &told);
+fn member_no_longer_tells_of_a_reading_when_a_later_one_has_named_the_council() {
+    for is_repaired in [true, false] {
+        let mut cluster = founded_with_a_member();
+        cluster.start(9, None);
+        cluster.run(10_000);
+        let now = cluster.now;
+        read_on_the_last_host(&mut cluster, now);
+        cluster.run(5_000);
+        if is_repaired {
+            cluster.hosts[3].node.dismiss_told_end(cluster.now);
+        }
+        cluster.run(3_000);
+        (1..=3).for_each(|host| cluster.restart_host(host));
         cluster.run(45_000);
-        assert_eq!(cluster.leader().is_none(), doubts, "{read_secs}, {own_secs}");
+        assert_eq!(cluster.leader().is_some(), is_repaired);
     }
 }
 
-/// The datagrams have waited for 15 s in the socket of the paused voter.
+/// The news may have waited in the socket, and the claim may have changed meanwhile.
 #[test]
-fn repetition_of_an_old_reading_does_not_count_as_a_new_one() {
+fn voter_takes_no_reading_that_names_its_council_from_right_after_a_pause() {
+    for (pause_ms, is_taken) in [(0, true), (20_000, false)] {
+        let mut cluster = founded_with_a_member();
+        let (id, before) = (cluster.cluster_id(), cluster.now);
+        let (now, step) =
+            (before + Duration::from_millis(pause_ms + 1), ClaimStep::Held { is_unchecked: false });
+        let node = &mut cluster.hosts[0].node;
+        node.handle_claim_check(now, address(8), ClaimCheck { cluster: id, age_ms: 0, step });
+        assert_eq!(node.council().held_since(now, before).is_some(), is_taken);
+    }
+}
+
+/// Two members have read the claim long ago. Their datagrams have waited in the socket of the paused voter, so the
+/// readings seem new.
+#[test]
+fn readings_that_arrive_after_a_pause_do_not_end_the_council() {
     let mut cluster = returning_beside_a_new_machine();
-    for _ in 0..3 {
-        let council = &mut cluster.hosts[0].node.protocols.council;
-        let told = Inquiry {
-            founder: council.mark().written_into(council.record().cluster ^ 1 << 32),
-            founder_age_ms: 10_000,
-            founder_unix_secs: 1_800_000_010,
-            ..Inquiry::without_news(0, 9)
-        };
-        council.note_told_claim(cluster.now, &told);
-        cluster.run_without_leader(15_000);
+    for pause_ms in [0, 18_000, 18_000] {
+        cluster.now += Duration::from_millis(pause_ms);
+        let (now, protocols) = (cluster.now, &mut cluster.hosts[0].node.protocols);
+        protocols.notice_pause(now);
+        let council = &mut protocols.council;
+        let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+        for age_ms in [2_000, 0] {
+            let read_at = now - Duration::from_millis(age_ms);
+            council.note_told_claim(now, ToldClaim { founder, read_at });
+        }
+        cluster.run_without_leader(30_000);
     }
     assert!(cluster.hosts[0].node.council().ended().is_none());
 }
 
 #[test]
 fn voters_learn_of_a_reading_although_the_first_datagrams_are_lost() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    cluster.start(9, None);
-    cluster.run(10_000);
-    set_clocks(&mut cluster, 100);
+    let mut cluster = founded_with_a_member();
+    let before = cluster.now;
+    cluster.run(100);
     cluster.hosts[3].cut = true;
     cluster.hosts[3].node.dismiss_told_end(cluster.now);
     cluster.run(1_200);
     cluster.hosts[3].cut = false;
     cluster.run(3_000);
-    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
+    assert!(
+        cluster.hosts.iter().all(|it| it.node.council().held_since(cluster.now, before).is_some())
+    );
 }
 
 #[test]
-fn voters_learn_when_a_worker_has_found_the_claim_of_their_council() {
-    let mut cluster = Cluster::founded_with_the_claim(1_000);
-    cluster.start(9, None);
-    cluster.run(10_000);
-    set_clocks(&mut cluster, 100);
-    let worker = cluster.position(9);
-    cluster.hosts[worker].node.note_claim_read_at(cluster.now);
+fn reading_that_names_the_council_counts_from_its_start() {
+    let mut cluster = founded_with_a_member();
+    cluster.hosts[3].node.note_claim_read_at(cluster.now);
     cluster.run(5_000);
-    cluster.hosts[worker].node.dismiss_told_end(cluster.now);
+    cluster.hosts[3].node.dismiss_told_end(cluster.now);
     cluster.run(100);
-    assert!(cluster.hosts.iter().all(|it| it.node.held_unix_secs() == 1_800_000_100));
+    for host in &cluster.hosts {
+        let held = host.node.council().held_since(cluster.now, Instant::ZERO);
+        assert_eq!(held.map(|it| it.age_ms), Some(5_100));
+    }
 }
 
 /// The voter has led without a reading, or has had one, and then leaves its vote to the new machine.
@@ -238,23 +244,15 @@ fn voters_learn_when_a_worker_has_found_the_claim_of_their_council() {
 fn new_voter_inherits_whether_its_council_leads_without_a_reading() {
     for has_read in [false, true] {
         let mut cluster = leading_beside_a_member(has_read);
-        set_clocks(&mut cluster, 100);
-        cluster.hosts[0].node.protocols.council.handle_held_claim(
-            cluster.now,
-            1_800_000_090,
-            false,
-            None,
-        );
         cluster.hosts[0].node.leave(cluster.now);
         cluster.run_until("a successor", |it| it.leader() == Some(1));
         cluster.remove(0);
-        assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_090);
         cluster.start(9, None);
         cluster.run(10_000);
         let now = cluster.now;
         read_on_the_last_host(&mut cluster, now);
         cluster.run(20_000);
-        assert_eq!(cluster.hosts[0].node.council().ended().is_none(), has_read);
+        assert_eq!(has_given_way(&cluster), !has_read);
     }
 }
 
@@ -262,10 +260,11 @@ fn new_voter_inherits_whether_its_council_leads_without_a_reading() {
 fn founder_counts_its_claim_as_held() {
     let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
     cluster.start(1, None);
-    set_clocks(&mut cluster, 100);
+    cluster.hosts[0].node.note_claim_read_at(cluster.now);
     cluster.hosts[0].node.note_founder_in_claim(CLAIMANT);
     cluster.found_at_once(0);
-    assert_eq!(cluster.hosts[0].node.held_unix_secs(), 1_800_000_100);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.hosts[0].node.council().held_since(cluster.now, Instant::ZERO).is_some());
 }
 
 fn assert_leads_on(cluster: &mut Cluster) {
@@ -325,10 +324,7 @@ fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows(
         node.note_claim_read_at(cluster.now);
         node.note_founder_in_claim(founder);
         let then = cluster.now + Duration::from_secs(60);
-        assert_eq!(
-            node.claim_checks.reading_to_tell(then, node.council(), &node.protocols.clock).founder,
-            told
-        );
+        assert_eq!(node.claim_checks.reading_to_tell(then, node.council()).founder, told);
     }
 }
 
@@ -343,7 +339,7 @@ fn rules_for_late_readings_are_needed() {
         new_voter_inherits_whether_its_council_leads_without_a_reading,
     );
     assert_needed(
-        Rule::KeepDoubtOfOldReading,
+        Rule::AwaitSecondReading,
         old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one,
     );
 }

@@ -123,6 +123,11 @@ fn voter_forgets_a_recovered_council_before_it_elects_the_old_candidate() {
 fn voter_forgets_a_council_that_it_is_told_is_recovered_before_it_elects_the_old_candidate() {
     let mut cluster = returning_with_an_old_candidate();
     tell_of_a_recovery(&mut cluster, 1);
+    for _ in 0..1_000 {
+        cluster.run(100);
+        assert!(!is_elected(&cluster));
+    }
+    tell_of_a_recovery(&mut cluster, 1);
     cluster.run_until("the end", |it| {
         assert!(!is_elected(it));
         it.hosts[1].node.council().ended().is_some()

@@ -31,15 +31,30 @@ fn old_voter_gets_a_heartbeat_each_second() {
     }
 }
 
-/// The old leader goes on running without its address, and its clock may be 10% slow. The other voters restart, and so
-/// forget its release.
+/// The old leader goes on running without its address, and its clock may be 10% slow. The other voters restart, and have
+/// not stored its release.
 #[test]
 fn new_machine_at_the_address_of_a_voter_does_not_show_the_release_of_that_voter() {
     let mut cluster = with_long_lease(&[1]);
     cluster.remove(0);
     cluster.first_release.clear();
     cluster.start(1, None);
-    (2..=3).for_each(|host| cluster.restart_host(host));
+    for host in 2..=3 {
+        let old = cluster.remove(cluster.position(host));
+        cluster.start(host, old.disk.as_ref());
+    }
     cluster.run_without_leader(40_000 * 10 / 9);
     cluster.run_until("a leader", |it| it.leader().is_some());
+}
+
+/// The leader does not return after a power cut.
+#[test]
+fn restarted_voters_add_a_margin_only_if_they_have_known_an_old_voter() {
+    for first_release in [&[1][..], &[]] {
+        let mut cluster = with_long_lease(first_release);
+        cluster.remove(0);
+        (2..=3).for_each(|host| cluster.restart_host(host));
+        cluster.run(40_000 * 10 / 9);
+        assert_eq!(cluster.leader().is_some(), first_release.is_empty());
+    }
 }

@@ -26,7 +26,6 @@ impl Cluster {
         let at = self.start(host, old.disk.as_ref());
         self.hosts[at].write_time = old.write_time;
         self.hosts[at].node.restore_first_term(old.node.first_term());
-        self.hosts[at].node.restore_held_time(old.node.held_unix_secs());
         self.hosts[at].node.restore_past(self.now, &old.node.council().past());
     }
 

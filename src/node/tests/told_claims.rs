@@ -3,20 +3,19 @@
 use super::last_node::CLAIMANT;
 use super::old_elections::is_elected;
 use super::*;
-use crate::council::{ClaimMark, EndedCouncil, Inquiry, Reading, Version};
+use crate::council::{ClaimMark, EndedCouncil, Inquiry, Reading, ToldClaim, Version};
 
 /// A new machine tells the host at this position of the mark of a recovery.
 pub(super) fn tell_of_a_recovery(cluster: &mut Cluster, at: usize) {
     tell_of_an_earlier_reading(cluster, at, 0);
 }
 
-fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, founder_age_ms: u32) {
+fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, age_ms: u64) {
     let council = &mut cluster.hosts[at].node.protocols.council;
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    let told =
-        Inquiry { cluster: 0, founder, founder_age_ms, ..council.inquiry(cluster.now).unwrap() };
-    council.note_told_claim(cluster.now, &told);
+    let read_at = cluster.now - Duration::from_millis(age_ms);
+    council.note_told_claim(cluster.now, ToldClaim { founder, read_at });
 }
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read
@@ -73,11 +72,7 @@ fn elected_node_gives_way_to_the_claim_that_a_new_machine_has_read() {
         read_on_the_new_machine(&mut cluster, case);
         cluster.run(1_500);
         cluster.remove(1);
-        for _ in 0..150 {
-            cluster.run(100);
-            assert_eq!(cluster.leader(), None, "{case}");
-        }
-        assert!(cluster.hosts[0].node.council().ended().is_some(), "{case}");
+        run_until_the_end(&mut cluster);
     }
 }
 
@@ -105,12 +100,23 @@ fn claim_of_a_council_that_was_lost_does_not_count_as_a_backup() {
             EndedCouncil { cluster: id ^ 1 << 32 | 5, term: term.next_generation().unwrap().next() }
         });
         read_on_the_new_machine(&mut cluster, "other founder");
-        cluster.run_until(case, |it| it.hosts[0].node.council().ended().is_some());
+        run_until_the_end(&mut cluster);
     }
 }
 
-/// The first host forgets its council, and no node leads before that.
+/// Whether the first host has given its council up, or doubts it.
+pub(super) fn has_given_way(cluster: &Cluster) -> bool {
+    let council = cluster.hosts[0].node.council();
+    council.ended().is_some() || council.past().doubts_end
+}
+
+/// The first host forgets its council, at the latest after a second reading. No node leads before that.
 pub(super) fn run_until_the_end(cluster: &mut Cluster) {
+    cluster.run_without_leader(45_000);
+    assert!(has_given_way(cluster));
+    if cluster.hosts[0].node.council().ended().is_none() {
+        tell_of_a_recovery(cluster, 0);
+    }
     cluster.run_until("the end", |it| {
         assert_eq!(it.leader(), None);
         it.hosts[0].node.council().ended().is_some()
@@ -192,7 +198,7 @@ fn told_removal_refutes_only_a_reading_from_before_it() {
         council.handle_removal(cluster.now, &told);
         tell_of_an_earlier_reading(&mut cluster, 0, 1_000);
         cluster.run(45_000);
-        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends, "{removal_age_ms}");
+        assert_eq!(has_given_way(&cluster), ends, "{removal_age_ms}");
     }
 }
 
@@ -275,7 +281,7 @@ fn voters_with_slow_disks_remember_the_mark_until_one_is_elected() {
     cluster.run_until("an inquiry", |it| it.hosts[0].node.inquires_since().is_some());
     assert!(!is_elected(&cluster));
     tell_of_a_recovery(&mut cluster, 0);
-    cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
+    run_until_the_end(&mut cluster);
 }
 
 /// A member has been in the later generation, and tells of it before the first election.
@@ -299,7 +305,7 @@ fn voter_from_a_snapshot_leaves_no_trace_if_its_council_has_a_later_generation()
     for (case, leaves_trace) in [("recovery", true), ("later generation", false)] {
         let mut cluster = returning_beside_a_new_machine();
         read_on_the_new_machine(&mut cluster, case);
-        cluster.run_until("the end", |it| it.hosts[0].node.council().ended().is_some());
+        run_until_the_end(&mut cluster);
         let lease = cluster.hosts[0].node.last_lease_of_forgotten_council();
         assert_eq!(lease.is_some(), leaves_trace, "{case}");
     }

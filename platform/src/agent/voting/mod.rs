@@ -256,7 +256,6 @@ impl Voting {
         };
         // The node may have started, or started again, since the last call.
         node.restore_first_term(file.notes().first_term);
-        node.restore_held_time(file.notes().held_unix_secs);
         if let Some(ended) = file.notes().predecessor {
             node.restore_predecessor(ended);
         }
@@ -277,7 +276,6 @@ impl Voting {
             file.set_former(now, former);
             let notes = ClaimNotes {
                 first_term: node.first_term(),
-                held_unix_secs: node.held_unix_secs(),
                 predecessor: self.claim.known.predecessor,
                 past: node.council().past(),
                 has_unused_id: self.claim.has_ended,

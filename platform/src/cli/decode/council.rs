@@ -48,7 +48,6 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         if inquiry.founder != 0 {
             output.hex("founder", inquiry.founder, 16);
             output.number("founder_age_ms", inquiry.founder_age_ms.into());
-            output.number("founder_unix_secs", inquiry.founder_unix_secs.into());
         }
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());
@@ -79,8 +78,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             ClaimStep::Denial => ("denial", None),
             ClaimStep::Majority => ("majority", None),
             ClaimStep::HeldQuestion => ("held_question", None),
-            ClaimStep::Held { unix_secs, is_unchecked } => {
-                output.number("unix_secs", unix_secs.into());
+            ClaimStep::Held { is_unchecked } => {
                 output.flag("unchecked", is_unchecked);
                 ("held", None)
             }

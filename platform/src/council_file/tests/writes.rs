@@ -89,22 +89,23 @@ fn notes_that_change_during_a_write_are_stored_right_after_it() {
 }
 
 #[test]
-fn time_of_a_reading_is_stored_without_a_new_record_but_not_at_each_reading() {
+fn releases_wait_for_an_idle_disk_unless_a_voter_is_rolled_back() {
     let folder = Folder::new();
     let mut agent = Loop::new(&folder);
     assert_eq!(agent.write((1, &record(1))), Some(1));
-    for held_unix_secs in [100, 101] {
-        let notes = ClaimNotes { held_unix_secs, ..ClaimNotes::NONE };
+    for (releases, waits) in
+        [(Releases::Later, true), (Releases::First, false), (Releases::Later, true)]
+    {
+        let notes = ClaimNotes { past: Past { releases, ..Past::NONE }, ..ClaimNotes::NONE };
         agent.file.set_notes(agent.now, notes);
-        assert_eq!(agent.run(None), None);
-        assert_eq!(agent.file.poll_timeout(), agent.now + COPY_AFTER);
-        agent.now += COPY_AFTER;
+        if waits {
+            assert_eq!(agent.run(None), None);
+            assert_eq!(agent.file.poll_timeout(), agent.now + COPY_AFTER);
+            agent.now += COPY_AFTER;
+        }
         agent.copy();
         assert_eq!(Loop::new(&folder).file.notes(), notes);
     }
-    agent.now += COPY_AFTER;
-    agent.file.set_notes(agent.now, ClaimNotes { held_unix_secs: 102, ..ClaimNotes::NONE });
-    agent.copy();
 }
 
 #[test]

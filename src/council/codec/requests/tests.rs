@@ -84,7 +84,6 @@ fn all() -> Vec<Content> {
             reading: if is_asking { Reading::Done } else { Reading::Failing },
             founder: 0,
             founder_age_ms: 0,
-            founder_unix_secs: 0,
         })
     }));
     all.push(Content::Inquiry(Inquiry {
@@ -92,7 +91,6 @@ fn all() -> Vec<Content> {
         reading: Reading::Done,
         founder: 7 << 32 | 5,
         founder_age_ms: u32::MAX,
-        founder_unix_secs: u32::MAX,
         ..Inquiry::without_news(0, 9)
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
