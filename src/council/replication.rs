@@ -43,8 +43,9 @@ impl Council {
         let carry =
             |rule, promise| if self.follows(rule) { promise } else { RemainingPromise::NONE };
         let mut floor = lease.earlier().remaining(now.mono);
-        if self.is_checking_end() {
-            // The other voters must not take this node for one that leads, or the next leader would not read the claim.
+        if self.is_checking_end() || self.doubt.is_open() {
+            // The other voters must not take this node for one that leads. They would close their inquiry, and neither
+            // they nor the next leader would finish a reading of the claim.
             floor.hold = floor.hold.max(Duration::from_millis(1));
         }
         Append {

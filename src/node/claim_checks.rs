@@ -236,6 +236,7 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
+        let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
         let at = now - Duration::from_millis(check.age_ms.into());
         let cluster = check.cluster;
@@ -255,6 +256,10 @@ impl<const N: usize> Node<N> {
             }
             ClaimStep::Answer => {
                 council.wait_for_reader(now);
+                if council.doubts_until().is_some() && council.inquires_since().is_some() {
+                    // Only the next round of the inquiry tells whether the reading has shown a removal.
+                    council.wait_for_news(&clocks);
+                }
                 if check.age_ms != u32::MAX {
                     council.note_confirmed_claim(at);
                 }

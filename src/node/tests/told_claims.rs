@@ -222,6 +222,36 @@ fn voters_without_the_command_doubt_a_told_claim_for_as_long_as_the_reader() {
     cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
+/// The elected node has no command, so only its doubt keeps it from leading. The reading takes about 8 s, and shows a
+/// removal.
+#[test]
+fn slow_reading_of_a_follower_refutes_the_doubt_of_the_elected_node() {
+    for reading_ms in (8_000..8_250).step_by(50) {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        for host in 1..=3 {
+            cluster.restart_host(host);
+            cluster.hosts[2].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+        }
+        cluster.run_until("an election", is_elected);
+        let elected = cluster.hosts.iter().position(|it| it.node.council().role() == Role::Leader);
+        cluster.hosts.swap(1, elected.unwrap());
+        cluster.hosts[0].node.set_checks_end(true);
+        tell_of_a_recovery(&mut cluster, 1);
+        cluster.run_without_leader(20_000);
+        let began_at = cluster.now;
+        cluster.run_without_leader(reading_ms);
+        let (id, node) = (cluster.cluster_id(), &mut cluster.hosts[0].node);
+        assert!(node.end_check_since().is_none_or(|since| since <= began_at));
+        node.note_claim_read_at(began_at);
+        node.handle_own_claim(cluster.now, node.council().mark().written_after_removal(id));
+        node.dismiss_told_end(cluster.now);
+        node.pass_end_check(cluster.now);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+        let term = cluster.hosts[cluster.leader().unwrap()].node.council().record().term;
+        assert!(term >= Term::at_unix_secs(1_800_000_000), "{reading_ms}");
+    }
+}
+
 /// The first reading has begun too early, and each takes 9 s.
 #[test]
 fn doubt_lasts_until_the_next_reading_if_the_first_one_has_named_the_council() {
