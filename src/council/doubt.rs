@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::{CLAIM_TIME, FAILURE_TIME};
-use super::{Council, EndedCouncil, Rule, Term, ToldClaim};
+use super::{Council, EndedCouncil, Rule, Term, ToldClaim, ToldEnd};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -48,7 +48,7 @@ pub enum ClaimStep {
     QuestionAfterRestart {
         /// The term of the voter.
         term: Term,
-        /// The [id](super::ToldEnd::id) of the news that it doubts; 0 = none.
+        /// The [id](ToldEnd::id) of the news that it doubts; 0 = none.
         news: u32,
         /// The voter has heard of no lease in the 10 s since its restart, although a majority of the voters is live.
         delays_election: bool,
@@ -74,21 +74,33 @@ pub enum ClaimStep {
     },
 }
 
+impl ClaimStep {
+    pub(crate) const fn is_question(self) -> bool {
+        matches!(self, Self::Question | Self::QuestionAfterRestart { .. } | Self::HeldQuestion)
+    }
+}
+
 /// An end of this node's council that another node has told of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Rumour {
     pub(crate) ended: EndedCouncil,
     /// When the sender had its last sign of the end.
     pub(crate) sign_at: Instant,
-    /// See [`ToldEnd::is_final`](super::ToldEnd::is_final).
+    /// See [`ToldEnd::is_final`].
     pub(crate) is_final: bool,
-    /// See [`ToldEnd::id`](super::ToldEnd::id).
+    /// See [`ToldEnd::id`].
     pub(crate) id: u32,
 }
 
 impl Rumour {
     const NONE: Self =
         Self { ended: EndedCouncil::NONE, sign_at: Instant::ZERO, is_final: false, id: 0 };
+
+    /// The section with this news, and with the rest of the client leases in milliseconds.
+    pub(crate) fn told(self, now: Instant, leases_ms: u32) -> ToldEnd {
+        let Self { ended, sign_at, is_final, id } = self;
+        ToldEnd { ended, leases_ms, age_ms: now.millis_since(sign_at), is_final, id }
+    }
 
     /// Whether the last node of the council has ended it, as the claim has shown.
     pub(crate) const fn is_named(&self) -> bool {
@@ -112,6 +124,8 @@ pub(super) struct Doubt {
     news_at: Instant,
     /// The news is a claim that a member has told of.
     is_of_told_claim: bool,
+    /// When the last such reading began of which a member has told during the doubt.
+    reread_at: Instant,
     /// How many voters this node has told of the end.
     told: u8,
 }
@@ -125,6 +139,7 @@ impl Doubt {
         news: 0,
         news_at: Instant::ZERO,
         is_of_told_claim: false,
+        reread_at: Instant::ZERO,
         told: 0,
     };
 
@@ -151,9 +166,12 @@ impl Council {
         }
         let (reads, confirmed_at) = (self.participation.checks_end, self.doubt.confirmed_at);
         let inquires = self.inquiry.is_open() && !self.only_answers();
+        // Final news without an id is a told claim. Its reader may know no council, and then answers no question yet.
+        let is_of_told_claim = rumour.id == 0 && rumour.is_final;
         // The sender goes on telling, and this node must not stop leading again and again.
         let has_just_read = reads
             && !inquires
+            && !is_of_told_claim
             && confirmed_at != Instant::ZERO
             && now < confirmed_at + TELLING_TIME
             && self.end_check_since().is_none();
@@ -163,11 +181,10 @@ impl Council {
         {
             (self.doubt.news, self.doubt.news_at) = (rumour.id, rumour.sign_at);
         }
-        if self.doubt.has_news() || self.is_confirmed_since(rumour.sign_at) || has_just_read {
+        let is_outdated = rumour.sign_at < confirmed_at.max(self.participation.held_at);
+        if self.doubt.has_news() || is_outdated || has_just_read {
             return true;
         }
-        // Final news without an id is a told claim. Its reader may know no council, and then answers no question yet.
-        let is_of_told_claim = rumour.id == 0 && rumour.is_final;
         if reads {
             let since = if inquires || is_of_told_claim { rumour.sign_at } else { now };
             self.inquiry.ask_for_claim_since(now, since);
@@ -189,22 +206,25 @@ impl Council {
             news,
             news_at,
             is_of_told_claim,
+            reread_at: Instant::ZERO,
             told: 0,
         };
         true
     }
 
-    /// A member has told of a claim that ends this council, from a reading that has ended at `sign_at`. Returns `false`
-    /// if this node has to believe that at once.
-    pub(crate) fn doubt_told_claim(&mut self, now: Instant, sign_at: Instant) -> bool {
+    /// A member has told of a `claim` that ends this council. Returns `false` if this node has to believe that at once.
+    pub(crate) fn doubt_told_claim(&mut self, now: Instant, claim: ToldClaim) -> bool {
         self.inquiry.told_claim = ToldClaim::NONE;
-        self.renew_doubt(now, sign_at);
-        let rumour = Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id: 0 };
+        self.renew_doubt(now, claim);
+        let (ended, sign_at) = (self.as_inferred_end(), claim.read_at);
+        let rumour = Rumour { ended, sign_at, is_final: true, id: 0 };
         self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour)
     }
 
-    /// If this node doubts an end, only a reading that begins after this later sign can refute that.
-    pub(super) fn renew_doubt(&mut self, now: Instant, sign_at: Instant) {
+    /// If this node doubts an end, only a reading that begins after that of this `claim` can refute that.
+    pub(super) fn renew_doubt(&mut self, now: Instant, claim: ToldClaim) {
+        let sign_at = claim.read_at;
+        self.doubt.reread_at = self.doubt.reread_at.max(claim.began_at());
         if self.doubt.has_news() && self.doubt.rumour.sign_at < sign_at {
             self.doubt.rumour.sign_at = sign_at;
             if self.participation.checks_end {
@@ -234,9 +254,9 @@ impl Council {
     /// the claim long after a told reading, and a pause of either node hides its age. So silence ends that doubt only
     /// after another reading.
     pub(crate) fn handle_doubt_timeout(&mut self, now: Instant) -> bool {
-        let Doubt { rumour, opened_at, until, news_at, is_of_told_claim, .. } = self.doubt;
+        let Doubt { opened_at, until, news_at, is_of_told_claim, reread_at, .. } = self.doubt;
         let is_over = self.doubt.is_open() && until <= now;
-        let has_second_sign = rumour.sign_at.max(news_at) >= opened_at + FAILURE_TIME;
+        let has_second_sign = reread_at.max(news_at) >= opened_at + FAILURE_TIME;
         if is_over && is_of_told_claim && !has_second_sign && self.follows(Rule::AwaitSecondReading)
         {
             self.doubt.until = now + TIME_IN_INQUIRY;
@@ -248,6 +268,21 @@ impl Council {
     /// When this node believes the end that it doubts, unless the claim has named its council by then.
     pub(crate) fn doubts_until(&self) -> Option<Instant> {
         self.doubt.is_open().then_some(self.doubt.until)
+    }
+
+    /// Whether this leader changes no voters because of a doubt. It would give a vote back to the very node that has
+    /// forgotten the council. But the doubt of a told claim may last for as long as the store fails.
+    pub(crate) fn keeps_voters_in_doubt(&self, now: Instant) -> bool {
+        let is_lasting =
+            self.doubt.is_of_told_claim && now >= self.doubt.opened_at + TIME_IN_INQUIRY;
+        self.doubt.is_open() && !is_lasting
+    }
+
+    /// The doubt that this leader sends with a version to the node `to`. So a new voter stores it with its vote.
+    pub(crate) fn doubt_for_voter(&self, to: u64) -> Option<Rumour> {
+        let is_voter = self.record.state.configuration.contains(to);
+        (self.doubt.has_news() && is_voter && self.follows(Rule::HandDoubtOn))
+            .then_some(self.doubt.rumour)
     }
 
     /// If this node needs another member to read the claim: a reading counts if it begins after this instant.
@@ -267,6 +302,11 @@ impl Council {
     /// The claim has named this council at this instant or later. So news of an end with an earlier sign is outdated.
     pub(crate) fn note_confirmed_claim(&mut self, at: Instant) {
         self.doubt.confirmed_at = self.doubt.confirmed_at.max(at);
+        self.refute_doubt_from_before(at);
+    }
+
+    /// Ends the doubt if its last sign is from before a reading that began at this instant, and has named this council.
+    pub(super) fn refute_doubt_from_before(&mut self, at: Instant) {
         if self.doubt.rumour.sign_at < at {
             self.refute_doubt(at);
         }

@@ -38,6 +38,8 @@ pub struct Inquiry {
     pub founder: u64,
     /// How many milliseconds ago that reading has ended; 0 without a founder.
     pub founder_age_ms: u32,
+    /// How many milliseconds that reading has taken; 0 without a founder.
+    pub founder_span_ms: u32,
 }
 
 impl Inquiry {
@@ -57,6 +59,7 @@ impl Inquiry {
             reading: Reading::None,
             founder: 0,
             founder_age_ms: 0,
+            founder_span_ms: 0,
         }
     }
 }

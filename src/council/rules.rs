@@ -175,6 +175,8 @@ pub enum Rule {
     WarnLeader,
     /// Silence does not make a voter believe a single reading of which a member has told.
     AwaitSecondReading,
+    /// A leader that doubts an end passes the doubt on with each vote that it gives.
+    HandDoubtOn,
     /// The nodes tell each other when their council last held the claim, and whether it leads without a reading.
     ShareHeldClaim,
     /// The members tell each other which council has given the claim back before theirs.

@@ -26,12 +26,12 @@ fn slow_margin(span: Duration) -> Duration {
 /// unless it knows better, so it stores this with its [`Past`](super::Past).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Releases {
-    /// A voter may run any release.
-    Unknown = 0,
+    /// A lease of a node of the first release may last. Use this for a record that the first release has written.
+    First = 0,
     /// All run a later release than the first.
     Later = 1,
-    /// A lease of a node of the first release may last.
-    First = 2,
+    /// A voter may run any release.
+    Unknown = 2,
 }
 
 /// A promise that was longer than the present lease.

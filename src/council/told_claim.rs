@@ -2,8 +2,8 @@
 //! So it tells them. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::{
-    ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, OF_CLAIMANT, Record, Role, Rule,
-    Term,
+    ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Now, OF_CLAIMANT, Record, Role,
+    Rule, Term,
 };
 use crate::time::{Duration, Instant};
 
@@ -16,22 +16,28 @@ pub(crate) struct ToldClaim {
     pub(crate) founder: u64,
     /// When that reading has ended.
     pub(crate) read_at: Instant,
+    /// How long it has taken, pauses of the reader included.
+    pub(crate) span_ms: u32,
 }
 
 impl ToldClaim {
-    pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO };
+    pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO, span_ms: 0 };
 
     /// The reading of which an `inquiry` tells that arrives now.
     pub(crate) fn of(now: Instant, inquiry: &Inquiry) -> Self {
         let read_at = now - Duration::from_millis(inquiry.founder_age_ms.into());
-        Self { founder: inquiry.founder, read_at }
+        Self { founder: inquiry.founder, read_at, span_ms: inquiry.founder_span_ms }
     }
 
     /// The `inquiry` with this reading.
     pub(crate) fn told_in(self, now: Instant, inquiry: Inquiry) -> Inquiry {
         let founder = self.founder;
         let founder_age_ms = if founder == NOBODY { 0 } else { now.millis_since(self.read_at) };
-        Inquiry { founder, founder_age_ms, ..inquiry }
+        Inquiry { founder, founder_age_ms, founder_span_ms: self.span_ms, ..inquiry }
+    }
+
+    pub(super) fn began_at(self) -> Instant {
+        self.read_at - Duration::from_millis(self.span_ms.into())
     }
 }
 
@@ -62,6 +68,7 @@ impl Council {
     pub(crate) fn note_held_claim(&mut self, read_at: Instant) {
         self.participation.held_at = self.participation.held_at.max(read_at);
         self.inquiry.note_check(read_at);
+        self.refute_doubt_from_before(read_at);
     }
 
     /// Whether a later reading has named this council. Only ages say so: Unix times from a wrong clock would let a
@@ -105,9 +112,28 @@ impl Council {
         .then_some(ClaimCheck { cluster, age_ms, step: ClaimStep::HeldQuestion })
     }
 
-    /// The leader has told that this council is unchecked.
-    pub(crate) fn note_unchecked(&mut self, now: Instant) {
-        self.inquiry.note_unchecked(now);
+    /// Handles [`ClaimStep::Held`], which may have the start of a reading.
+    pub(crate) fn handle_held_claim(
+        &mut self,
+        now: &Now,
+        read_at: Option<Instant>,
+        is_unchecked: bool,
+    ) {
+        if let Some(at) = read_at {
+            self.await_news_of_removal(now);
+            self.note_held_claim(at);
+        }
+        if is_unchecked {
+            self.inquiry.note_unchecked(now.mono);
+        }
+    }
+
+    /// The reading of another member may end the doubt now. Only the next round of the inquiry tells whether that
+    /// reading has shown a removal.
+    pub(crate) fn await_news_of_removal(&mut self, now: &Now) {
+        if self.doubt.is_open() && self.inquiry.is_open() {
+            self.wait_for_news(now);
+        }
     }
 
     /// Notes the claim that a member has told of, if it may end this council. The elected node may be unable to read
@@ -120,7 +146,7 @@ impl Council {
             && self.follows(Rule::JudgeToldClaim)
         {
             self.note_mark(claim.founder);
-            self.renew_doubt(now, read_at);
+            self.renew_doubt(now, claim);
             if read_at >= self.inquiry.told_claim.read_at {
                 self.inquiry.told_claim = claim;
             }

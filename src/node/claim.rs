@@ -246,7 +246,7 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
-        let Some(ToldClaim { founder, read_at }) = self.protocols.council.told_claim() else {
+        let Some(claim @ ToldClaim { founder, .. }) = self.protocols.council.told_claim() else {
             return;
         };
         let clocks = self.protocols.clocks(now);
@@ -258,7 +258,7 @@ impl<const N: usize> Node<N> {
         let Some(own) = own else { return };
         // An operator may have removed the claim since that reading, so a later one may refute it. But each reading
         // refutes a doubt if the mark only has a later generation.
-        if council.holds_claim(founder) || !council.doubt_told_claim(now, read_at) {
+        if council.holds_claim(founder) || !council.doubt_told_claim(now, claim) {
             self.note_ended_council(now, own, founder);
         }
         self.follow_council(now);

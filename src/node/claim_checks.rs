@@ -236,9 +236,12 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
+        let at = now - Duration::from_millis(check.age_ms.into());
+        // A datagram that has waited in the socket during a pause makes its reading seem later than it was.
+        let read_at =
+            (check.age_ms != u32::MAX && !self.protocols.has_just_woken(now)).then_some(at);
         let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
-        let at = now - Duration::from_millis(check.age_ms.into());
         let cluster = check.cluster;
         let answer = match check.step {
             ClaimStep::QuestionAfterRestart { term, .. } if council.claimant().is_none() => {
@@ -256,15 +259,12 @@ impl<const N: usize> Node<N> {
             }
             ClaimStep::Answer => {
                 council.wait_for_reader(now);
-                if council.doubts_until().is_some() && council.inquires_since().is_some() {
-                    // Only the next round of the inquiry tells whether the reading has shown a removal.
-                    council.wait_for_news(&clocks);
-                }
-                if check.age_ms != u32::MAX {
+                if let Some(at) = read_at {
+                    council.await_news_of_removal(&clocks);
                     council.note_confirmed_claim(at);
-                }
-                if self.needs_sign_since(now).is_some_and(|since| since <= at) {
-                    self.take_reading_as_sign(now, at);
+                    if self.needs_sign_since(now).is_some_and(|since| since <= at) {
+                        self.take_reading_as_sign(now, at);
+                    }
                 }
                 None
             }
@@ -273,12 +273,14 @@ impl<const N: usize> Node<N> {
                 None
             }
             ClaimStep::Held { is_unchecked } => {
-                self.handle_held_claim(now, (check.age_ms != u32::MAX).then_some(at), is_unchecked);
+                council.handle_held_claim(&clocks, read_at, is_unchecked);
                 None
             }
-            ClaimStep::HeldQuestion => council.held_since(now, at).map(|it| (it.age_ms, it.step)),
+            ClaimStep::HeldQuestion => None,
             ClaimStep::Denial => {
-                council.note_denied_claim(now, at);
+                if let Some(at) = read_at {
+                    council.note_denied_claim(now, at);
+                }
                 None
             }
             ClaimStep::Refutation { news } => {
@@ -288,8 +290,12 @@ impl<const N: usize> Node<N> {
         };
         let majority =
             self.tells_of_majority(now, from, &check).then_some((0, ClaimStep::Majority));
+        let held = self.protocols.council.held_since(now, at);
+        let held = held.filter(|it| it.cluster == cluster && check.step.is_question());
         let Some(slot) = self.protocols.swim.slot_of(from) else { return };
-        for (age_ms, step) in majority.into_iter().chain(answer) {
+        for (age_ms, step) in
+            [majority, held.map(|it| (it.age_ms, it.step)), answer].into_iter().flatten()
+        {
             // If the list is full, the member asks again.
             let _ =
                 self.claim_checks.answers.push((slot as u16, ClaimCheck { cluster, age_ms, step }));

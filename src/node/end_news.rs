@@ -9,8 +9,7 @@ use super::last_term::LastTerm;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{
-    Council, EndedCouncil, Exit, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, ToldEnd,
-    has_origin_of_claim,
+    Council, EndedCouncil, Exit, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, has_origin_of_claim,
 };
 use crate::limits::COUNCIL_PEERS;
 use crate::rng::mix;
@@ -363,10 +362,7 @@ impl EndNews {
         let Some((to, rumour)) = told.or_else(|| protocols.council.poll_doubted_end()) else {
             return false;
         };
-        let (Rumour { ended, is_final, id, .. }, age_ms) =
-            (rumour, now.millis_since(rumour.sign_at));
-        let told =
-            ToldEnd { ended, leases_ms: leases_ms.min(PROMISE_MS_MAX), age_ms, is_final, id };
+        let told = rumour.told(now, leases_ms.min(PROMISE_MS_MAX));
         protocols.swim.start_datagram(&to, out) && leader::encode_ended(&told, &mut out.builder)
     }
 }

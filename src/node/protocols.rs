@@ -86,6 +86,11 @@ impl<const N: usize> Protocols<N> {
         self.swim.poll_timeout().is_some_and(|due| now.since(due) >= PAUSE)
     }
 
+    /// Whether a datagram that arrives now may have waited in the socket during a pause.
+    pub(super) fn has_just_woken(&self, now: Instant) -> bool {
+        self.was_paused(now) || now.since(self.clock.awake_since) < PAUSE
+    }
+
     pub(super) fn notice_pause(&mut self, now: Instant) {
         if self.was_paused(now) {
             self.clock.awake_since = now;

@@ -57,10 +57,12 @@ impl<const N: usize> Node<N> {
         let tells_shortest = matches!(message.body, Body::Ack(_)) && shortest > Duration::ZERO;
         let shortest_ms = u32::try_from(shortest.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
         let has_state = matches!(message.body, Body::Append(Append { state: Some(_), .. }));
+        let doubt = council.doubt_for_voter(message.to.id).filter(|_| has_state);
         self.protocols.swim.start_datagram(&message.to.address, out)
             && codec::encode(&message, &mut out.builder)
             && (!tells_shortest || leader::encode_shortest_lease(shortest_ms, &mut out.builder))
             && (!has_state || encode_past_claims(&self.protocols.council, &mut out.builder))
+            && doubt.is_none_or(|it| leader::encode_ended(&it.told(now, 0), &mut out.builder))
     }
 
     fn encode_answer(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

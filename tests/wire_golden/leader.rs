@@ -31,6 +31,7 @@ const INQUIRY: Inquiry = Inquiry {
     reading: Reading::None,
     founder: 0,
     founder_age_ms: 0,
+    founder_span_ms: 0,
 };
 
 /// The name of each golden vector in `vectors.txt`, and the section that it encodes.
@@ -106,7 +107,12 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
         ),
         (
             "inquiry_founder",
-            OwnedSection::Inquiry(Inquiry { founder: 8, founder_age_ms: 5, ..INQUIRY }),
+            OwnedSection::Inquiry(Inquiry {
+                founder: 8,
+                founder_age_ms: 5,
+                founder_span_ms: 100,
+                ..INQUIRY
+            }),
         ),
         (
             "ended",
@@ -253,6 +259,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     reading,
                     founder: from.rotate_left(age_ms),
                     founder_age_ms: age_ms.reverse_bits(),
+                    founder_span_ms: age_ms.swap_bytes(),
                 })
             }),
     ]

@@ -13,7 +13,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{Past, Record, Releases, Term};
+use midge::council::{Past, Record, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -147,8 +147,6 @@ pub struct CouncilFile {
     last: Slot,
     /// When `last` is copied; [`Instant::FAR_FUTURE`] if both slots have the last record.
     copy_at: Instant,
-    /// From this instant, the last write is long enough ago for one that can wait.
-    idle_at: Instant,
     /// The write that is under way confirms no change of the record.
     is_copying: bool,
     /// A write has succeeded since the agent's start. The adoption of a file is no write.
@@ -178,7 +176,6 @@ impl CouncilFile {
             had_damaged_slot: false,
             last: [0; SLOT_BYTES],
             copy_at: Instant::FAR_FUTURE,
-            idle_at: Instant::ZERO,
             is_copying: false,
             has_written: false,
         }
@@ -212,12 +209,11 @@ impl CouncilFile {
         if (notes.predecessor, notes.offer, notes.past)
             != (predecessor, offer, Past { releases, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
-            || (past.releases, releases) == (Releases::Later, Releases::First)
         {
             (self.copy_at, self.has_changed) = (now, true);
         } else if releases != past.releases {
-            // A node learns of releases right after its start, when an election needs the disk.
-            self.copy_at = self.copy_at.min(self.idle_at.max(now));
+            // An election may need the disk now. The next record stores the releases before any lease rests on them.
+            self.copy_at = self.copy_at.min(now + COPY_AFTER);
         }
         self.notes = notes;
     }
@@ -406,11 +402,10 @@ impl CouncilFile {
                         self.lacks_reserve = answer[1] != 0;
                         self.has_written |= self.next_write.place != Place::Found;
                         self.next_write.finish(Some(answer[2].into()));
-                        let elected_at =
-                            now + now.since(self.started_at).times(WRITES_OF_AN_ELECTION);
-                        self.idle_at = elected_at + COPY_AFTER;
                         if self.copy_at != Instant::FAR_FUTURE {
-                            self.copy_at = if self.has_changed { elected_at } else { self.idle_at };
+                            let write_time = now.since(self.started_at);
+                            let pause = if self.has_changed { Duration::ZERO } else { COPY_AFTER };
+                            self.copy_at = now + pause + write_time.times(WRITES_OF_AN_ELECTION);
                         }
                         self.trouble = None;
                         written = Some(self.change).filter(|_| !self.is_copying);

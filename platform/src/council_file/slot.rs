@@ -11,7 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 708 | 1 | the [releases](Releases) of the voters: 1 = later ones than the first; 2 = the first, too; else unknown |
+//! | 708 | 1 | the [releases](Releases) of the voters: 0 = the first one counts; 1 = only later ones; else unknown |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
@@ -267,7 +267,7 @@ impl ClaimNotes {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
-                releases: [Releases::Later, Releases::First]
+                releases: [Releases::First, Releases::Later]
                     .into_iter()
                     .find(|it| *it as u8 == slot[RELEASES_AT])
                     .unwrap_or(Releases::Unknown),

@@ -1,7 +1,7 @@
 mod power;
 mod writes;
 
-use midge::council::{Exit, FormerCouncil, Past};
+use midge::council::{Exit, FormerCouncil, Past, Releases};
 use std::fs;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -168,13 +168,15 @@ fn largest_record_and_empty_record_fit_into_a_slot() {
 #[test]
 fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_them() {
     let mut slot = slot(&OWNER, 1, &largest());
-    assert_eq!(ClaimNotes::decode(&slot), ClaimNotes::NONE);
+    // The first release has written such a file, and may have known of leases that it counted on a slewed clock.
+    let past = Past { releases: Releases::First, ..Past::NONE };
+    assert_eq!(ClaimNotes::decode(&slot), ClaimNotes { past, ..ClaimNotes::NONE });
     let predecessor = Some(midge::council::EndedCouncil { cluster: u64::MAX, term: term(7) });
     let notes = ClaimNotes {
         first_term: largest().term,
         predecessor,
         past: Past {
-            releases: midge::council::Releases::First,
+            releases: Releases::Later,
             councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {
                 FormerCouncil {
                     ended: midge::council::EndedCouncil {

@@ -173,7 +173,8 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
     let removal = knows_removal.then(|| read_term(r));
     let removal_age_ms = if knows_removal { r.varint() } else { 0 };
     let founder = r.u64();
-    let founder_age_ms = if founder == NOBODY { 0 } else { r.varint() };
+    let (founder_age_ms, founder_span_ms) =
+        if founder == NOBODY { (0, 0) } else { (r.varint(), r.varint()) };
     Inquiry {
         cluster,
         from,
@@ -188,6 +189,7 @@ fn read_inquiry(r: &mut Reader<'_>) -> Inquiry {
         reading,
         founder,
         founder_age_ms,
+        founder_span_ms,
     }
 }
 
@@ -317,6 +319,7 @@ pub fn encode_inquiry(inquiry: &Inquiry, builder: &mut Builder<'_>) -> bool {
         put_ids(b, [inquiry.founder]);
         if inquiry.founder != NOBODY {
             b.put_varint(inquiry.founder_age_ms);
+            b.put_varint(inquiry.founder_span_ms);
         }
         true
     })

@@ -241,9 +241,15 @@ impl Peers {
     /// This node has won an election. What the peers acknowledged in earlier terms does not count any more.
     pub(crate) fn start_term(&mut self) {
         for peer in &mut self.peers {
-            let Peer { gossip, transfers, runs_first_release, may_be_slewed, reading, .. } = *peer;
-            let new = Peer::new(peer.voter);
-            *peer = Peer { gossip, transfers, runs_first_release, may_be_slewed, reading, ..new };
+            *peer = Peer {
+                gossip: peer.gossip,
+                transfers: peer.transfers,
+                runs_first_release: peer.runs_first_release,
+                runs_later_release: peer.runs_later_release,
+                may_be_slewed: peer.may_be_slewed,
+                reading: peer.reading,
+                ..Peer::new(peer.voter)
+            };
         }
     }
 

@@ -6,7 +6,7 @@ use crate::council::{Council, Inquiry, NOBODY, Role, ToldClaim};
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::inquiry::encode_inquiry;
-use crate::node::protocols::{PAUSE, Protocols};
+use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 use crate::wire::Outgoing;
 
@@ -16,7 +16,8 @@ const NEWS_INTERVAL: Duration = Duration::from_secs(1);
 impl ClaimChecks {
     /// The last reading, unless a later one has named the council.
     fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
-        let claim = ToldClaim { founder: self.founder, read_at: self.founder_at };
+        let span_ms = self.founder_at.millis_since(self.read_at(self.founder_at));
+        let claim = ToldClaim { founder: self.founder, read_at: self.founder_at, span_ms };
         (self.founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
     }
 
@@ -84,25 +85,6 @@ impl<const N: usize> Node<N> {
         {
             // If the list is full, the member warns again.
             let _ = self.claim_checks.answers.push((slot as u16, held));
-        }
-    }
-
-    /// Handles [`ClaimStep::Held`](crate::council::ClaimStep::Held), which may have the start of a reading.
-    pub(super) fn handle_held_claim(
-        &mut self,
-        now: Instant,
-        read_at: Option<Instant>,
-        is_unchecked: bool,
-    ) {
-        // A datagram that has waited in the socket makes its reading seem later than it was.
-        let may_have_waited =
-            self.protocols.was_paused(now) || now.since(self.protocols.clock.awake_since) < PAUSE;
-        let council = &mut self.protocols.council;
-        if let Some(at) = read_at.filter(|_| !may_have_waited) {
-            council.note_held_claim(at);
-        }
-        if is_unchecked {
-            council.note_unchecked(now);
         }
     }
 

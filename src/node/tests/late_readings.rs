@@ -3,10 +3,10 @@
 use super::last_node::CLAIMANT;
 use super::told_claims::{
     has_given_way, read_on_the_new_machine, read_on_the_voter, returning_beside_a_new_machine,
-    run_until_the_end,
+    run_until_the_end, tell_of_a_recovery,
 };
 use super::*;
-use crate::council::{ClaimCheck, ClaimMark, ClaimStep, ToldClaim};
+use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Now, ToldClaim};
 
 /// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
 fn leading_beside_a_member(has_read: bool) -> Cluster {
@@ -138,7 +138,7 @@ fn voter_passes_a_warning_on_to_its_leader() {
     let council = &mut cluster.hosts[follower].node.protocols.council;
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
-    council.note_told_claim(cluster.now, ToldClaim { founder, read_at: before });
+    council.note_told_claim(cluster.now, ToldClaim { founder, read_at: before, span_ms: 0 });
     cluster.run(1_000);
     cluster.run_without_leader(20_000);
 }
@@ -179,16 +179,84 @@ fn member_no_longer_tells_of_a_reading_when_a_later_one_has_named_the_council() 
 
 /// The news may have waited in the socket, and the claim may have changed meanwhile.
 #[test]
-fn voter_takes_no_reading_that_names_its_council_from_right_after_a_pause() {
-    for (pause_ms, is_taken) in [(0, true), (20_000, false)] {
-        let mut cluster = founded_with_a_member();
-        let (id, before) = (cluster.cluster_id(), cluster.now);
-        let (now, step) =
-            (before + Duration::from_millis(pause_ms + 1), ClaimStep::Held { is_unchecked: false });
-        let node = &mut cluster.hosts[0].node;
-        node.handle_claim_check(now, address(8), ClaimCheck { cluster: id, age_ms: 0, step });
-        assert_eq!(node.council().held_since(now, before).is_some(), is_taken);
+fn reading_of_which_a_voter_hears_right_after_a_pause_refutes_no_doubt() {
+    for step in [ClaimStep::Answer, ClaimStep::Held { is_unchecked: false }] {
+        for (pause_ms, is_refuted) in [(0, true), (20_000, false)] {
+            let mut cluster = doubting_beside_a_spare();
+            let (id, now) = (cluster.cluster_id(), cluster.now + Duration::from_millis(pause_ms));
+            let node = &mut cluster.hosts[0].node;
+            node.handle_claim_check(now, address(2), ClaimCheck { cluster: id, age_ms: 0, step });
+            assert_eq!(node.council().past().doubts_end, !is_refuted, "{step:?}");
+        }
     }
+}
+
+/// The only voter has doubted a told claim for 20 s, and the store fails.
+fn doubting_beside_a_spare() -> Cluster {
+    let mut cluster = returning_beside_a_new_machine();
+    tell_of_a_recovery(&mut cluster, 0);
+    cluster.run_without_leader(20_000);
+    cluster
+}
+
+#[test]
+fn voter_that_leaves_hands_a_lasting_doubt_on_with_its_vote() {
+    let mut cluster = doubting_beside_a_spare();
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_without_leader(10_000);
+    assert!(!cluster.remove(0).node.council().has_vote());
+    cluster.run_without_leader(60_000);
+    let now = cluster.now;
+    read_on_the_voter(&mut cluster, now);
+    cluster.run_until("a leader", |it| it.leader() == Some(0));
+}
+
+/// Any other datagram may be lost, or arrive after the write of the record.
+#[test]
+fn doubt_arrives_in_the_datagram_that_brings_the_vote() {
+    let mut cluster = doubting_beside_a_spare();
+    let (now, spare) = (cluster.now, cluster.hosts[1].node.council().me());
+    let council = &mut cluster.hosts[0].node.protocols.council;
+    let clocks = Now { mono: now, window: None };
+    council.change_voters(&clocks, &[spare].into_iter().collect()).unwrap();
+    let mut buffer = [0; MTU_BYTES];
+    for from in [0, 1].repeat(20) {
+        let sender = &mut cluster.hosts[from];
+        sender.run_disk(now);
+        let Some(Transmit { len, .. }) = sender.node.poll_transmit(now, &mut buffer) else {
+            continue;
+        };
+        let (address, receiver) = (sender.address, &mut cluster.hosts[1 - from].node);
+        receiver.handle_datagram(now, address, &buffer[..len]).unwrap();
+        assert_eq!(
+            receiver.council().past().doubts_end,
+            from == 1 || receiver.council().has_vote()
+        );
+    }
+    assert!(cluster.hosts[1].node.council().has_vote());
+}
+
+/// The reader was paused, so its reading may be from long before the doubt.
+#[test]
+fn second_reading_counts_only_if_it_has_begun_during_the_doubt() {
+    for (span_ms, ends) in [(10_000, true), (30_000, false)] {
+        let mut cluster = doubting_beside_a_spare();
+        let council = &mut cluster.hosts[0].node.protocols.council;
+        let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+        council.note_told_claim(cluster.now, ToldClaim { founder, read_at: cluster.now, span_ms });
+        cluster.run_without_leader(45_000);
+        assert_eq!(cluster.hosts[0].node.council().ended().is_some(), ends);
+    }
+}
+
+/// The member has no command, and has only heard of the later reading.
+#[test]
+fn member_that_knows_of_a_later_reading_refutes_a_doubt() {
+    let mut cluster = doubting_beside_a_spare();
+    cluster.hosts[1].node.set_checks_end(false);
+    cluster.hosts[1].node.protocols.council.note_held_claim(cluster.now);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(0));
 }
 
 /// Two members have read the claim long ago. Their datagrams have waited in the socket of the paused voter, so the
@@ -204,7 +272,7 @@ fn readings_that_arrive_after_a_pause_do_not_end_the_council() {
         let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
         for age_ms in [2_000, 0] {
             let read_at = now - Duration::from_millis(age_ms);
-            council.note_told_claim(now, ToldClaim { founder, read_at });
+            council.note_told_claim(now, ToldClaim { founder, read_at, span_ms: 0 });
         }
         cluster.run_without_leader(30_000);
     }
@@ -338,6 +406,7 @@ fn rules_for_late_readings_are_needed() {
         Rule::ShareHeldClaim,
         new_voter_inherits_whether_its_council_leads_without_a_reading,
     );
+    assert_needed(Rule::HandDoubtOn, doubt_arrives_in_the_datagram_that_brings_the_vote);
     assert_needed(
         Rule::AwaitSecondReading,
         old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one,

@@ -47,14 +47,16 @@ fn new_machine_at_the_address_of_a_voter_does_not_show_the_release_of_that_voter
     cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
-/// The leader does not return after a power cut.
+/// The leader does not return after a power cut, and the power fails again after each election.
 #[test]
 fn restarted_voters_add_a_margin_only_if_they_have_known_an_old_voter() {
     for first_release in [&[1][..], &[]] {
         let mut cluster = with_long_lease(first_release);
         cluster.remove(0);
-        (2..=3).for_each(|host| cluster.restart_host(host));
-        cluster.run(40_000 * 10 / 9);
-        assert_eq!(cluster.leader().is_some(), first_release.is_empty());
+        for _ in 0..4 {
+            (2..=3).for_each(|host| cluster.restart_host(host));
+            cluster.run(40_000 * 10 / 9);
+            assert_eq!(cluster.leader().is_some(), first_release.is_empty());
+        }
     }
 }

@@ -15,7 +15,7 @@ fn tell_of_an_earlier_reading(cluster: &mut Cluster, at: usize, age_ms: u64) {
     let Record { cluster: id, term, .. } = *council.record();
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let read_at = cluster.now - Duration::from_millis(age_ms);
-    council.note_told_claim(cluster.now, ToldClaim { founder, read_at });
+    council.note_told_claim(cluster.now, ToldClaim { founder, read_at, span_ms: 0 });
 }
 
 /// The only voter has restarted, and its command fails. The member is a new machine, and has just been asked to read

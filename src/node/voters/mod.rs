@@ -78,8 +78,7 @@ pub(super) fn update_voters<const N: usize>(
     shutdown: &Shutdown,
     now: Instant,
 ) {
-    // The leader would give a vote back to the very node that has forgotten the council.
-    if protocols.council.doubts_until().is_some() {
+    if protocols.council.keeps_voters_in_doubt(now) {
         return;
     }
     let clocks = protocols.clocks(now);

@@ -48,6 +48,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         if inquiry.founder != 0 {
             output.hex("founder", inquiry.founder, 16);
             output.number("founder_age_ms", inquiry.founder_age_ms.into());
+            output.number("founder_span_ms", inquiry.founder_span_ms.into());
         }
         if let Some(term) = inquiry.removal {
             output.number("removal_clock", term.token());

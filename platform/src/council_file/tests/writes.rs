@@ -89,20 +89,16 @@ fn notes_that_change_during_a_write_are_stored_right_after_it() {
 }
 
 #[test]
-fn releases_wait_for_an_idle_disk_unless_a_voter_is_rolled_back() {
+fn releases_are_stored_without_a_new_record_but_leave_time_for_an_election() {
     let folder = Folder::new();
     let mut agent = Loop::new(&folder);
     assert_eq!(agent.write((1, &record(1))), Some(1));
-    for (releases, waits) in
-        [(Releases::Later, true), (Releases::First, false), (Releases::Later, true)]
-    {
+    for releases in [Releases::Later, Releases::First, Releases::Unknown] {
         let notes = ClaimNotes { past: Past { releases, ..Past::NONE }, ..ClaimNotes::NONE };
         agent.file.set_notes(agent.now, notes);
-        if waits {
-            assert_eq!(agent.run(None), None);
-            assert_eq!(agent.file.poll_timeout(), agent.now + COPY_AFTER);
-            agent.now += COPY_AFTER;
-        }
+        assert_eq!(agent.run(None), None);
+        assert_eq!(agent.file.poll_timeout(), agent.now + COPY_AFTER);
+        agent.now += COPY_AFTER;
         agent.copy();
         assert_eq!(Loop::new(&folder).file.notes(), notes);
     }

@@ -84,6 +84,7 @@ fn all() -> Vec<Content> {
             reading: if is_asking { Reading::Done } else { Reading::Failing },
             founder: 0,
             founder_age_ms: 0,
+            founder_span_ms: 0,
         })
     }));
     all.push(Content::Inquiry(Inquiry {
@@ -91,6 +92,7 @@ fn all() -> Vec<Content> {
         reading: Reading::Done,
         founder: 7 << 32 | 5,
         founder_age_ms: u32::MAX,
+        founder_span_ms: u32::MAX,
         ..Inquiry::without_news(0, 9)
     }));
     let ended = EndedCouncil { cluster: 7 << 32, term: term(300) };
