@@ -254,6 +254,7 @@ impl Council {
     /// the claim long after a told reading, and a pause of either node hides its age. So silence ends that doubt only
     /// after another reading.
     pub(crate) fn handle_doubt_timeout(&mut self, now: Instant) -> bool {
+        self.stop_abstaining_to_leave(now);
         let Doubt { opened_at, until, news_at, is_of_told_claim, reread_at, .. } = self.doubt;
         let is_over = self.doubt.is_open() && until <= now;
         let has_second_sign = reread_at.max(news_at) >= opened_at + FAILURE_TIME;
@@ -263,6 +264,20 @@ impl Council {
             return false;
         }
         is_over
+    }
+
+    /// A voter that has restarted during its doubt needs an election to hand its vote over. If it has heard of no
+    /// lease, it goes on as if a member had told it of a claim at its restart, and so do the voters to which it passes
+    /// that on.
+    fn stop_abstaining_to_leave(&mut self, now: Instant) {
+        let restarted_at = self.doubt.rumour.sign_at;
+        if self.has_resumed_doubt()
+            && (self.participation.is_leaving || self.is_stopping())
+            && now.since(restarted_at) >= ABSTAINING_TIME
+        {
+            (self.doubt.opened_at, self.doubt.until) = (restarted_at, now + TIME_IN_INQUIRY);
+            (self.doubt.is_of_told_claim, self.doubt.told) = (true, 0);
+        }
     }
 
     /// When this node believes the end that it doubts, unless the claim has named its council by then.

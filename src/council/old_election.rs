@@ -88,7 +88,11 @@ impl Council {
             |set: &Voters| set.iter().filter(|it| is_old(it)).count() > set.len() / 2;
         let is_no_worse = voters.contains(&self.settings.me)
             && are_most_old(self.record.state.configuration.old_set());
-        self.delays_old_successor(now) && are_most_old(voters) && !is_no_worse
+        // An old voter stores no doubt, and a new one may miss it. Together they could elect the old one.
+        let is_new = |it: &Voter| !self.record.state.configuration.old_set().contains(it);
+        let may_drop_doubt =
+            self.doubt.is_open() && voters.iter().any(is_old) && voters.iter().any(is_new);
+        self.delays_old_successor(now) && (are_most_old(voters) && !is_no_worse || may_drop_doubt)
             || self.rises_before_handover() && !voters.contains(&self.settings.me)
     }
 

@@ -23,9 +23,9 @@ pub(crate) struct ToldClaim {
 impl ToldClaim {
     pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO, span_ms: 0 };
 
-    /// The reading of which an `inquiry` tells that arrives now.
-    pub(crate) fn of(now: Instant, inquiry: &Inquiry) -> Self {
-        let read_at = now - Duration::from_millis(inquiry.founder_age_ms.into());
+    /// The reading of which an `inquiry` tells that was sent at this instant.
+    pub(crate) fn of(sent_at: Instant, inquiry: &Inquiry) -> Self {
+        let read_at = sent_at - Duration::from_millis(inquiry.founder_age_ms.into());
         Self { founder: inquiry.founder, read_at, span_ms: inquiry.founder_span_ms }
     }
 

@@ -238,8 +238,8 @@ impl<const N: usize> Node<N> {
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
         let at = now - Duration::from_millis(check.age_ms.into());
         // A datagram that has waited in the socket during a pause makes its reading seem later than it was.
-        let read_at =
-            (check.age_ms != u32::MAX && !self.protocols.has_just_woken(now)).then_some(at);
+        let has_waited = self.protocols.may_have_waited_since(now).is_some();
+        let read_at = (check.age_ms != u32::MAX && !has_waited).then_some(at);
         let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
         let cluster = check.cluster;

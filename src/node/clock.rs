@@ -16,6 +16,8 @@ pub(super) struct Clock {
     pub(super) reading: Reading,
     /// When this node started, or when it last noticed a long pause.
     pub(super) awake_since: Instant,
+    /// When that pause began; the start of the node if there was none.
+    pub(super) paused_at: Instant,
     /// Unix time in milliseconds at `unix_at`. Until the driver passes a Unix time, this is the epoch of this node.
     unix_ms: u64,
     unix_at: Instant,
@@ -25,7 +27,13 @@ impl Clock {
     pub(super) const EMPTY: Self = Self::new(Instant::ZERO, 0);
 
     pub(super) const fn new(now: Instant, epoch_ms: u64) -> Self {
-        Self { reading: Reading::NONE, awake_since: now, unix_ms: epoch_ms, unix_at: now }
+        Self {
+            reading: Reading::NONE,
+            awake_since: now,
+            paused_at: now,
+            unix_ms: epoch_ms,
+            unix_at: now,
+        }
     }
 
     pub(super) const fn set_unix_ms(&mut self, now: Instant, unix_ms: u64) {

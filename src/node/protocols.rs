@@ -86,13 +86,17 @@ impl<const N: usize> Protocols<N> {
         self.swim.poll_timeout().is_some_and(|due| now.since(due) >= PAUSE)
     }
 
-    /// Whether a datagram that arrives now may have waited in the socket during a pause.
-    pub(super) fn has_just_woken(&self, now: Instant) -> bool {
-        self.was_paused(now) || now.since(self.clock.awake_since) < PAUSE
+    /// Since when a datagram that arrives now may have waited in the socket during a pause; `None` if it has not.
+    pub(super) fn may_have_waited_since(&self, now: Instant) -> Option<Instant> {
+        if self.was_paused(now) {
+            return self.swim.poll_timeout();
+        }
+        (now.since(self.clock.awake_since) < PAUSE).then_some(self.clock.paused_at)
     }
 
     pub(super) fn notice_pause(&mut self, now: Instant) {
         if self.was_paused(now) {
+            self.clock.paused_at = self.may_have_waited_since(now).unwrap_or(now);
             self.clock.awake_since = now;
             self.council.note_pause(now);
         }

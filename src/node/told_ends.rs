@@ -33,7 +33,10 @@ impl<const N: usize> Node<N> {
     pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
         let ToldEnd { ended, leases_ms, age_ms, is_final, id } = told;
         let age = Duration::from_millis(age_ms.into());
-        let sign_at = now - age;
+        // Another voter may have passed a told claim on long before a pause ended, and have refuted it since.
+        let waited_since =
+            self.protocols.may_have_waited_since(now).filter(|_| id == 0 && is_final);
+        let sign_at = waited_since.unwrap_or(now) - age;
         let is_recent = is_final || !self.may_have_missed_claim(now, age);
         if is_recent && self.may_have_ended_as(now, ended, is_final) {
             self.end_news.note_sign(sign_at, is_final);

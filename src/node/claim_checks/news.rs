@@ -76,8 +76,9 @@ impl<const N: usize> Node<N> {
         from: Address,
         told: &Inquiry,
     ) {
-        let (Protocols { council, swim, .. }, claim) =
-            (&mut self.protocols, ToldClaim::of(now, told));
+        // If the date is too early, the member corrects it with its next datagram.
+        let claim = ToldClaim::of(self.protocols.may_have_waited_since(now).unwrap_or(now), told);
+        let Protocols { council, swim, .. } = &mut self.protocols;
         council.note_told_claim(now, claim);
         if council.may_be_ended_by(claim.founder)
             && let Some(held) = council.held_since(now, claim.read_at)

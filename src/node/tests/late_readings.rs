@@ -6,7 +6,7 @@ use super::told_claims::{
     run_until_the_end, tell_of_a_recovery,
 };
 use super::*;
-use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Now, ToldClaim};
+use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Inquiry, Now, ToldClaim, ToldEnd};
 
 /// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
 fn leading_beside_a_member(has_read: bool) -> Cluster {
@@ -201,14 +201,61 @@ fn doubting_beside_a_spare() -> Cluster {
 
 #[test]
 fn voter_that_leaves_hands_a_lasting_doubt_on_with_its_vote() {
-    let mut cluster = doubting_beside_a_spare();
-    cluster.hosts[0].node.leave(cluster.now);
-    cluster.run_without_leader(10_000);
-    assert!(!cluster.remove(0).node.council().has_vote());
-    cluster.run_without_leader(60_000);
-    let now = cluster.now;
-    read_on_the_voter(&mut cluster, now);
-    cluster.run_until("a leader", |it| it.leader() == Some(0));
+    for restarts in [false, true] {
+        let mut cluster = doubting_beside_a_spare();
+        if restarts {
+            cluster.restart_host(1);
+            cluster.hosts.swap(0, 1);
+            cluster.run_without_leader(15_000);
+        }
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_without_leader(25_000);
+        assert!(!cluster.remove(0).node.council().has_vote(), "{restarts}");
+        cluster.run_without_leader(60_000);
+        let now = cluster.now;
+        read_on_the_voter(&mut cluster, now);
+        cluster.run_until("a leader", |it| it.leader() == Some(0));
+    }
+}
+
+/// The member has warned during the pause of the voter, and another voter has passed that on. A reading has refuted the
+/// warning 10 s before the pause ends.
+#[test]
+fn warning_that_has_waited_during_a_pause_does_not_seem_later_than_its_refutation() {
+    for is_passed_on in [false, true] {
+        let mut cluster = returning_beside_a_new_machine();
+        let now = cluster.now + Duration::from_secs(20);
+        let node = &mut cluster.hosts[0].node;
+        node.protocols.notice_pause(now);
+        let council = node.council();
+        let (id, ended) = (council.record().cluster, council.as_inferred_end());
+        if is_passed_on {
+            node.handle_ended(
+                now,
+                ToldEnd { ended, leases_ms: 0, age_ms: 0, is_final: true, id: 0 },
+            );
+        } else {
+            let founder = council.mark().written_into(id ^ 1 << 32);
+            node.handle_told_claim(
+                now,
+                address(2),
+                &Inquiry { founder, ..Inquiry::without_news(id, 9) },
+            );
+        }
+        let (council, refuted_at) = (node.council(), now - Duration::from_secs(10));
+        assert!(council.has_news_of_end_since(cluster.now - Duration::from_secs(1)));
+        assert!(!council.has_news_of_end_since(refuted_at), "{is_passed_on}");
+    }
+}
+
+#[test]
+fn elected_node_that_doubts_adds_no_voter_to_a_set_with_an_old_one() {
+    let cluster = doubting_beside_a_spare();
+    let (now, spare) = (cluster.now, cluster.hosts[1].node.council().me());
+    let council = cluster.hosts[0].node.council();
+    let voters = [council.me(), spare, Voter { id: 3, address: address(3) }].into_iter().collect();
+    assert!(council.delays_voters(now, &voters, &|it| it.id == 3));
+    assert!(!council.delays_voters(now, &voters, &|_| false));
 }
 
 /// Any other datagram may be lost, or arrive after the write of the record.

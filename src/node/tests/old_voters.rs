@@ -31,8 +31,8 @@ fn old_voter_gets_a_heartbeat_each_second() {
     }
 }
 
-/// The old leader goes on running without its address, and its clock may be 10% slow. The other voters restart, and have
-/// not stored its release.
+/// The old leader goes on running without its address, and its clock may be 10% slow. The other voters restart, and
+/// have not stored its release.
 #[test]
 fn new_machine_at_the_address_of_a_voter_does_not_show_the_release_of_that_voter() {
     let mut cluster = with_long_lease(&[1]);
