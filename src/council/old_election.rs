@@ -88,12 +88,20 @@ impl Council {
             |set: &Voters| set.iter().filter(|it| is_old(it)).count() > set.len() / 2;
         let is_no_worse = voters.contains(&self.settings.me)
             && are_most_old(self.record.state.configuration.old_set());
-        // An old voter stores no doubt, and a new one may miss it. Together they could elect the old one.
-        let is_new = |it: &Voter| !self.record.state.configuration.old_set().contains(it);
-        let may_drop_doubt =
-            self.doubt.is_open() && voters.iter().any(is_old) && voters.iter().any(is_new);
-        self.delays_old_successor(now) && (are_most_old(voters) && !is_no_worse || may_drop_doubt)
+        self.delays_old_successor(now) && are_most_old(voters) && !is_no_worse
             || self.rises_before_handover() && !voters.contains(&self.settings.me)
+    }
+
+    /// Whether this elected node doubts an end, and a new one of these `voters` may lack the doubt. An old voter stores
+    /// none, so the two could elect the old one.
+    pub(super) fn may_drop_doubt(&self, voters: &Voters) -> bool {
+        let is_old = |it: &Voter| self.is_old_candidate(it.id);
+        let may_lack_doubt = |it: &Voter| {
+            !is_old(it)
+                && !self.record.state.configuration.old_set().contains(it)
+                && !self.has_newest(it.id)
+        };
+        self.doubt.is_open() && voters.iter().any(is_old) && voters.iter().any(may_lack_doubt)
     }
 
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.

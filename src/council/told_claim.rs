@@ -23,10 +23,13 @@ pub(crate) struct ToldClaim {
 impl ToldClaim {
     pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO, span_ms: 0 };
 
-    /// The reading of which an `inquiry` tells that was sent at this instant.
-    pub(crate) fn of(sent_at: Instant, inquiry: &Inquiry) -> Self {
-        let read_at = sent_at - Duration::from_millis(inquiry.founder_age_ms.into());
-        Self { founder: inquiry.founder, read_at, span_ms: inquiry.founder_span_ms }
+    /// The reading of which an `inquiry` tells that arrives now, and may have waited in the socket since `paused_at`.
+    /// Only a reading from after the start of that pause can outdate it, and it counts as begun as early as possible.
+    pub(crate) fn of(now: Instant, paused_at: Instant, inquiry: &Inquiry) -> Self {
+        let age = Duration::from_millis(inquiry.founder_age_ms.into());
+        let read_at = (now - age).min(paused_at);
+        let span_ms = inquiry.founder_span_ms.saturating_add(read_at.millis_since(paused_at - age));
+        Self { founder: inquiry.founder, read_at, span_ms }
     }
 
     /// The `inquiry` with this reading.

@@ -36,7 +36,7 @@ impl<const N: usize> Node<N> {
         // Another voter may have passed a told claim on long before a pause ended, and have refuted it since.
         let waited_since =
             self.protocols.may_have_waited_since(now).filter(|_| id == 0 && is_final);
-        let sign_at = waited_since.unwrap_or(now) - age;
+        let sign_at = (now - age).min(waited_since.unwrap_or(now));
         let is_recent = is_final || !self.may_have_missed_claim(now, age);
         if is_recent && self.may_have_ended_as(now, ended, is_final) {
             self.end_news.note_sign(sign_at, is_final);

@@ -77,7 +77,8 @@ impl<const N: usize> Node<N> {
         told: &Inquiry,
     ) {
         // If the date is too early, the member corrects it with its next datagram.
-        let claim = ToldClaim::of(self.protocols.may_have_waited_since(now).unwrap_or(now), told);
+        let claim =
+            ToldClaim::of(now, self.protocols.may_have_waited_since(now).unwrap_or(now), told);
         let Protocols { council, swim, .. } = &mut self.protocols;
         council.note_told_claim(now, claim);
         if council.may_be_ended_by(claim.founder)

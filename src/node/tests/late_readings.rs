@@ -6,7 +6,7 @@ use super::told_claims::{
     run_until_the_end, tell_of_a_recovery,
 };
 use super::*;
-use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Inquiry, Now, ToldClaim, ToldEnd};
+use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Inquiry, Now, Past, ToldClaim, ToldEnd};
 
 /// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
 fn leading_beside_a_member(has_read: bool) -> Cluster {
@@ -219,7 +219,7 @@ fn voter_that_leaves_hands_a_lasting_doubt_on_with_its_vote() {
 }
 
 /// The member has warned during the pause of the voter, and another voter has passed that on. A reading has refuted the
-/// warning 10 s before the pause ends.
+/// warning 10 s before the pause ends. One from just before the pause would not refute it.
 #[test]
 fn warning_that_has_waited_during_a_pause_does_not_seem_later_than_its_refutation() {
     for is_passed_on in [false, true] {
@@ -232,14 +232,14 @@ fn warning_that_has_waited_during_a_pause_does_not_seem_later_than_its_refutatio
         if is_passed_on {
             node.handle_ended(
                 now,
-                ToldEnd { ended, leases_ms: 0, age_ms: 0, is_final: true, id: 0 },
+                ToldEnd { ended, leases_ms: 0, age_ms: 5_000, is_final: true, id: 0 },
             );
         } else {
             let founder = council.mark().written_into(id ^ 1 << 32);
             node.handle_told_claim(
                 now,
                 address(2),
-                &Inquiry { founder, ..Inquiry::without_news(id, 9) },
+                &Inquiry { founder, founder_age_ms: 5_000, ..Inquiry::without_news(id, 9) },
             );
         }
         let (council, refuted_at) = (node.council(), now - Duration::from_secs(10));
@@ -248,14 +248,52 @@ fn warning_that_has_waited_during_a_pause_does_not_seem_later_than_its_refutatio
     }
 }
 
+/// Host 3 is an old voter. The disk of the new voter at host 8 hangs as soon as it has learned the state.
 #[test]
-fn elected_node_that_doubts_adds_no_voter_to_a_set_with_an_old_one() {
-    let cluster = doubting_beside_a_spare();
-    let (now, spare) = (cluster.now, cluster.hosts[1].node.council().me());
-    let council = cluster.hosts[0].node.council();
-    let voters = [council.me(), spare, Voter { id: 3, address: address(3) }].into_iter().collect();
-    assert!(council.delays_voters(now, &voters, &|it| it.id == 3));
-    assert!(!council.delays_voters(now, &voters, &|_| false));
+fn change_beside_an_old_voter_waits_until_the_new_one_has_stored_the_doubt() {
+    let mut cluster =
+        Cluster { first_release: [3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let council = &mut cluster.hosts[0].node.protocols.council;
+    let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+    council.doubt_told_claim(cluster.now, ToldClaim { founder, read_at: cluster.now, span_ms: 0 });
+    let spare = cluster.start(8, None);
+    cluster.run(20_000);
+    cluster.hosts[spare].write_time = Duration::from_millis(200);
+    cluster.hosts[1].node.leave(cluster.now);
+    let is_joint =
+        |it: &Cluster| it.hosts[0].node.council().record().state.configuration.is_joint();
+    cluster.run_until("a joint configuration", is_joint);
+    cluster.hosts[spare].disk_hangs = true;
+    cluster.run(2_000);
+    assert!(is_joint(&cluster));
+    cluster.hosts[spare].disk_hangs = false;
+    cluster.run(2_000);
+    assert_eq!(cluster.voters(0), [1, 3, 8]);
+}
+
+/// All three voters have doubted, or only one, whose doubt the others have seen refuted.
+#[test]
+fn resumed_doubt_of_a_voter_that_leaves_concerns_only_voters_with_such_a_doubt() {
+    for doubters in [3, 1] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.start(8, None);
+        cluster.run(10_000);
+        for host in 4 - doubters..=3 {
+            let old = cluster.remove(cluster.position(host));
+            let at = cluster.start(host, old.disk.as_ref());
+            cluster.hosts[at]
+                .node
+                .restore_past(cluster.now, &Past { doubts_end: true, ..Past::NONE });
+            cluster.hosts[at].cut = true;
+        }
+        cluster.run(12_000);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        let leaver = cluster.position(3);
+        cluster.hosts[leaver].node.leave(cluster.now);
+        cluster.run(29_000);
+        assert_eq!(cluster.voters(cluster.position(1)), [1, 2, 8], "{doubters}");
+        assert_eq!(cluster.leader().is_some(), doubters == 1);
+    }
 }
 
 /// Any other datagram may be lost, or arrive after the write of the record.
