@@ -22,9 +22,6 @@ const TIME_IN_INQUIRY: Duration = Duration::from_secs(14);
 /// A voter that has restarted during its doubt has this long to hear of a lease.
 const ABSTAINING_TIME: Duration = Duration::from_secs(10);
 
-/// The [id](ToldEnd::id) of a doubt that a voter has resumed after a restart. That is no news for a voter without one.
-const RESUMED: u32 = 1;
-
 /// A node asks the members of its council whether the founding claim names that council, or one of them answers.
 /// `docs/wire.md` has the bytes (1.9) and the rules (2.16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -167,10 +164,6 @@ impl Council {
         if rumour.is_named() || !self.follows(Rule::DoubtEnd) {
             return false;
         }
-        if rumour.id == RESUMED {
-            self.stop_abstaining(now);
-            return true;
-        }
         let (reads, confirmed_at) = (self.participation.checks_end, self.doubt.confirmed_at);
         let inquires = self.inquiry.is_open() && !self.only_answers();
         // Final news without an id is a told claim. Its reader may know no council, and then answers no question yet.
@@ -261,10 +254,7 @@ impl Council {
     /// the claim long after a told reading, and a pause of either node hides its age. So silence ends that doubt only
     /// after another reading.
     pub(crate) fn handle_doubt_timeout(&mut self, now: Instant) -> bool {
-        if self.participation.is_leaving || self.is_stopping() {
-            // The handover of the vote needs an election.
-            self.stop_abstaining(now);
-        }
+        self.stop_abstaining_to_leave(now);
         let Doubt { opened_at, until, news_at, is_of_told_claim, reread_at, .. } = self.doubt;
         let is_over = self.doubt.is_open() && until <= now;
         let has_second_sign = reread_at.max(news_at) >= opened_at + FAILURE_TIME;
@@ -276,14 +266,18 @@ impl Council {
         is_over
     }
 
-    /// If this voter has resumed a doubt, and has heard of no lease since, it goes on as if a member had told it of a
-    /// claim at its restart. It asks the other voters that have resumed a doubt to do the same.
-    fn stop_abstaining(&mut self, now: Instant) {
+    /// An only voter that has resumed a doubt needs an election to hand its vote over. So it goes on as if a member had
+    /// told it of a claim at its restart. Among several voters, that could revive a refuted doubt, or elect a voter
+    /// that has missed a true one.
+    fn stop_abstaining_to_leave(&mut self, now: Instant) {
         let restarted_at = self.doubt.rumour.sign_at;
-        if self.has_resumed_doubt() && now.since(restarted_at) >= ABSTAINING_TIME {
+        if self.has_resumed_doubt()
+            && self.is_only_voter()
+            && (self.participation.is_leaving || self.is_stopping())
+            && now.since(restarted_at) >= ABSTAINING_TIME
+        {
             (self.doubt.opened_at, self.doubt.until) = (restarted_at, now + TIME_IN_INQUIRY);
-            (self.doubt.is_of_told_claim, self.doubt.told) = (true, 0);
-            self.doubt.rumour.id = RESUMED;
+            self.doubt.is_of_told_claim = true;
         }
     }
 
@@ -303,9 +297,8 @@ impl Council {
     /// The doubt that this leader sends with a version to the node `to`. So a new voter stores it with its vote.
     pub(crate) fn doubt_for_voter(&self, to: u64) -> Option<Rumour> {
         let is_voter = self.record.state.configuration.contains(to);
-        let id = if self.doubt.is_of_told_claim { 0 } else { self.doubt.rumour.id };
         (self.doubt.has_news() && is_voter && self.follows(Rule::HandDoubtOn))
-            .then_some(Rumour { id, ..self.doubt.rumour })
+            .then_some(self.doubt.rumour)
     }
 
     /// If this node needs another member to read the claim: a reading counts if it begins after this instant.
@@ -420,7 +413,7 @@ impl Council {
         }
     }
 
-    /// A heartbeat has come, or an election begins. A voter may have missed the news, so this node tells them again.
+    /// A heartbeat has come. Its sender may have missed the news, so this node tells the voters again.
     pub(crate) const fn repeat_doubted_end(&mut self) {
         self.doubt.told = 0;
     }

@@ -345,7 +345,6 @@ impl Council {
             self.election.begin_asking(now.mono);
         }
         self.role = Role::PreCandidate;
-        self.repeat_doubted_end();
         self.request_votes(now);
         self.count_votes(now);
     }

@@ -271,13 +271,11 @@ fn change_beside_an_old_voter_waits_until_the_new_one_has_stored_the_doubt() {
     assert_eq!(cluster.voters(0), [1, 3, 8]);
 }
 
-/// All three voters have doubted, or only one, whose doubt the others have seen refuted.
+/// One voter has restarted during a doubt that the others have seen refuted. Or two have, and the third has missed it.
 #[test]
-fn resumed_doubt_of_a_voter_that_leaves_concerns_only_voters_with_such_a_doubt() {
-    for doubters in [3, 1] {
+fn one_of_several_voters_that_leaves_neither_spreads_nor_drops_a_resumed_doubt() {
+    for doubters in [1, 2] {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
-        cluster.start(8, None);
-        cluster.run(10_000);
         for host in 4 - doubters..=3 {
             let old = cluster.remove(cluster.position(host));
             let at = cluster.start(host, old.disk.as_ref());
@@ -288,10 +286,8 @@ fn resumed_doubt_of_a_voter_that_leaves_concerns_only_voters_with_such_a_doubt()
         }
         cluster.run(12_000);
         cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-        let leaver = cluster.position(3);
-        cluster.hosts[leaver].node.leave(cluster.now);
+        cluster.hosts[2].node.leave(cluster.now);
         cluster.run(29_000);
-        assert_eq!(cluster.voters(cluster.position(1)), [1, 2, 8], "{doubters}");
         assert_eq!(cluster.leader().is_some(), doubters == 1);
     }
 }
