@@ -102,6 +102,11 @@ impl Rumour {
         ToldEnd { ended, leases_ms, age_ms: now.millis_since(sign_at), is_final, id }
     }
 
+    /// Whether the news is only a claim that a member has told of. No other final news lacks an id.
+    pub(crate) const fn is_of_told_claim(&self) -> bool {
+        self.is_final && self.id == 0
+    }
+
     /// Whether the last node of the council has ended it, as the claim has shown.
     pub(crate) const fn is_named(&self) -> bool {
         self.is_final && !self.ended.is_inferred()
@@ -166,8 +171,8 @@ impl Council {
         }
         let (reads, confirmed_at) = (self.participation.checks_end, self.doubt.confirmed_at);
         let inquires = self.inquiry.is_open() && !self.only_answers();
-        // Final news without an id is a told claim. Its reader may know no council, and then answers no question yet.
-        let is_of_told_claim = rumour.id == 0 && rumour.is_final;
+        // The reader of a told claim may know no council, and then answers no question yet.
+        let is_of_told_claim = rumour.is_of_told_claim();
         // The sender goes on telling, and this node must not stop leading again and again.
         let has_just_read = reads
             && !inquires

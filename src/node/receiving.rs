@@ -3,7 +3,7 @@
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Body, Exit, FormerCouncil, Inquiry, Refused, SentRequest,
+    Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, Refused, SentRequest,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -234,8 +234,10 @@ impl<const N: usize> Node<N> {
             self.claim_checks.note_old_sender(&self.protocols.council, &message);
         }
         let handled = self.protocols.council.handle_message(&clocks, &message);
-        // The message may have brought new voters, whose releases are stored with it.
-        self.protocols.note_first_release_voters();
+        if matches!(message.body, Body::Append(Append { state: Some(_), .. })) {
+            // The version may have new voters, whose releases are stored with it.
+            self.protocols.note_first_release_voters();
+        }
         match handled {
             Err(Refused::OtherFounders) => {
                 self.reports.report(now, Event::OtherFounders { from });

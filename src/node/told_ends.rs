@@ -33,14 +33,16 @@ impl<const N: usize> Node<N> {
     pub(super) fn handle_ended(&mut self, now: Instant, told: ToldEnd) {
         let ToldEnd { ended, leases_ms, age_ms, is_final, id } = told;
         let age = Duration::from_millis(age_ms.into());
+        let mut rumour = Rumour { ended, sign_at: now - age, is_final, id };
         // Another voter may have passed a told claim on long before a pause ended, and have refuted it since.
-        let waited_since =
-            self.protocols.may_have_waited_since(now).filter(|_| id == 0 && is_final);
-        let sign_at = (now - age).min(waited_since.unwrap_or(now));
+        if rumour.is_of_told_claim()
+            && let Some(since) = self.protocols.may_have_waited_since(now)
+        {
+            rumour.sign_at = rumour.sign_at.min(since);
+        }
         let is_recent = is_final || !self.may_have_missed_claim(now, age);
         if is_recent && self.may_have_ended_as(now, ended, is_final) {
-            self.end_news.note_sign(sign_at, is_final);
-            let rumour = Rumour { ended, sign_at, is_final, id };
+            self.end_news.note_sign(rumour.sign_at, is_final);
             if self.protocols.council.doubt_end(now, rumour) {
                 self.follow_council(now);
             } else {
