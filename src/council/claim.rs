@@ -46,8 +46,7 @@ impl Council {
     /// The leader has confirmed that it had a valid lease at this instant.
     pub(crate) fn note_confirmed_lease(&mut self, at: Instant) {
         self.participation.has_seen_lease = true;
-        if self.has_resumed_doubt() {
-            // The leader has its lease without this voter, so abstaining prevents nothing.
+        if self.has_passive_doubt() {
             self.refute_doubt(at);
         }
     }

@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::{CLAIM_TIME, FAILURE_TIME};
-use super::{Council, EndedCouncil, Rule, Term, ToldClaim, ToldEnd};
+use super::{Council, EndedCouncil, Role, Rule, Term, ToldClaim, ToldEnd};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
 
@@ -18,6 +18,9 @@ const ANSWER_TIME: Duration = Duration::from_millis(1_500);
 /// In an inquiry, a voter doubts a told claim for this long. A new machine learns of the council only when the
 /// elected node has waited for [`CLAIM_TIME`], and may then make a missing claim again.
 const TIME_IN_INQUIRY: Duration = Duration::from_secs(14);
+
+/// A voter that leaves or stops cannot wait for that long. A store that works has answered after this time.
+const TIME_BEFORE_HANDOVER: Duration = Duration::from_secs(3);
 
 /// A voter that has restarted during its doubt has this long to hear of a lease.
 const ABSTAINING_TIME: Duration = Duration::from_secs(10);
@@ -41,6 +44,8 @@ pub struct ClaimCheck {
 pub enum ClaimStep {
     /// The sender asks for a reading.
     Question,
+    /// The same from an elected node that doubts an end, and so does not lead.
+    QuestionOfElected,
     /// The sender answers.
     Answer,
     /// The sender is a voter that has restarted during a doubt. More nodes answer it, because silence does not end its
@@ -76,7 +81,11 @@ pub enum ClaimStep {
 
 impl ClaimStep {
     pub(crate) const fn is_question(self) -> bool {
-        matches!(self, Self::Question | Self::QuestionAfterRestart { .. } | Self::HeldQuestion)
+        self.asks_for_reading() || matches!(self, Self::HeldQuestion)
+    }
+
+    pub(crate) const fn asks_for_reading(self) -> bool {
+        matches!(self, Self::Question | Self::QuestionOfElected | Self::QuestionAfterRestart { .. })
     }
 }
 
@@ -193,7 +202,7 @@ impl Council {
         if reads {
             let since = if inquires || is_of_told_claim { rumour.sign_at } else { now };
             self.inquiry.ask_for_claim_since(now, since);
-        } else if !self.has_vote() || !self.follows(Rule::AskForClaim) {
+        } else if !self.may_be_asked_to_vote(now) || !self.follows(Rule::AskForClaim) {
             return false;
         }
         let time = match (is_of_told_claim, reads) {
@@ -259,7 +268,6 @@ impl Council {
     /// the claim long after a told reading, and a pause of either node hides its age. So silence ends that doubt only
     /// after another reading.
     pub(crate) fn handle_doubt_timeout(&mut self, now: Instant) -> bool {
-        self.stop_abstaining_to_leave(now);
         let Doubt { opened_at, until, news_at, is_of_told_claim, reread_at, .. } = self.doubt;
         let is_over = self.doubt.is_open() && until <= now;
         let has_second_sign = reread_at.max(news_at) >= opened_at + FAILURE_TIME;
@@ -271,18 +279,14 @@ impl Council {
         is_over
     }
 
-    /// An only voter that has resumed a doubt needs an election to hand its vote over. So it goes on as if a member had
-    /// told it of a claim at its restart. Among several voters, that could revive a refuted doubt, or elect a voter
-    /// that has missed a true one.
-    fn stop_abstaining_to_leave(&mut self, now: Instant) {
+    /// This voter has resumed a doubt, and an election needs it. Unless it may still hear of a lease, it goes on as if a
+    /// member had told it of a claim at its restart. So it passes the doubt on with its votes.
+    pub(crate) fn stop_abstaining(&mut self, now: Instant) {
         let restarted_at = self.doubt.rumour.sign_at;
-        if self.has_resumed_doubt()
-            && self.is_only_voter()
-            && (self.participation.is_leaving || self.is_stopping())
-            && now.since(restarted_at) >= ABSTAINING_TIME
-        {
+        if now.since(restarted_at) >= ABSTAINING_TIME {
             (self.doubt.opened_at, self.doubt.until) = (restarted_at, now + TIME_IN_INQUIRY);
-            self.doubt.is_of_told_claim = true;
+            // With the stored id, the same step of another voter would look like later news.
+            (self.doubt.is_of_told_claim, self.doubt.news) = (true, 0);
         }
     }
 
@@ -292,18 +296,33 @@ impl Council {
     }
 
     /// Whether this leader changes no voters because of a doubt. It would give a vote back to the very node that has
-    /// forgotten the council. But the doubt of a told claim may last for as long as the store fails.
-    pub(crate) fn keeps_voters_in_doubt(&self, now: Instant) -> bool {
-        let is_lasting =
-            self.doubt.is_of_told_claim && now >= self.doubt.opened_at + TIME_IN_INQUIRY;
+    /// forgotten the council. But the doubt of a told claim may last for as long as the store fails. `is_urgent` = a
+    /// voter leaves or stops.
+    pub(crate) fn keeps_voters_in_doubt(&self, now: Instant, is_urgent: bool) -> bool {
+        let time = if is_urgent { TIME_BEFORE_HANDOVER } else { TIME_IN_INQUIRY };
+        let is_lasting = self.doubt.is_of_told_claim && now >= self.doubt.opened_at + time;
         self.doubt.is_open() && !is_lasting
     }
 
-    /// The doubt that this leader sends with a version to the node `to`. So a new voter stores it with its vote.
-    pub(crate) fn doubt_for_voter(&self, to: u64) -> Option<Rumour> {
-        let is_voter = self.record.state.configuration.contains(to);
-        (self.doubt.has_news() && is_voter && self.follows(Rule::HandDoubtOn))
+    /// The doubt that this node sends with each message of its council. So no node is elected by its vote, or gets a
+    /// vote from it, without learning of that doubt.
+    pub(crate) fn doubt_to_hand_on(&self) -> Option<Rumour> {
+        let takes_part = self.has_vote() || self.role == Role::Leader;
+        (self.doubt.has_news() && takes_part && self.follows(Rule::HandDoubtOn))
             .then_some(self.doubt.rumour)
+    }
+
+    /// Whether this node has a vote, or is a learner. That one may miss the version in which it gets its vote, so it
+    /// needs a doubt before.
+    pub(crate) fn may_be_asked_to_vote(&self, now: Instant) -> bool {
+        let lease = self.record.state.constants.lease();
+        let hears_leader = self.last_leader().is_some_and(|(.., at)| now.since(at) < lease);
+        self.has_vote() || self.has_council() && hears_leader
+    }
+
+    /// Whether this node has a doubt that keeps no node from leading. A lease ends such a doubt.
+    pub(crate) fn has_passive_doubt(&self) -> bool {
+        self.has_resumed_doubt() || self.doubt.is_open() && !self.has_vote()
     }
 
     /// If this node needs another member to read the claim: a reading counts if it begins after this instant.
@@ -356,6 +375,8 @@ impl Council {
                 news: self.doubt.news,
                 delays_election,
             }
+        } else if self.doubt.is_open() && self.role == Role::Leader {
+            ClaimStep::QuestionOfElected
         } else {
             ClaimStep::Question
         }
@@ -418,16 +439,12 @@ impl Council {
         }
     }
 
-    /// A heartbeat has come. Its sender may have missed the news, so this node tells the voters again.
-    pub(crate) const fn repeat_doubted_end(&mut self) {
-        self.doubt.told = 0;
-    }
-
     /// The next voter that this node tells of the end that it doubts. The leader may be out of the other node's reach.
     pub(crate) fn poll_doubted_end(&mut self) -> Option<(Address, Rumour)> {
         let me = self.settings.me.id;
         let mut others = self.record.state.configuration.voters().filter(|it| it.id != me);
-        let to = others.nth(self.doubt.told.into()).filter(|_| self.doubt.has_news())?.address;
+        let tells = self.doubt.has_news() && self.has_vote();
+        let to = others.nth(self.doubt.told.into()).filter(|_| tells)?.address;
         self.doubt.told += 1;
         Some((to, self.doubt.rumour))
     }

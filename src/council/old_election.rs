@@ -92,18 +92,6 @@ impl Council {
             || self.rises_before_handover() && !voters.contains(&self.settings.me)
     }
 
-    /// Whether this elected node doubts an end, and a new one of these `voters` may lack the doubt. An old voter stores
-    /// none, so the two could elect the old one.
-    pub(super) fn may_drop_doubt(&self, voters: &Voters) -> bool {
-        let is_old = |it: &Voter| self.is_old_candidate(it.id);
-        let may_lack_doubt = |it: &Voter| {
-            !is_old(it)
-                && !self.record.state.configuration.old_set().contains(it)
-                && !self.has_newest(it.id)
-        };
-        self.doubt.is_open() && voters.iter().any(is_old) && voters.iter().any(may_lack_doubt)
-    }
-
     /// Notes whether enough voters answer this node's requests for pre-votes. It has just heard the node `heard`.
     pub(super) fn update_reach(&mut self, now: Instant, heard: u64) {
         if !self.has_old_peer() || self.role != Role::PreCandidate && !self.probes_reach() {

@@ -38,7 +38,7 @@ impl FormerCouncil {
 pub struct Past {
     /// The former councils, the latest one first. But one whose trace is in the node's id stays the first.
     pub councils: [FormerCouncil; FORMER_COUNCILS],
-    /// Another node has told this voter of the end of its present council, and nothing has refuted that yet.
+    /// Another node has told this voter or learner of the end of its present council, and nothing has refuted that yet.
     pub doubts_end: bool,
     /// The [id](super::ToldEnd::id) of the latest news that this voter doubts. Without a doubt: that of the last news
     /// that was refuted. 0 = none.
@@ -78,7 +78,7 @@ impl Council {
             self.participation.former = past.councils;
         }
         self.restore_releases(now, past.releases);
-        if self.has_vote() {
+        if self.has_council() {
             self.doubt.news = past.news;
             if past.doubts_end {
                 self.resume_doubt(now);

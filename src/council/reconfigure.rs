@@ -550,7 +550,6 @@ impl Council {
             && self.has_committed_all()
             && !self.delays_voters(now.mono, configuration.new_set(), &is_old)
             && !self.loses_readers(now.mono, configuration.new_set())
-            && !self.may_drop_doubt(configuration.new_set())
         {
             let target = configuration.new_set().clone();
             self.propose_new_configuration(now, target);

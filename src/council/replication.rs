@@ -95,6 +95,10 @@ impl Council {
         self.follow(now, message.from, append);
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             self.note_leading(now);
+            if !had_vote {
+                // An earlier leader has handed this doubt on, and the present one has none.
+                self.refute_doubt(now.mono);
+            }
         } else if self.committed.term == message.term {
             if !had_vote && self.has_vote() && self.follows(Rule::ResumeInquiry) {
                 self.inquiry.resume(now.mono);

@@ -175,7 +175,9 @@ pub enum Rule {
     WarnLeader,
     /// Silence does not make a voter believe a single reading of which a member has told.
     AwaitSecondReading,
-    /// A leader that doubts an end passes the doubt on with each vote that it gives.
+    /// A voter that has restarted during its doubt votes again if another one could not be replaced otherwise.
+    VoteInDoubt,
+    /// A voter that doubts an end passes the doubt on with each message.
     HandDoubtOn,
     /// The nodes tell each other when their council last held the claim, and whether it leads without a reading.
     ShareHeldClaim,

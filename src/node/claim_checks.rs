@@ -207,6 +207,13 @@ impl<const N: usize> Node<N> {
         now < self.claim_checks.asked_until || self.protocols.council.doubts_until().is_some()
     }
 
+    /// Whether this node or the elected one doubts the end of their council. No node leads until one has read the claim.
+    #[must_use]
+    pub fn doubts_end(&self, now: Instant) -> bool {
+        self.protocols.council.doubts_until().is_some()
+            || self.announcements.is_leader_in_doubt(now)
+    }
+
     /// Whether the driver may make a missing or outdated claim again for this node's council. If not, the council may
     /// be lost, and an operator may have removed its claim for another one. So the driver only reads the claim. If that
     /// run finds none, it completes no [check](Self::end_check_since).
@@ -243,6 +250,14 @@ impl<const N: usize> Node<N> {
         let clocks = self.protocols.clocks(now);
         let council = &mut self.protocols.council;
         let cluster = check.cluster;
+        match check.step {
+            _ if cluster != council.record().cluster => {}
+            ClaimStep::QuestionAfterRestart { .. } => self.abstentions.note(council, from),
+            ClaimStep::QuestionOfElected => {
+                self.announcements.note_doubting_leader(council, from, now + QUESTION_TIME);
+            }
+            _ => {}
+        }
         let answer = match check.step {
             ClaimStep::QuestionAfterRestart { term, .. } if council.claimant().is_none() => {
                 self.answer_without_council(now, at, EndedCouncil { cluster, term })
@@ -254,9 +269,9 @@ impl<const N: usize> Node<N> {
             ClaimStep::QuestionAfterRestart { delays_election: true, .. } => {
                 self.check_end_for_voter(now, at)
             }
-            ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. } => {
-                self.answer_as_member(now, at)
-            }
+            ClaimStep::Question
+            | ClaimStep::QuestionOfElected
+            | ClaimStep::QuestionAfterRestart { .. } => self.answer_as_member(now, at),
             ClaimStep::Answer => {
                 council.wait_for_reader(now);
                 if let Some(at) = read_at {
@@ -305,7 +320,7 @@ impl<const N: usize> Node<N> {
     /// Whether this node answers with [`ClaimStep::Majority`], too.
     fn tells_of_majority(&self, now: Instant, from: Address, check: &ClaimCheck) -> bool {
         let council = &self.protocols.council;
-        matches!(check.step, ClaimStep::Question | ClaimStep::QuestionAfterRestart { .. })
+        check.step.asks_for_reading()
             && check.cluster == council.record().cluster
             && council.follows(Rule::TellOfMajority)
             && council.has_vote()

@@ -26,6 +26,7 @@
 //! The other methods of [`Node`] are in `membership`, `council`, `condition`, `ending`, `claim`, `forgetting`,
 //! `told_ends`, `inquiry`, `keys`, `locks` and `messages`.
 
+mod abstention;
 mod announcements;
 mod claim;
 mod claim_checks;
@@ -78,6 +79,7 @@ use crate::member::receive;
 use crate::reject::Reject;
 use crate::time::{Duration, Instant, TimeWindow};
 pub use crate::wire::Transmit;
+use abstention::Abstentions;
 use announcements::Announcements;
 use claim_checks::ClaimChecks;
 use clock::Reading;
@@ -125,6 +127,7 @@ pub struct Node<const N: usize> {
     inquiry_rounds: InquiryRounds,
     end_news: EndNews,
     claim_checks: ClaimChecks,
+    abstentions: Abstentions,
     removal_news: RemovalNews,
     predecessor_news: PredecessorNews<N>,
     link_check: LinkCheck,
@@ -157,6 +160,7 @@ impl<const N: usize> Node<N> {
         inquiry_rounds: InquiryRounds::NONE,
         end_news: EndNews::NONE,
         claim_checks: ClaimChecks::NONE,
+        abstentions: Abstentions::NONE,
         removal_news: RemovalNews::NONE,
         predecessor_news: PredecessorNews::NONE,
         link_check: LinkCheck::NONE,
@@ -200,6 +204,7 @@ impl<const N: usize> Node<N> {
         self.predecessor_news.init();
         self.end_news = EndNews::after_start(&self.protocols.council);
         self.claim_checks = ClaimChecks::NONE;
+        self.abstentions = Abstentions::NONE;
         self.first_term = self.protocols.council.record().state.id.term;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
@@ -243,6 +248,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
+        self.review_abstention(now);
         if self.protocols.council.handle_doubt_timeout(now) {
             self.believe_doubted_end(now);
         }

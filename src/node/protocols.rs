@@ -190,6 +190,15 @@ impl<const N: usize> Protocols<N> {
         self.council.switch_council(clocks, cluster, term);
     }
 
+    /// Whether this node or another voter is about to leave or to stop.
+    pub(super) fn is_any_voter_going(&self) -> bool {
+        let Self { council, swim, .. } = self;
+        let goes = |it: &Voter| is_live(swim, it) && swim.condition(it.address).is_stopping();
+        council.is_any_voter_leaving()
+            || council.is_stopping()
+            || council.record().state.configuration.voters().any(goes)
+    }
+
     /// Whether other members have had enough time to tell this node of a council. This is so when the node has known
     /// another live member for [`INTRODUCTION_TIME`]. After a pause of the node, this time begins again.
     ///

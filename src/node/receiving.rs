@@ -223,9 +223,6 @@ impl<const N: usize> Node<N> {
         self.protocols.note_first_release_voters();
         self.protocols.note_dead_voters();
         self.protocols.council.note_announced_promise(now, self.announcements.latest());
-        if is_heartbeat {
-            self.protocols.council.repeat_doubted_end();
-        }
         if self.protocols.swim.runs_first_release(from) {
             self.protocols.council.inquire_for_old_candidate(&clocks, &message);
             if self.protocols.council.inquires_for_old_candidate() {

@@ -25,7 +25,7 @@ impl<const N: usize> Node<N> {
         let question = self.claim_question(now);
         let council = &self.protocols.council;
         let needs_lease = needs_sign
-            || council.has_resumed_doubt()
+            || council.has_passive_doubt()
             || !council.has_vote() && council.awaits_lease(now);
         let Self { protocols, announcements, requests, .. } = self;
         requests.encode_next(protocols, announcements, now, out)
@@ -57,7 +57,7 @@ impl<const N: usize> Node<N> {
         let tells_shortest = matches!(message.body, Body::Ack(_)) && shortest > Duration::ZERO;
         let shortest_ms = u32::try_from(shortest.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
         let has_state = matches!(message.body, Body::Append(Append { state: Some(_), .. }));
-        let doubt = council.doubt_for_voter(message.to.id).filter(|_| has_state);
+        let doubt = council.doubt_to_hand_on();
         self.protocols.swim.start_datagram(&message.to.address, out)
             && codec::encode(&message, &mut out.builder)
             && (!tells_shortest || leader::encode_shortest_lease(shortest_ms, &mut out.builder))

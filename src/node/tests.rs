@@ -28,6 +28,7 @@ mod inquiries;
 mod inquiry_handovers;
 mod known_leader;
 mod last_node;
+mod lasting_doubts;
 mod late_readings;
 mod leases_elsewhere;
 mod lost_recoveries;

@@ -83,7 +83,8 @@ impl<const N: usize> Node<N> {
             !council.checks_end() && self.announcements.known_leader(&self.protocols, now).is_none()
         };
         let believes = || {
-            (council.has_vote() || has_no_other_news()) && (is_final || !self.may_ignore_claim(now))
+            (council.may_be_asked_to_vote(now) || has_no_other_news())
+                && (is_final || !self.may_ignore_claim(now))
         };
         let may_live_on = || ended.is_inferred() && !believes();
         // In a later generation, this council has overtaken the one that has ended.

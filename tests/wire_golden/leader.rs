@@ -206,10 +206,11 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..10_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..11_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
+                    ClaimStep::QuestionOfElected,
                     ClaimStep::Answer,
                     ClaimStep::QuestionAfterRestart { term, news, delays_election: false },
                     ClaimStep::QuestionAfterRestart { term, news, delays_election: true },

@@ -12,7 +12,7 @@ use super::Api;
 use crate::council_file::{NewId, Trouble};
 use crate::text::printable;
 
-/// Why no node leads while this voter doubts the end of its council.
+/// Why no node leads while this voter or the elected node doubts the end of its council.
 const DOUBT: &str = "no leader: a member has said that this cluster has ended. If this lasts, start a node with \
                      --bootstrap-cmd that reaches the store";
 
@@ -291,7 +291,7 @@ impl<const N: usize> Summary<'_, N> {
             voters.iter_mut().for_each(|voter| voter.answers = voter.is_live);
             counts.iter_mut().for_each(|set| set.answering = set.live);
         }
-        if self.node.council().past().doubts_end {
+        if self.node.doubts_end(self.now.mono) {
             return f.write_str(DOUBT);
         }
         if self.node.may_have_leader(self.now.mono) {

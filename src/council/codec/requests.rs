@@ -43,6 +43,7 @@ const MAJORITY: u8 = 6;
 const HELD: u8 = 7;
 const HELD_UNCHECKED: u8 = 8;
 const HELD_QUESTION: u8 = 9;
+const QUESTION_OF_ELECTED: u8 = 10;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -213,6 +214,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
     let age_ms = r.varint();
     let step = match r.byte() {
         QUESTION => ClaimStep::Question,
+        QUESTION_OF_ELECTED => ClaimStep::QuestionOfElected,
         ANSWER => ClaimStep::Answer,
         step @ (QUESTION_AFTER_RESTART | QUESTION_FOR_ELECTION) => {
             let delays_election = step == QUESTION_FOR_ELECTION;
@@ -353,6 +355,7 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
         b.put_varint(check.age_ms);
         match check.step {
             ClaimStep::Question => b.put(&[QUESTION]),
+            ClaimStep::QuestionOfElected => b.put(&[QUESTION_OF_ELECTED]),
             ClaimStep::Answer => b.put(&[ANSWER]),
             ClaimStep::QuestionAfterRestart { term, news, delays_election } => {
                 b.put(&[if delays_election {

@@ -3,7 +3,7 @@
 
 use super::{Announcements, own_memory};
 use crate::address::Address;
-use crate::council::{Announcement, Answered, LeaderRequest, Outcome, Rule, Version};
+use crate::council::{Announcement, Answered, Council, LeaderRequest, Outcome, Rule, Version};
 use crate::member::Member;
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -47,6 +47,8 @@ pub(super) struct Confirmation {
     witnesses_left: u8,
     /// Until when this node is a witness: the leader has confirmed itself to it.
     witnesses_until: Instant,
+    /// Until when this node names no leader, because the elected node doubts an end.
+    in_doubt_until: Instant,
     /// The leader has answered "not me", or a member has said that its leadership is over.
     is_denied: bool,
     /// A member has answered that the leadership is over, so such a voter shows nothing.
@@ -64,6 +66,7 @@ impl Confirmation {
         next_witness: 0,
         witnesses_left: 0,
         witnesses_until: Instant::ZERO,
+        in_doubt_until: Instant::ZERO,
         is_denied: false,
         is_refuted: false,
     };
@@ -237,6 +240,24 @@ impl Announcements {
             self.send_announcement_to(member);
         }
         None
+    }
+
+    /// The elected node at the address `from` has said that it doubts an end. That counts `until` this instant, unless
+    /// this node knows another leader.
+    pub(in crate::node) fn note_doubting_leader(
+        &mut self,
+        council: &Council,
+        from: Address,
+        until: Instant,
+    ) {
+        let heard = council.last_leader().filter(|(_, term, _)| *term > self.latest.id.term);
+        if heard.map(|(leader, ..)| leader.address).or(self.latest.leader()) == Some(from) {
+            self.confirmation.in_doubt_until = until;
+        }
+    }
+
+    pub(in crate::node) fn is_leader_in_doubt(&self, now: Instant) -> bool {
+        now < self.confirmation.in_doubt_until
     }
 
     /// When this node has sent its last question.

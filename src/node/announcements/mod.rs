@@ -513,7 +513,7 @@ impl Announcements {
         self.live_leader(protocols).filter(|_| leads).map(|leader| (leader, self.latest.id.term))
     }
 
-    /// The same, but only as long as the leader or a voter [confirms](confirmation) it.
+    /// The same, but only as long as the leader or a voter [confirms](confirmation) it, and it doubts no end.
     pub(super) fn named_leader<const N: usize>(
         &self,
         protocols: &Protocols<N>,
@@ -523,7 +523,12 @@ impl Announcements {
         let has_expired = self.confirmation.has_expired()
             && self.relies_on_announcement(council, now)
             && council.follows(Rule::ConfirmLeader);
-        if has_expired { heard_leader(protocols, now) } else { self.known_leader(protocols, now) }
+        let named = if has_expired {
+            heard_leader(protocols, now)
+        } else {
+            self.known_leader(protocols, now)
+        };
+        named.filter(|_| council.role() == Role::Leader || !self.is_leader_in_doubt(now))
     }
 
     /// Whether this node goes by the announcement when it gets no heartbeats. A voter does so only if the announcement

@@ -6,7 +6,7 @@ use super::told_claims::{
     run_until_the_end, tell_of_a_recovery,
 };
 use super::*;
-use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Inquiry, Now, Past, ToldClaim, ToldEnd};
+use crate::council::{ClaimCheck, ClaimMark, ClaimStep, Inquiry, ToldClaim, ToldEnd};
 
 /// The voter leads, and the member knows that. The store has failed for the voter, unless it `has_read` the claim.
 fn leading_beside_a_member(has_read: bool) -> Cluster {
@@ -192,30 +192,11 @@ fn reading_of_which_a_voter_hears_right_after_a_pause_refutes_no_doubt() {
 }
 
 /// The only voter has doubted a told claim for 20 s, and the store fails.
-fn doubting_beside_a_spare() -> Cluster {
+pub(super) fn doubting_beside_a_spare() -> Cluster {
     let mut cluster = returning_beside_a_new_machine();
     tell_of_a_recovery(&mut cluster, 0);
     cluster.run_without_leader(20_000);
     cluster
-}
-
-#[test]
-fn voter_that_leaves_hands_a_lasting_doubt_on_with_its_vote() {
-    for restarts in [false, true] {
-        let mut cluster = doubting_beside_a_spare();
-        if restarts {
-            cluster.restart_host(1);
-            cluster.hosts.swap(0, 1);
-            cluster.run_without_leader(15_000);
-        }
-        cluster.hosts[0].node.leave(cluster.now);
-        cluster.run_without_leader(25_000);
-        assert!(!cluster.remove(0).node.council().has_vote(), "{restarts}");
-        cluster.run_without_leader(60_000);
-        let now = cluster.now;
-        read_on_the_voter(&mut cluster, now);
-        cluster.run_until("a leader", |it| it.leader() == Some(0));
-    }
 }
 
 /// The member has warned during the pause of the voter, and another voter has passed that on. A reading has refuted the
@@ -246,75 +227,6 @@ fn warning_that_has_waited_during_a_pause_does_not_seem_later_than_its_refutatio
         assert!(council.has_news_of_end_since(cluster.now - Duration::from_secs(1)));
         assert!(!council.has_news_of_end_since(refuted_at), "{is_passed_on}");
     }
-}
-
-/// Host 3 is an old voter. The disk of the new voter at host 8 hangs as soon as it has learned the state.
-#[test]
-fn change_beside_an_old_voter_waits_until_the_new_one_has_stored_the_doubt() {
-    let mut cluster =
-        Cluster { first_release: [3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
-    let council = &mut cluster.hosts[0].node.protocols.council;
-    let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
-    council.doubt_told_claim(cluster.now, ToldClaim { founder, read_at: cluster.now, span_ms: 0 });
-    let spare = cluster.start(8, None);
-    cluster.run(20_000);
-    cluster.hosts[spare].write_time = Duration::from_millis(200);
-    cluster.hosts[1].node.leave(cluster.now);
-    let is_joint =
-        |it: &Cluster| it.hosts[0].node.council().record().state.configuration.is_joint();
-    cluster.run_until("a joint configuration", is_joint);
-    cluster.hosts[spare].disk_hangs = true;
-    cluster.run(2_000);
-    assert!(is_joint(&cluster));
-    cluster.hosts[spare].disk_hangs = false;
-    cluster.run(2_000);
-    assert_eq!(cluster.voters(0), [1, 3, 8]);
-}
-
-/// One voter has restarted during a doubt that the others have seen refuted. Or two have, and the third has missed it.
-#[test]
-fn one_of_several_voters_that_leaves_neither_spreads_nor_drops_a_resumed_doubt() {
-    for doubters in [1, 2] {
-        let mut cluster = Cluster::founded_with_the_claim(1_000);
-        for host in 4 - doubters..=3 {
-            let old = cluster.remove(cluster.position(host));
-            let at = cluster.start(host, old.disk.as_ref());
-            cluster.hosts[at]
-                .node
-                .restore_past(cluster.now, &Past { doubts_end: true, ..Past::NONE });
-            cluster.hosts[at].cut = true;
-        }
-        cluster.run(12_000);
-        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
-        cluster.hosts[2].node.leave(cluster.now);
-        cluster.run(29_000);
-        assert_eq!(cluster.leader().is_some(), doubters == 1);
-    }
-}
-
-/// Any other datagram may be lost, or arrive after the write of the record.
-#[test]
-fn doubt_arrives_in_the_datagram_that_brings_the_vote() {
-    let mut cluster = doubting_beside_a_spare();
-    let (now, spare) = (cluster.now, cluster.hosts[1].node.council().me());
-    let council = &mut cluster.hosts[0].node.protocols.council;
-    let clocks = Now { mono: now, window: None };
-    council.change_voters(&clocks, &[spare].into_iter().collect()).unwrap();
-    let mut buffer = [0; MTU_BYTES];
-    for from in [0, 1].repeat(20) {
-        let sender = &mut cluster.hosts[from];
-        sender.run_disk(now);
-        let Some(Transmit { len, .. }) = sender.node.poll_transmit(now, &mut buffer) else {
-            continue;
-        };
-        let (address, receiver) = (sender.address, &mut cluster.hosts[1 - from].node);
-        receiver.handle_datagram(now, address, &buffer[..len]).unwrap();
-        assert_eq!(
-            receiver.council().past().doubts_end,
-            from == 1 || receiver.council().has_vote()
-        );
-    }
-    assert!(cluster.hosts[1].node.council().has_vote());
 }
 
 /// The reader was paused, so its reading may be from long before the doubt.
@@ -487,7 +399,6 @@ fn rules_for_late_readings_are_needed() {
         Rule::ShareHeldClaim,
         new_voter_inherits_whether_its_council_leads_without_a_reading,
     );
-    assert_needed(Rule::HandDoubtOn, doubt_arrives_in_the_datagram_that_brings_the_vote);
     assert_needed(
         Rule::AwaitSecondReading,
         old_reading_of_a_new_machine_keeps_the_voter_from_leading_until_the_next_one,

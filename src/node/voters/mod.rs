@@ -78,7 +78,7 @@ pub(super) fn update_voters<const N: usize>(
     shutdown: &Shutdown,
     now: Instant,
 ) {
-    if protocols.council.keeps_voters_in_doubt(now) {
+    if protocols.council.keeps_voters_in_doubt(now, protocols.is_any_voter_going()) {
         return;
     }
     let clocks = protocols.clocks(now);

@@ -359,11 +359,15 @@ fn new_id(bootstrap: Bootstrap) -> Result<u64, StartError> {
 pub(super) fn warn_of_kept_vote<const N: usize>(node: &Node<N>) {
     let has_others = node.members(0).any(|(_, member)| !member.own && member.is_live());
     if has_others && node.council().has_vote() {
+        // A council in doubt may have ended, and then must not be recovered.
+        let doubts_end = node.council().past().doubts_end;
+        let other_way =
+            if doubts_end { "" } else { ", or run on another node: midge recover --plan" };
         say(
             Level::Warn,
             format_args!(
                 "vote=kept note=\"no other node has taken over the vote of this one. If nobody leads now, start this \
-                 node again with its state directory, or run on another node: midge recover --plan\""
+                 node again with its state directory{other_way}\""
             ),
         );
     }

@@ -70,6 +70,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("age_ms", check.age_ms.into());
         let (step, news) = match check.step {
             ClaimStep::Question => ("question", None),
+            ClaimStep::QuestionOfElected => ("question_of_elected", None),
             ClaimStep::Answer => ("answer", None),
             ClaimStep::QuestionAfterRestart { term, news, delays_election } => {
                 output.number("term", term.token());

@@ -1,0 +1,195 @@
+//! The store fails while voters doubt an end. So no node may lead, but voters may still have to be replaced.
+
+use super::late_readings::doubting_beside_a_spare;
+use super::told_claims::{read_on_the_voter, returning_beside_a_new_machine};
+use super::*;
+use crate::council::{Now, Past, ToldClaim};
+
+/// The host at this position begins to doubt the claim of another founder.
+fn begin_doubt(cluster: &mut Cluster, at: usize) {
+    let council = &mut cluster.hosts[at].node.protocols.council;
+    let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+    council.doubt_told_claim(cluster.now, ToldClaim { founder, read_at: cluster.now, span_ms: 0 });
+}
+
+/// Restarts a host with a stored doubt. Returns its position.
+fn restart_in_doubt(cluster: &mut Cluster, host: u8) -> usize {
+    let old = cluster.remove(cluster.position(host));
+    let at = cluster.start(host, old.disk.as_ref());
+    let past = Past { doubts_end: true, news: host.into(), ..Past::NONE };
+    cluster.hosts[at].node.restore_past(cluster.now, &past);
+    at
+}
+
+#[test]
+fn voter_that_leaves_hands_a_lasting_doubt_on_with_its_vote() {
+    for restarts in [false, true] {
+        let mut cluster = doubting_beside_a_spare();
+        if restarts {
+            cluster.restart_host(1);
+            cluster.hosts.swap(0, 1);
+            cluster.run_without_leader(15_000);
+        }
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_without_leader(25_000);
+        assert!(!cluster.remove(0).node.council().has_vote(), "{restarts}");
+        cluster.run_without_leader(60_000);
+        let now = cluster.now;
+        read_on_the_voter(&mut cluster, now);
+        cluster.run_until("a leader", |it| it.leader() == Some(0));
+    }
+}
+
+#[test]
+fn voter_that_leaves_does_not_wait_for_the_whole_time_of_a_doubt() {
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    begin_doubt(&mut cluster, 0);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_without_leader(2_500);
+    assert!(!cluster.hosts[1].node.council().has_vote());
+    cluster.run_without_leader(4_000);
+    assert!(!cluster.remove(0).node.council().has_vote());
+    cluster.run_without_leader(60_000);
+}
+
+/// Any other datagram may be lost, or arrive after the write of the record.
+#[test]
+fn doubt_arrives_in_the_datagram_that_brings_the_state() {
+    let mut cluster = doubting_beside_a_spare();
+    let (now, spare) = (cluster.now, cluster.hosts[1].node.council().me());
+    let council = &mut cluster.hosts[0].node.protocols.council;
+    let clocks = Now { mono: now, window: None };
+    council.change_voters(&clocks, &[spare].into_iter().collect()).unwrap();
+    let mut buffer = [0; MTU_BYTES];
+    for from in [0, 1].repeat(20) {
+        let sender = &mut cluster.hosts[from];
+        sender.run_disk(now);
+        let Some(Transmit { len, .. }) = sender.node.poll_transmit(now, &mut buffer) else {
+            continue;
+        };
+        let (address, receiver) = (sender.address, &mut cluster.hosts[1 - from].node);
+        receiver.handle_datagram(now, address, &buffer[..len]).unwrap();
+        assert_eq!(
+            receiver.council().past().doubts_end,
+            from == 1 || receiver.council().has_council()
+        );
+    }
+    assert!(cluster.hosts[1].node.council().has_vote());
+}
+
+/// Host 3 is an old voter. The new voter at host 8 stores nothing after it has learned the state.
+#[test]
+fn new_voter_that_misses_its_change_has_the_doubt_and_does_not_delay_that_change() {
+    let mut cluster =
+        Cluster { first_release: [3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    begin_doubt(&mut cluster, 0);
+    let spare = cluster.start(8, None);
+    cluster.run(20_000);
+    cluster.hosts[spare].write_time = Duration::from_millis(200);
+    cluster.hosts[1].node.leave(cluster.now);
+    let is_joint =
+        |it: &Cluster| it.hosts[0].node.council().record().state.configuration.is_joint();
+    cluster.hosts[0].write_time = Duration::from_millis(50);
+    cluster.run_until("a joint configuration", is_joint);
+    let learner = cluster.remove(spare);
+    cluster.run(1_000);
+    assert_eq!(cluster.voters(0), [1, 3, 8]);
+    let spare = cluster.start(8, learner.disk.as_ref());
+    let node = &mut cluster.hosts[spare].node;
+    node.restore_past(cluster.now, &learner.node.council().past());
+    assert!(!node.council().has_vote() && node.council().has_resumed_doubt());
+}
+
+#[test]
+fn learner_drops_its_doubt_when_a_node_leads() {
+    let mut cluster = doubting_beside_a_spare();
+    let (now, spare) = (cluster.now, cluster.hosts[1].node.council().me());
+    cluster.hosts[1].disk_hangs = true;
+    cluster.hosts[1].node.set_checks_end(false);
+    let council = &mut cluster.hosts[0].node.protocols.council;
+    let target = [spare].into_iter().collect();
+    council.change_voters(&Now { mono: now, window: None }, &target).unwrap();
+    cluster.run(12_000);
+    assert!(cluster.hosts[1].node.council().past().doubts_end);
+    // No node knows of this reading afterwards.
+    cluster.hosts[0].node.protocols.council.refute_doubt(cluster.now);
+    cluster.run(5_000);
+    assert!(!cluster.hosts[1].node.council().past().doubts_end);
+}
+
+/// The voters that do not restart have missed the doubt. With `is_one_lost`, one of these is gone.
+#[test]
+fn voters_that_have_restarted_during_a_doubt_leave_one_by_one_without_losing_it() {
+    for (doubters, is_one_lost) in [(3, false), (2, false), (1, true)] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        if is_one_lost {
+            cluster.remove(cluster.position(1));
+        }
+        for host in 4 - doubters..=3 {
+            // A lease of the others would refute the doubt.
+            let at = restart_in_doubt(&mut cluster, host);
+            cluster.hosts[at].cut = true;
+            cluster.run(1_500);
+        }
+        cluster.run(2_000);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+        (7..=9).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(3_000);
+        for host in (1..=3).rev().filter(|host| *host > 1 || !is_one_lost) {
+            let at = cluster.position(host);
+            cluster.hosts[at].node.leave(cluster.now);
+            cluster.run_without_leader(25_000);
+            assert!(!cluster.remove(at).node.council().has_vote(), "{doubters}: host {host}");
+        }
+        cluster.run_without_leader(60_000);
+        let now = cluster.now;
+        cluster.hosts[0].node.note_claim_read_at(now);
+        cluster.hosts[0].node.dismiss_told_end(now);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+/// The others have seen that doubt refuted.
+#[test]
+fn voter_that_leaves_does_not_spread_a_resumed_doubt_while_the_others_are_a_quorum() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    let at = restart_in_doubt(&mut cluster, 3);
+    cluster.hosts[at].cut = true;
+    cluster.run(12_000);
+    cluster.hosts[at].node.leave(cluster.now);
+    cluster.run(3_000);
+    cluster.hosts[at].cut = false;
+    cluster.run(29_000);
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn no_member_names_an_elected_node_that_doubts() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    cluster.start(8, None);
+    cluster.run(10_000);
+    let leader = cluster.leader().unwrap();
+    let count_naming = |it: &Cluster| {
+        let others = it.hosts.iter().enumerate().filter(|(at, _)| *at != leader);
+        others.filter(|(_, host)| host.node.leader(it.now, None).leader.is_some()).count()
+    };
+    begin_doubt(&mut cluster, leader);
+    for _ in 0..60 {
+        cluster.run(1_000);
+        assert_eq!(count_naming(&cluster), 0);
+        assert!(cluster.hosts.iter().all(|host| host.node.doubts_end(cluster.now)));
+    }
+    cluster.hosts[leader].node.dismiss_told_end(cluster.now);
+    cluster.run(3_000);
+    assert_eq!(count_naming(&cluster), 3);
+}
+
+#[test]
+fn rules_for_lasting_doubts_are_needed() {
+    assert_needed(Rule::HandDoubtOn, doubt_arrives_in_the_datagram_that_brings_the_state);
+    assert_needed(
+        Rule::VoteInDoubt,
+        voters_that_have_restarted_during_a_doubt_leave_one_by_one_without_losing_it,
+    );
+}
