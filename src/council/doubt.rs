@@ -5,6 +5,7 @@
 use super::local::{CLAIM_TIME, FAILURE_TIME};
 use super::{Council, EndedCouncil, Role, Rule, Term, ToldClaim, ToldEnd};
 use crate::address::Address;
+use crate::rng::mix;
 use crate::time::{Duration, Instant};
 
 /// For how long a node that has forgotten its council tells the voters so. Later, an operator may have changed the
@@ -24,6 +25,9 @@ const TIME_BEFORE_HANDOVER: Duration = Duration::from_secs(3);
 
 /// A voter that has restarted during its doubt has this long to hear of a lease.
 const ABSTAINING_TIME: Duration = Duration::from_secs(10);
+
+/// The id of news has this bit if a voter only passes on the claim that a member has told of.
+const OF_TOLD_CLAIM: u32 = 1;
 
 /// A node asks the members of its council whether the founding claim names that council, or one of them answers.
 /// `docs/wire.md` has the bytes (1.9) and the rules (2.16).
@@ -111,9 +115,14 @@ impl Rumour {
         ToldEnd { ended, leases_ms, age_ms: now.millis_since(sign_at), is_final, id }
     }
 
-    /// Whether the news is only a claim that a member has told of. No other final news lacks an id.
+    /// The id of news from the node `teller`, which has had its sign at this instant.
+    pub(crate) const fn id_of(teller: u64, sign_at: Instant) -> u32 {
+        (mix(teller ^ mix(sign_at.as_micros())) >> 33) as u32 & !OF_TOLD_CLAIM
+    }
+
+    /// Whether the news is only a claim that a member has told of.
     pub(crate) const fn is_of_told_claim(&self) -> bool {
-        self.is_final && self.id == 0
+        self.id & OF_TOLD_CLAIM != 0
     }
 
     /// Whether the last node of the council has ended it, as the claim has shown.
@@ -193,7 +202,12 @@ impl Council {
             && rumour.sign_at > self.doubt.news_at
             && rumour.id != self.doubt.news
         {
-            (self.doubt.news, self.doubt.news_at) = (rumour.id, rumour.sign_at);
+            if is_of_told_claim {
+                // Two voters may pass the same reading on, so this is no second sign. But it may be a later one.
+                self.doubt.news = 0;
+            } else {
+                (self.doubt.news, self.doubt.news_at) = (rumour.id, rumour.sign_at);
+            }
         }
         let is_outdated = rumour.sign_at < confirmed_at.max(self.participation.held_at);
         if self.doubt.has_news() || is_outdated || has_just_read {
@@ -230,9 +244,13 @@ impl Council {
     pub(crate) fn doubt_told_claim(&mut self, now: Instant, claim: ToldClaim) -> bool {
         self.inquiry.told_claim = ToldClaim::NONE;
         self.renew_doubt(now, claim);
-        let (ended, sign_at) = (self.as_inferred_end(), claim.read_at);
-        let rumour = Rumour { ended, sign_at, is_final: true, id: 0 };
-        self.follows(Rule::DoubtToldClaim) && self.doubt_end(now, rumour)
+        let rumour = self.rumour_of_told_claim(claim.read_at);
+        self.follows(Rule::DoubtToldClaim) && (self.doubt.has_news() || self.doubt_end(now, rumour))
+    }
+
+    fn rumour_of_told_claim(&self, sign_at: Instant) -> Rumour {
+        let id = Rumour::id_of(self.settings.me.id, sign_at) | OF_TOLD_CLAIM;
+        Rumour { ended: self.as_inferred_end(), sign_at, is_final: true, id }
     }
 
     /// If this node doubts an end, only a reading that begins after that of this `claim` can refute that.
@@ -240,6 +258,13 @@ impl Council {
         let sign_at = claim.read_at;
         self.doubt.reread_at = self.doubt.reread_at.max(claim.began_at());
         if self.doubt.has_news() && self.doubt.rumour.sign_at < sign_at {
+            if claim.began_at() >= self.doubt.rumour.sign_at + FAILURE_TIME {
+                // Another voter may have refuted the first reading before this one.
+                self.doubt.news = 0;
+                if self.doubt.rumour.is_of_told_claim() {
+                    self.doubt.rumour = self.rumour_of_told_claim(sign_at);
+                }
+            }
             self.doubt.rumour.sign_at = sign_at;
             if self.participation.checks_end {
                 self.inquiry.ask_for_claim_since(now, sign_at);
@@ -285,8 +310,7 @@ impl Council {
         let restarted_at = self.doubt.rumour.sign_at;
         if now.since(restarted_at) >= ABSTAINING_TIME {
             (self.doubt.opened_at, self.doubt.until) = (restarted_at, now + TIME_IN_INQUIRY);
-            // With the stored id, the same step of another voter would look like later news.
-            (self.doubt.is_of_told_claim, self.doubt.news) = (true, 0);
+            self.doubt.is_of_told_claim = true;
         }
     }
 
@@ -387,9 +411,19 @@ impl Council {
         news != 0 && news == self.doubt.news && !self.doubt.is_open()
     }
 
+    /// The last news that this node has seen refuted. A leader hands that on, because a voter that has missed the
+    /// refutation may outlast all others.
+    pub(super) fn refutation(&self) -> Option<ClaimCheck> {
+        let (cluster, news) = (self.record.cluster, self.doubt.news);
+        let step = ClaimStep::Refutation { news };
+        self.has_refuted(news).then_some(ClaimCheck { cluster, age_ms: 0, step })
+    }
+
     /// Another member [has refuted](Self::has_refuted) the news with this id.
     pub(crate) fn note_refutation(&mut self, now: Instant, news: u32) {
-        if self.has_resumed_doubt() && news != 0 && news == self.doubt.news {
+        if !self.doubt.is_open() && self.doubt.news == 0 {
+            self.doubt.news = news;
+        } else if self.has_resumed_doubt() && news != 0 && news == self.doubt.news {
             self.refute_doubt(now);
         }
     }
@@ -431,8 +465,7 @@ impl Council {
     /// This voter has restarted during a doubt. After a power cut, the store or the members that read it may be late.
     /// So the doubt lasts until a member ends it, or the news comes again.
     pub(super) fn resume_doubt(&mut self, now: Instant) {
-        self.doubt.rumour =
-            Rumour { ended: self.as_inferred_end(), sign_at: now, is_final: true, id: 0 };
+        self.doubt.rumour = self.rumour_of_told_claim(now);
         self.doubt.until = Instant::FAR_FUTURE;
         if self.participation.checks_end {
             self.inquiry.ask_anew_for_claim(now);

@@ -37,6 +37,7 @@ pub struct ToldEnd {
     /// stores the end as an [inferred](EndedCouncil::is_inferred) one.
     pub is_final: bool,
     /// Names the sign, and stays the same when a voter passes the news on. It is below 2^31; 0 = the news has no id.
+    /// It is odd if the sign is only a reading of which a member has told a voter.
     pub id: u32,
 }
 

@@ -1,7 +1,7 @@
 //! What a node remembers of its former councils. Their voters may have been lost, and may return. The section "Ending"
 //! of `docs/council.md` has the rules.
 
-use super::{Council, EndedCouncil, Releases, has_origin_of_claim};
+use super::{Council, EndedCouncil, NOBODY, Releases, has_origin_of_claim};
 use crate::time::Instant;
 
 /// How many former councils a node remembers.
@@ -43,6 +43,9 @@ pub struct Past {
     /// The [id](super::ToldEnd::id) of the latest news that this voter doubts. Without a doubt: that of the last news
     /// that was refuted. 0 = none.
     pub news: u32,
+    /// The founder in this node's last reading of the claim, if that may end its council, or the first one that it
+    /// meets. Otherwise 0. The store may fail before the node can read the claim again.
+    pub other_founder: u64,
     /// Which releases the other voters run.
     pub releases: Releases,
 }
@@ -53,15 +56,15 @@ impl Past {
         councils: [FormerCouncil::NONE; FORMER_COUNCILS],
         doubts_end: false,
         news: 0,
+        other_founder: NOBODY,
         releases: Releases::Unknown,
     };
 }
 
 impl Council {
-    /// See [`Past`].
-    #[must_use]
-    pub fn past(&self) -> Past {
+    pub(crate) fn past(&self, other_founder: u64) -> Past {
         Past {
+            other_founder,
             councils: self.participation.former,
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,
@@ -69,10 +72,10 @@ impl Council {
         }
     }
 
-    /// Only the first call after a start has an effect.
-    pub(crate) fn restore_past(&mut self, now: Instant, past: &Past) {
+    /// Only the first call after a start has an effect, and returns `true`.
+    pub(crate) fn restore_past(&mut self, now: Instant, past: &Past) -> bool {
         if core::mem::replace(&mut self.participation.has_past, true) {
-            return;
+            return false;
         }
         if self.participation.former[0] == FormerCouncil::NONE {
             self.participation.former = past.councils;
@@ -84,6 +87,7 @@ impl Council {
                 self.resume_doubt(now);
             }
         }
+        true
     }
 
     /// The council whose trace may be in the id of this node; [`EndedCouncil::NONE`] if there is none.

@@ -97,7 +97,7 @@ impl Council {
             self.note_leading(now);
             if !had_vote {
                 // An earlier leader has handed this doubt on, and the present one has none.
-                self.refute_doubt(now.mono);
+                self.take_doubted_end();
             }
         } else if self.committed.term == message.term {
             if !had_vote && self.has_vote() && self.follows(Rule::ResumeInquiry) {

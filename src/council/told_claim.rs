@@ -86,6 +86,16 @@ impl Council {
         self.held_claim(now.millis_since(held_at)).filter(|_| held_at > since)
     }
 
+    /// What this leader sends with a version, so that new voters can refute what earlier ones could. A reading from
+    /// before the last inquiry would let them take an unchecked council for a checked one.
+    pub(crate) fn refuting_news(&self, now: Instant) -> impl Iterator<Item = ClaimCheck> {
+        let is_checked = self.inquiry.unchecked_since().is_none();
+        self.held_since(now, Instant::ZERO)
+            .filter(|_| is_checked)
+            .into_iter()
+            .chain(self.refutation())
+    }
+
     /// The news that this node leads an unchecked council, if it does.
     pub(crate) fn unchecked_news(&self) -> Option<ClaimCheck> {
         self.held_claim(u32::MAX).filter(|it| it.step == ClaimStep::Held { is_unchecked: true })
@@ -104,15 +114,24 @@ impl Council {
 
     /// What this voter asks the members while its council is unchecked. It may have missed the news of a reading.
     pub(crate) fn held_question(&self, now: Instant) -> Option<ClaimCheck> {
+        let since = self.inquiry.unchecked_since().filter(|_| self.has_vote())?;
+        self.ask_for_held_claim(now.millis_since(since))
+    }
+
+    /// What this node asks the voters after its start, until it knows of any such reading. Otherwise all nodes would
+    /// forget that reading in a rolling restart.
+    pub(crate) fn first_held_question(&self) -> Option<ClaimCheck> {
+        let knows_nothing =
+            self.participation.held_at == Instant::ZERO && self.inquiry.unchecked_since().is_none();
+        self.ask_for_held_claim(u32::MAX).filter(|_| knows_nothing)
+    }
+
+    fn ask_for_held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
         let Record { cluster, term, .. } = *self.record;
-        let age_ms = now.millis_since(self.inquiry.unchecked_since()?);
         // A council of the first release may have the bit by chance.
         let uses_claim = cluster & OF_CLAIMANT != 0 && !term.has_generation_from_0();
-        (uses_claim
-            && self.has_vote()
-            && !self.inquiry.is_open()
-            && self.follows(Rule::ShareHeldClaim))
-        .then_some(ClaimCheck { cluster, age_ms, step: ClaimStep::HeldQuestion })
+        (uses_claim && !self.inquiry.is_open() && self.follows(Rule::ShareHeldClaim))
+            .then_some(ClaimCheck { cluster, age_ms, step: ClaimStep::HeldQuestion })
     }
 
     /// Handles [`ClaimStep::Held`], which may have the start of a reading.

@@ -66,10 +66,19 @@ impl<const N: usize> Node<N> {
         self.end_news.restore_predecessor(&self.protocols.council, ended);
     }
 
-    /// Call this after a restart, with the stored [past](crate::council::Council::past). The node then tells voters of
-    /// its former councils of their ends. Further calls before the next restart change nothing.
+    /// What this node has to store beside its record.
+    #[must_use]
+    pub fn past(&self) -> Past {
+        let council = &self.protocols.council;
+        council.past(self.claim_checks.founder_to_store(council))
+    }
+
+    /// Call this after a restart, with the stored [past](Self::past). The node then tells voters of its former councils
+    /// of their ends. Further calls before the next restart change nothing.
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
-        self.protocols.council.restore_past(now, past);
+        if self.protocols.council.restore_past(now, past) {
+            self.claim_checks.restore_founder(now, past.other_founder);
+        }
     }
 
     /// Call this when the founding claim says that a council has ended. `founder` is the id of the node that founds the

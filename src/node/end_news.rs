@@ -12,7 +12,6 @@ use crate::council::{
     Council, EndedCouncil, Exit, PROMISE_MS_MAX, Record, Rumour, TELLING_TIME, has_origin_of_claim,
 };
 use crate::limits::COUNCIL_PEERS;
-use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, leader};
 
@@ -356,7 +355,7 @@ impl EndNews {
             told.or_else(|| Some((first_other(own, || self.last_term.poll_receiver())?, last)));
         let told = told.map(|(to, ended)| {
             let is_final = self.is_final() || !self.is_of_other_council && !ended.is_inferred();
-            let id = (mix(protocols.council.me().id ^ mix(self.sign_at.as_micros())) >> 33) as u32;
+            let id = Rumour::id_of(protocols.council.me().id, self.sign_at);
             (to, Rumour { ended, sign_at: self.sign_at, is_final, id })
         });
         let Some((to, rumour)) = told.or_else(|| protocols.council.poll_doubted_end()) else {

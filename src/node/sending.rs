@@ -58,6 +58,9 @@ impl<const N: usize> Node<N> {
         let shortest_ms = u32::try_from(shortest.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
         let has_state = matches!(message.body, Body::Append(Append { state: Some(_), .. }));
         let doubt = council.doubt_to_hand_on();
+        if has_state {
+            self.hand_on_refuting_news(now, message.to.address);
+        }
         self.protocols.swim.start_datagram(&message.to.address, out)
             && codec::encode(&message, &mut out.builder)
             && (!tells_shortest || leader::encode_shortest_lease(shortest_ms, &mut out.builder))

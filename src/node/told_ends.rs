@@ -12,11 +12,13 @@ const LATE_READING: Duration = Duration::from_secs(10);
 
 impl<const N: usize> Node<N> {
     /// Call this if the council of this node [holds the claim](crate::council::Council::holds_claim). Another node may
-    /// have inferred its end from an earlier claim. If this node [needs the claim](Self::end_check_since), only a later
-    /// reading counts. Call [`pass_end_check`](Self::pass_end_check) next.
+    /// have inferred its end from an earlier claim. If this node [needs the claim](Self::end_check_since), an earlier
+    /// reading only refutes news from before it began.
     pub fn dismiss_told_end(&mut self, now: Instant) {
         let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
-        council.refute_doubt(read_at);
+        if council.end_check_since().is_none_or(|since| read_at >= since) {
+            council.refute_doubt(read_at);
+        }
         council.note_confirmed_claim(read_at);
         council.note_held_claim(read_at);
         self.claim_checks.note_confirmed(now, council.record().cluster);

@@ -254,7 +254,7 @@ impl<const N: usize> Summary<'_, N> {
     /// Writes why this node does not lead, although it is elected.
     fn write_no_lease(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let council = self.node.council();
-        if council.past().doubts_end {
+        if self.node.past().doubts_end {
             return f.write_str(DOUBT);
         }
         f.write_str("no leader: this node is elected and ")?;

@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 700 | 8 | the [founder of another council](Past::other_founder) that the node has read last; or 0 |
 //! | 708 | 1 | the [releases](Releases) of the voters: 0 = the first one counts; 1 = only later ones; else unknown |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
 //! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
@@ -60,6 +61,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const OTHER_FOUNDER_AT: usize = RELEASES_AT - 8;
 const RELEASES_AT: usize = NEWS_AT - 1;
 const NEWS_AT: usize = DOUBT_AT - 4;
 const DOUBT_AT: usize = PAST_AT - 1;
@@ -150,7 +152,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..RELEASES_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OTHER_FOUNDER_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -249,6 +251,7 @@ impl ClaimNotes {
             put(former_council_at(index), ended.cluster);
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
+        put(OTHER_FOUNDER_AT, self.past.other_founder);
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
@@ -267,6 +270,7 @@ impl ClaimNotes {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
+                other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),
                 releases: [Releases::First, Releases::Later]
                     .into_iter()
                     .find(|it| *it as u8 == slot[RELEASES_AT])

@@ -2,7 +2,7 @@
 
 use super::ClaimChecks;
 use crate::address::Address;
-use crate::council::{Council, Inquiry, NOBODY, Role, ToldClaim};
+use crate::council::{ClaimCheck, Council, Inquiry, NOBODY, Role, ToldClaim};
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::inquiry::encode_inquiry;
@@ -13,12 +13,36 @@ use crate::wire::Outgoing;
 /// A member tells voters of its last reading at most this often.
 const NEWS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// After its start, a node asks the voters for this long for a reading that has named the council.
+const ASKING_TIME: Duration = Duration::from_secs(30);
+
 impl ClaimChecks {
     /// The last reading, unless a later one has named the council.
     fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
-        let span_ms = self.founder_at.millis_since(self.read_at(self.founder_at));
+        let span_ms = if self.is_restored {
+            u32::MAX
+        } else {
+            self.founder_at.millis_since(self.read_at(self.founder_at))
+        };
         let claim = ToldClaim { founder: self.founder, read_at: self.founder_at, span_ms };
         (self.founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
+    }
+
+    /// See [`Past::other_founder`](crate::council::Past::other_founder).
+    pub(in crate::node) fn founder_to_store(&self, council: &Council) -> u64 {
+        let is_new = council.claimant().is_none() && council.ended().is_none();
+        let counts = |founder: &u64| {
+            council.may_be_ended_by(*founder) || is_new && council.is_marked(*founder)
+        };
+        self.last_reading(council).map(|it| it.founder).filter(counts).unwrap_or(NOBODY)
+    }
+
+    /// This node has read this `founder` at some time before its restart. So only a reading from after the restart
+    /// outdates that one, and it never counts as the second reading of a doubt.
+    pub(in crate::node) const fn restore_founder(&mut self, now: Instant, founder: u64) {
+        if self.founder == NOBODY {
+            (self.founder, self.founder_at, self.is_restored) = (founder, now, true);
+        }
     }
 
     /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
@@ -92,30 +116,54 @@ impl<const N: usize> Node<N> {
 
     /// Tells the voters of a reading that has named the council, if that is due.
     pub(in crate::node) fn share_held_claim(&mut self, now: Instant) {
-        let (Protocols { council, swim, .. }, checks) = (&self.protocols, &mut self.claim_checks);
+        let checks = &mut self.claim_checks;
         if checks.shares_left == 0 || now < checks.tells_at {
             return;
         }
         (checks.shares_left, checks.tells_at) = (checks.shares_left - 1, now + NEWS_INTERVAL);
-        let Some(check) = council.held_since(now, Instant::ZERO) else { return };
-        let others =
-            self.announcements.latest().addresses.iter().filter(|it| **it != council.me().address);
-        for slot in others.filter_map(|it| swim.slot_of(*it)) {
-            // If the list is full, the next round has room.
-            let _ = checks.answers.push((slot as u16, check));
+        if let Some(check) = self.protocols.council.held_since(now, Instant::ZERO) {
+            self.send_to_voters(check);
         }
     }
 
-    /// Asks the next member for such a reading, if this voter lacks one, and that is due.
+    /// Asks the next member or voter for such a reading, if this node lacks one, and that is due.
     pub(in crate::node) fn ask_for_held_claim(&mut self, now: Instant) {
-        let (Protocols { council, swim, .. }, checks) = (&self.protocols, &mut self.claim_checks);
-        if now >= checks.asks_at
-            && let Some(question) = council.held_question(now)
+        let (Protocols { council, swim, clock, .. }, checks) =
+            (&self.protocols, &mut self.claim_checks);
+        if now < checks.asks_at {
+            return;
+        }
+        if let Some(question) = council.held_question(now)
             && let Some((slot, _)) = checks.next_member(swim)
         {
             checks.asks_at = now + NEWS_INTERVAL;
             // If the list is full, this member is asked in the next round.
             let _ = checks.answers.push((slot as u16, question));
+        } else if now.since(clock.awake_since) < ASKING_TIME
+            && let Some(question) = council.first_held_question()
+        {
+            checks.asks_at = now + NEWS_INTERVAL;
+            self.send_to_voters(question);
+        }
+    }
+
+    /// This leader sends a version to the node at the address `to`, which may be a new voter.
+    pub(in crate::node) fn hand_on_refuting_news(&mut self, now: Instant, to: Address) {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let Some(slot) = swim.slot_of(to) else { return };
+        for check in council.refuting_news(now) {
+            // If the list is full, the next version brings the news.
+            let _ = self.claim_checks.answers.push((slot as u16, check));
+        }
+    }
+
+    fn send_to_voters(&mut self, check: ClaimCheck) {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let others =
+            self.announcements.latest().addresses.iter().filter(|it| **it != council.me().address);
+        for slot in others.filter_map(|it| swim.slot_of(*it)) {
+            // If the list is full, the next round has room.
+            let _ = self.claim_checks.answers.push((slot as u16, check));
         }
     }
 }

@@ -145,7 +145,7 @@ fn voter_that_has_restarted_in_its_doubt_believes_one_whose_doubt_was_refuted() 
         cluster.hosts.retain(|host| host.address == address(3));
         cluster.hosts.push(off);
         restarts.iter().for_each(|host| cluster.restart_host(*host));
-        assert!(cluster.hosts[cluster.position(2)].node.council().past().doubts_end);
+        assert!(cluster.hosts[cluster.position(2)].node.past().doubts_end);
         cluster.run_until("a leader", |it| it.leader().is_some());
     }
 }
@@ -194,9 +194,9 @@ fn voter_that_has_restarted_in_its_doubt_votes_again_when_another_one_leads() {
         cluster.tell_of_end(1);
         cluster.restart_host(2);
         let at = cluster.position(2);
-        assert!(cluster.hosts[at].node.council().past().doubts_end);
+        assert!(cluster.hosts[at].node.past().doubts_end);
         cluster.run(5_000);
-        assert!(!cluster.hosts[at].node.council().past().doubts_end);
+        assert!(!cluster.hosts[at].node.past().doubts_end);
         assert!(cluster.hosts[at].node.council().has_vote());
     }
 }
@@ -285,7 +285,7 @@ fn voter_that_abstains_learns_of_a_majority_with_a_voter_that_it_does_not_know()
     cluster.restart_host(2);
     cluster.run_without_leader(15_000);
     let node = &cluster.hosts[cluster.position(2)].node;
-    assert!(node.council().past().doubts_end && node.voter_counts(cluster.now)[0].live == 2);
+    assert!(node.past().doubts_end && node.voter_counts(cluster.now)[0].live == 2);
     assert!(node.may_restore_claim(cluster.now));
     cluster.remove(cluster.position(6));
     cluster.run(30_000);
@@ -309,7 +309,7 @@ fn voter_that_abstains_counts_an_old_candidate_that_it_does_not_know_as_a_voter(
     cluster.restart_host(1);
     cluster.run_without_leader(15_000);
     let node = &cluster.hosts[cluster.position(1)].node;
-    assert!(node.council().past().doubts_end && node.voter_counts(cluster.now)[0].live == 1);
+    assert!(node.past().doubts_end && node.voter_counts(cluster.now)[0].live == 1);
     assert!(node.may_restore_claim(cluster.now));
     cluster.remove(cluster.position(4));
     cluster.run(30_000);

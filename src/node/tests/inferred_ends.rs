@@ -302,7 +302,7 @@ fn voter_beside_one_of_the_first_release_believes_only_a_final_end() {
             Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
         let node = &mut cluster.hosts[2].node;
         let ended = node.council().as_inferred_end();
-        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final, id: 1 });
+        node.handle_ended(cluster.now, ToldEnd { ended, leases_ms: 0, age_ms: 1, is_final, id: 2 });
         cluster.run(DOUBT_MS);
         assert_eq!(cluster.hosts[2].node.council().ended().is_some(), is_final);
     }

@@ -1,6 +1,6 @@
 //! The store fails while voters doubt an end. So no node may lead, but voters may still have to be replaced.
 
-use super::late_readings::doubting_beside_a_spare;
+use super::late_readings::{doubting_beside_a_spare, founded_with_a_member};
 use super::told_claims::{read_on_the_voter, returning_beside_a_new_machine};
 use super::*;
 use crate::council::{Now, Past, ToldClaim};
@@ -70,10 +70,7 @@ fn doubt_arrives_in_the_datagram_that_brings_the_state() {
         };
         let (address, receiver) = (sender.address, &mut cluster.hosts[1 - from].node);
         receiver.handle_datagram(now, address, &buffer[..len]).unwrap();
-        assert_eq!(
-            receiver.council().past().doubts_end,
-            from == 1 || receiver.council().has_council()
-        );
+        assert_eq!(receiver.past().doubts_end, from == 1 || receiver.council().has_council());
     }
     assert!(cluster.hosts[1].node.council().has_vote());
 }
@@ -97,7 +94,7 @@ fn new_voter_that_misses_its_change_has_the_doubt_and_does_not_delay_that_change
     assert_eq!(cluster.voters(0), [1, 3, 8]);
     let spare = cluster.start(8, learner.disk.as_ref());
     let node = &mut cluster.hosts[spare].node;
-    node.restore_past(cluster.now, &learner.node.council().past());
+    node.restore_past(cluster.now, &learner.node.past());
     assert!(!node.council().has_vote() && node.council().has_resumed_doubt());
 }
 
@@ -111,11 +108,11 @@ fn learner_drops_its_doubt_when_a_node_leads() {
     let target = [spare].into_iter().collect();
     council.change_voters(&Now { mono: now, window: None }, &target).unwrap();
     cluster.run(12_000);
-    assert!(cluster.hosts[1].node.council().past().doubts_end);
+    assert!(cluster.hosts[1].node.past().doubts_end);
     // No node knows of this reading afterwards.
     cluster.hosts[0].node.protocols.council.refute_doubt(cluster.now);
     cluster.run(5_000);
-    assert!(!cluster.hosts[1].node.council().past().doubts_end);
+    assert!(!cluster.hosts[1].node.past().doubts_end);
 }
 
 /// The voters that do not restart have missed the doubt. With `is_one_lost`, one of these is gone.
@@ -183,6 +180,128 @@ fn no_member_names_an_elected_node_that_doubts() {
     cluster.hosts[leader].node.dismiss_told_end(cluster.now);
     cluster.run(3_000);
     assert_eq!(count_naming(&cluster), 3);
+}
+
+/// Restarts a host with all that it has stored. Returns its position.
+fn restart(cluster: &mut Cluster, old: &Host, host: u8) -> usize {
+    let at = cluster.start(host, old.disk.as_ref());
+    cluster.hosts[at].node.restore_past(cluster.now, &old.node.past());
+    at
+}
+
+/// A reading of this host names its council.
+fn read_own_claim(cluster: &mut Cluster, host: u8) {
+    let at = cluster.position(host);
+    cluster.hosts[at].node.note_claim_read_at(cluster.now);
+    cluster.hosts[at].node.dismiss_told_end(cluster.now);
+}
+
+/// Only one other voter is left when host 3 returns. With `is_replaced`, that one has got its vote after the refutation.
+#[test]
+fn voter_that_was_off_learns_that_its_doubt_was_refuted() {
+    for is_replaced in [false, true] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        begin_doubt(&mut cluster, 0);
+        cluster.run(2_000);
+        let off = cluster.remove(cluster.position(3));
+        read_own_claim(&mut cluster, 1);
+        cluster.run(2_000);
+        if is_replaced {
+            let spare = cluster.start(8, None);
+            let voters = cluster.hosts[0].node.council().record().state.configuration.old_set();
+            let kept = voters.iter().filter(|it| it.address != address(2)).copied();
+            let target = kept.chain([cluster.hosts[spare].node.council().me()]).collect();
+            cluster.run(1_000);
+            let (clocks, leader) = (Now { mono: cluster.now, window: None }, &mut cluster.hosts[0]);
+            leader.node.protocols.council.change_voters(&clocks, &target).unwrap();
+            cluster.run(1_000);
+            assert!(cluster.hosts[spare].node.council().has_refuted(off.node.past().news));
+        } else {
+            cluster.remove(0);
+            restart(&mut cluster, &off, 3);
+            cluster.run_until("a leader", |it| it.leader().is_some());
+        }
+    }
+}
+
+/// The claim has been repaired, and has been replaced again. Only host 3 has been told of the second change.
+#[test]
+fn refutation_of_a_first_reading_does_not_end_the_doubt_of_a_later_one() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    begin_doubt(&mut cluster, 0);
+    cluster.run(1_000);
+    let at = cluster.position(3);
+    cluster.hosts[at].cut = true;
+    read_own_claim(&mut cluster, 1);
+    cluster.run(3_000);
+    begin_doubt(&mut cluster, at);
+    let off = cluster.remove(at);
+    cluster.remove(0);
+    cluster.run(5_000);
+    restart(&mut cluster, &off, 3);
+    cluster.run_without_leader(60_000);
+}
+
+#[test]
+fn reading_that_has_refuted_a_doubt_outlasts_a_rolling_restart() {
+    let mut cluster = founded_with_a_member();
+    cluster.remove(cluster.position(8));
+    begin_doubt(&mut cluster, 0);
+    cluster.run(2_000);
+    let at = cluster.position(3);
+    cluster.hosts[at].cut = true;
+    read_own_claim(&mut cluster, 1);
+    for host in [1, 2] {
+        cluster.run(8_000);
+        let old = cluster.remove(cluster.position(host));
+        restart(&mut cluster, &old, host);
+    }
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    cluster.run(8_000);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    cluster.run(5_000);
+    assert!(cluster.leader().is_some());
+    assert!(cluster.hosts.iter().all(|host| !host.node.past().doubts_end));
+}
+
+/// The store fails after that reading, and the reader restarts twice. Only a real second reading may end the council.
+#[test]
+fn reading_of_another_claim_outlasts_a_restart_of_its_reader() {
+    for is_new in [false, true] {
+        let mut cluster = Cluster::founded_with_the_claim(1_000);
+        cluster.start(8, None);
+        cluster.run(10_000);
+        let council = cluster.hosts[0].node.council();
+        let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+        let voters = [1, 2, 3].map(|host| (cluster.remove(cluster.position(host)), host));
+        if is_new {
+            cluster.remove(0);
+            cluster.start(8, None);
+        }
+        cluster.hosts[0].node.note_founder_in_claim(founder);
+        let reader = cluster.remove(0);
+        voters.iter().for_each(|(old, host)| _ = restart(&mut cluster, old, *host));
+        for _ in 0..2 {
+            let at = restart(&mut cluster, &reader, 8);
+            cluster.run_without_leader(60_000);
+            cluster.remove(at);
+        }
+        read_own_claim(&mut cluster, 1);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+/// The reader has joined the inquiry while its command ran.
+#[test]
+fn reading_from_before_a_check_refutes_only_earlier_news() {
+    for (age_ms, is_refuted) in [(10_000, true), (25_000, false)] {
+        let mut cluster = doubting_beside_a_spare();
+        let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
+        node.protocols.council.begin_end_check(now);
+        node.note_claim_read_at(now - Duration::from_millis(age_ms));
+        node.dismiss_told_end(now);
+        assert_eq!(node.past().doubts_end, !is_refuted);
+    }
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn voters_ask_for_a_reading_whose_news_they_have_missed() {
         read_on_the_last_host(&mut cluster, now);
         cluster.run(20_000);
         let voters = [1, 2, 3].map(|host| cluster.hosts[cluster.position(host)].node.council());
-        assert_eq!(voters.map(|it| it.past().doubts_end), [!is_later; 3]);
+        assert_eq!(voters.map(|it| it.doubts_until().is_some()), [!is_later; 3]);
         assert!(!is_later || voters.iter().all(|it| it.held_question(cluster.now).is_none()));
     }
 }
@@ -144,7 +144,7 @@ fn voter_passes_a_warning_on_to_its_leader() {
 }
 
 /// Three voters with a clock, and a member at host 8.
-fn founded_with_a_member() -> Cluster {
+pub(super) fn founded_with_a_member() -> Cluster {
     let mut cluster = Cluster { id: Some(CLAIMANT), ..Cluster::new() };
     cluster.start(1, None);
     cluster.hosts[0].node.handle_unix_time(cluster.now, 1_800_000_000_000);
@@ -186,7 +186,7 @@ fn reading_of_which_a_voter_hears_right_after_a_pause_refutes_no_doubt() {
             let (id, now) = (cluster.cluster_id(), cluster.now + Duration::from_millis(pause_ms));
             let node = &mut cluster.hosts[0].node;
             node.handle_claim_check(now, address(2), ClaimCheck { cluster: id, age_ms: 0, step });
-            assert_eq!(node.council().past().doubts_end, !is_refuted, "{step:?}");
+            assert_eq!(node.past().doubts_end, !is_refuted, "{step:?}");
         }
     }
 }
@@ -213,7 +213,7 @@ fn warning_that_has_waited_during_a_pause_does_not_seem_later_than_its_refutatio
         if is_passed_on {
             node.handle_ended(
                 now,
-                ToldEnd { ended, leases_ms: 0, age_ms: 5_000, is_final: true, id: 0 },
+                ToldEnd { ended, leases_ms: 0, age_ms: 5_000, is_final: true, id: 1 },
             );
         } else {
             let founder = council.mark().written_into(id ^ 1 << 32);

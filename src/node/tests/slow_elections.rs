@@ -26,7 +26,7 @@ impl Cluster {
         let at = self.start(host, old.disk.as_ref());
         self.hosts[at].write_time = old.write_time;
         self.hosts[at].node.restore_first_term(old.node.first_term());
-        self.hosts[at].node.restore_past(self.now, &old.node.council().past());
+        self.hosts[at].node.restore_past(self.now, &old.node.past());
     }
 
     /// Runs until a host leads, and for half a lease more. Only then may a host stop waiting for a lease.

@@ -107,7 +107,7 @@ fn claim_of_a_council_that_was_lost_does_not_count_as_a_backup() {
 /// Whether the first host has given its council up, or doubts it.
 pub(super) fn has_given_way(cluster: &Cluster) -> bool {
     let council = cluster.hosts[0].node.council();
-    council.ended().is_some() || council.past().doubts_end
+    council.ended().is_some() || council.doubts_until().is_some()
 }
 
 /// The first host forgets its council, at the latest after a second reading. No node leads before that.
@@ -144,7 +144,7 @@ fn later_reading_refutes_the_claim_that_a_new_machine_has_read() {
         cluster.run(10);
         let began_at = cluster.now;
         cluster.run(5_000);
-        assert!(cluster.hosts[0].node.council().past().doubts_end, "{case}: it outlasts a restart");
+        assert!(cluster.hosts[0].node.past().doubts_end, "{case}: it outlasts a restart");
         read_on_the_voter(&mut cluster, began_at);
         cluster.run_until("a leader", |it| it.leader() == Some(0));
     }
@@ -215,7 +215,7 @@ fn voters_without_the_command_doubt_a_told_claim_for_as_long_as_the_reader() {
     tell_of_a_recovery(&mut cluster, elected.unwrap());
     for _ in 0..2 {
         cluster.run_without_leader(9_000);
-        assert!(cluster.hosts.iter().all(|it| it.node.council().past().doubts_end));
+        assert!(cluster.hosts.iter().all(|it| it.node.past().doubts_end));
         read_on_the_voter(&mut cluster, began_at);
         began_at = cluster.now;
     }
@@ -297,7 +297,7 @@ fn all_voters_doubt_the_newer_claim_of_which_the_elected_node_is_told() {
                 told_at = Some(step);
             }
         }
-        assert!(cluster.hosts.iter().all(|it| it.node.council().past().doubts_end), "{is_removed}");
+        assert!(cluster.hosts.iter().all(|it| it.node.past().doubts_end), "{is_removed}");
         cluster.run_without_leader(20_000);
     }
 }

@@ -385,13 +385,11 @@ impl FoundingClaim {
             // An elected node waits for as long as it can, because it may soon hear of the other council.
             Standing::Foreign | Standing::Replaced => !self.is_awaited,
         };
-        // Only a program that started during the inquiry knows whether the council had ended by then.
-        let is_current =
-            is_done && node.end_check_since().is_none_or(|since| self.read_at >= since);
-        if is_current && occasion.is_some() && node.council().holds_claim(entry.founder) {
+        if is_done && occasion.is_some() && node.council().holds_claim(entry.founder) {
             node.dismiss_told_end(now);
         }
-        if is_current && node.end_check_since().is_some() {
+        // Only a program that started during the inquiry knows whether the council had ended by then.
+        if is_done && node.end_check_since().is_some_and(|since| self.read_at >= since) {
             node.pass_end_check(now);
             (self.is_unread, self.is_awaited) = (false, false);
         }
@@ -400,7 +398,7 @@ impl FoundingClaim {
     /// Logs that the node has forgotten a council that another node has ended. It may have read that in the claim, or
     /// have heard it from a member. Also logs when it begins to doubt such news.
     fn log_end<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
-        let doubts_end = node.council().past().doubts_end;
+        let doubts_end = node.past().doubts_end;
         if !core::mem::replace(&mut self.doubts_end, doubts_end) && doubts_end {
             let note = "a member has said that the cluster of this node has ended. This node does not lead until a node with --bootstrap-cmd has read the claim";
             say(Level::Warn, format_args!("former_cluster=doubted note=\"{note}\""));

@@ -277,7 +277,7 @@ impl Voting {
             let notes = ClaimNotes {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
-                past: node.council().past(),
+                past: node.past(),
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
                 offer: self.claim.known.offer_to_store(now, node),
@@ -360,7 +360,7 @@ pub(super) fn warn_of_kept_vote<const N: usize>(node: &Node<N>) {
     let has_others = node.members(0).any(|(_, member)| !member.own && member.is_live());
     if has_others && node.council().has_vote() {
         // A council in doubt may have ended, and then must not be recovered.
-        let doubts_end = node.council().past().doubts_end;
+        let doubts_end = node.past().doubts_end;
         let other_way =
             if doubts_end { "" } else { ", or run on another node: midge recover --plan" };
         say(
