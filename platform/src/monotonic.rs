@@ -18,7 +18,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use midge::{Duration, Instant};
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::signal::{SigEvent, SigevNotify, Signal};
 use nix::sys::time::{TimeSpec, TimeValLike};
+use nix::sys::timer::Timer;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
 /// If reading the clocks takes longer than this, something has interrupted the reader. Then it reads them again.
@@ -194,10 +196,7 @@ impl Alarm {
     /// # Errors
     /// None of the errors in timerfd_settime(2) can occur here.
     pub fn set(&self, deadline: Instant) -> Result<(), Errno> {
-        let wait = time_to_ring(deadline.since(now()));
-        // Zero would stop the timer.
-        let wait = TimeSpec::microseconds(wait.as_micros().max(1) as i64);
-        self.0.set(Expiration::OneShot(wait), TimerSetTimeFlags::empty())
+        self.0.set(Expiration::OneShot(wait_for(deadline)), TimerSetTimeFlags::empty())
     }
 }
 
@@ -205,6 +204,35 @@ impl AsFd for Alarm {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
     }
+}
+
+/// Lets this process continue before a deadline on the clock of [`now`], if SIGSTOP has stopped it.
+#[derive(Debug)]
+pub(crate) struct Waker(Timer);
+
+impl Waker {
+    /// After its time, the waker tries again this often, because the process may be stopped again.
+    const INTERVAL: TimeSpec = TimeSpec::new(0, 10_000_000);
+
+    /// # Errors
+    /// No memory is left, or the user has too many pending signals (`ulimit -i`).
+    pub(crate) fn new() -> Result<Self, Errno> {
+        let notify = SigevNotify::SigevSignal { signal: Signal::SIGCONT, si_value: 0 };
+        Timer::new(nix::time::ClockId::CLOCK_BOOTTIME, SigEvent::new(notify)).map(Self)
+    }
+
+    /// Like [`Alarm::set`].
+    pub(crate) fn set(&mut self, deadline: Instant) -> Result<(), Errno> {
+        let expiration = Expiration::IntervalDelayed(wait_for(deadline), Self::INTERVAL);
+        self.0.set(expiration, TimerSetTimeFlags::empty())
+    }
+}
+
+/// The time for a timer that has to expire before this deadline.
+fn wait_for(deadline: Instant) -> TimeSpec {
+    let wait = time_to_ring(deadline.since(now()));
+    // Zero would stop the timer.
+    TimeSpec::microseconds(wait.as_micros().max(1) as i64)
 }
 
 /// How long the alarm waits if this much time is left. It rings early, because its clock may be 10% slow.

@@ -255,6 +255,10 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
+        // No driver passes such a reading to this node again.
+        if let Some(own) = self.claim_checks.restored_reading(&self.protocols.council) {
+            self.protocols.council.note_told_claim(now, own);
+        }
         let Some(claim @ ToldClaim { founder, .. }) = self.protocols.council.told_claim() else {
             return;
         };

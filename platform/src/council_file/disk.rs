@@ -9,7 +9,7 @@ use nix::fcntl::{OFlag, PosixFadviseAdvice, openat, posix_fadvise, renameat};
 use nix::sys::stat::{Mode, fstat};
 use nix::unistd::{UnlinkatFlags, Whence, fdatasync, fsync, lseek, unlinkat};
 
-use super::slot::{Refusal, SLOT_BYTES, Slot, has_same_content, sequence};
+use super::slot::{Refusal, SLOT_BYTES, Slot, has_same_content, is_valid, sequence};
 use crate::files::{lock, read_bytes};
 use crate::os;
 use crate::socket::Socket;
@@ -19,6 +19,14 @@ const NEW_NAME: &CStr = c"council.new";
 
 /// The offsets of the two slots in the file, in bytes. The slots share no sector, even if sectors have 4,096 bytes.
 pub(super) const OFFSETS: [u32; 2] = [0, 4_096];
+
+/// Each slot has a *mirror* at this distance. The newest record is only in one slot, and a torn write looks like later
+/// damage. So without the mirror, a bad sector could take back a vote or a promise.
+const MIRROR_DISTANCE: u32 = 8_192;
+
+/// The first release cuts a long file at the last line end that it has read. So a file gets mirrors only when it has a
+/// line end behind its slots.
+const LINE_END_AT: u32 = OFFSETS[1] + SLOT_BYTES as u32;
 
 /// Where a record is written. The last record stays on the disk until the new one is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +77,8 @@ pub(super) trait Disk {
     /// Reads both slots. Bypasses the system's cache, except for data that the system still has to write.
     fn read(&mut self) -> Result<[Slot; 2], Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
+    /// Writes the mirror of the slot at this offset. The disk may have no room for it, which must not prevent a vote.
+    fn write_mirror(&mut self, offset: u32, slot: &Slot);
     /// Waits until the written slots are on the disk.
     fn sync(&mut self) -> Result<(), Errno>;
     /// Replaces the present file with the new one.
@@ -84,13 +94,17 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
         Place::NewFile => {
             disk.create()?;
             OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
+            // Both slots have this record, so the mirrors only need their line end yet.
+            disk.write_mirror(OFFSETS[1], slot);
             disk.sync()?;
             disk.rename()?;
             disk.sync_directory().map(|()| 0)
         }
         Place::Slot(at) => {
             disk.open()?;
-            disk.write(*OFFSETS.get(at).ok_or(Errno::EINVAL)?, slot)?;
+            let offset = *OFFSETS.get(at).ok_or(Errno::EINVAL)?;
+            disk.write(offset, slot)?;
+            disk.write_mirror(offset, slot);
             disk.sync().map(|()| 1 - at)
         }
         Place::Found => adopt(disk, slot),
@@ -206,9 +220,20 @@ impl Disk for Files<'_> {
     }
 
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno> {
-        let file = self.file()?;
-        lseek(file, offset.into(), Whence::SeekSet)?;
-        os::write_all(file.as_fd(), slot)
+        write_at(self.file()?, offset, slot)
+    }
+
+    fn write_mirror(&mut self, offset: u32, slot: &Slot) {
+        let Ok(file) = self.file() else { return };
+        let has_line_end = fstat(file).is_ok_and(|it| it.st_size > LINE_END_AT.into());
+        // A write of the first slot must not touch the sector of the second one.
+        let _ = if has_line_end {
+            write_at(file, offset + MIRROR_DISTANCE, slot)
+        } else if offset == OFFSETS[1] {
+            write_at(file, LINE_END_AT, b"\n")
+        } else {
+            Ok(())
+        };
     }
 
     fn sync(&mut self) -> Result<(), Errno> {
@@ -224,24 +249,46 @@ impl Disk for Files<'_> {
     }
 }
 
-/// Reads both slots, if the file exists.
-pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<[Slot; 2]>, Refusal> {
+/// What [`read`] has found.
+pub(super) struct Content {
+    /// Both slots. A mirror has replaced one that is damaged, if the other one is valid.
+    pub(super) slots: [Slot; 2],
+    pub(super) has_damaged_slot: bool,
+}
+
+/// Reads the file, if it exists.
+pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<Content>, Refusal> {
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
     let file = match openat(directory, NAME, flags, Mode::empty()) {
         Ok(file) => file,
         Err(Errno::ENOENT) => return Ok(None),
         Err(error) => return Err(Refusal::Unreadable(error)),
     };
-    read_file(&file).map(Some)
+    let mut slots = read_file(&file)?;
+    let are_valid = slots.each_ref().map(is_valid);
+    if are_valid[0] != are_valid[1] {
+        let damaged = usize::from(are_valid[0]);
+        // The first release writes no mirrors. One that is missing or outdated loses against the other slot.
+        let _ = read_at(&file, OFFSETS[damaged] + MIRROR_DISTANCE, &mut slots[damaged]);
+    }
+    Ok(Some(Content { slots, has_damaged_slot: are_valid != [true; 2] }))
+}
+
+fn write_at(file: &OwnedFd, offset: u32, bytes: &[u8]) -> Result<(), Errno> {
+    lseek(file, offset.into(), Whence::SeekSet)?;
+    os::write_all(file.as_fd(), bytes)
+}
+
+/// Returns how many bytes of the slot at this offset it has read.
+fn read_at(file: &OwnedFd, offset: u32, slot: &mut Slot) -> Result<usize, Errno> {
+    lseek(file, offset.into(), Whence::SeekSet)?;
+    read_bytes(file, slot)
 }
 
 fn read_file(file: &OwnedFd) -> Result<[Slot; 2], Refusal> {
     // Without this, Linux may read both slots at once, and fail for both if one has a bad sector.
     let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
-    read_slots(&mut |offset, slot| {
-        lseek(file, offset.into(), Whence::SeekSet)?;
-        read_bytes(file, slot)
-    })
+    read_slots(&mut |offset, slot| read_at(file, offset, slot))
 }
 
 /// Reads both slots. `read_slot` returns how many bytes of a slot it has read.

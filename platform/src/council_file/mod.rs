@@ -21,7 +21,7 @@ use crate::helper::{self, Helper, Work, error_byte};
 use crate::os::{self, Reason};
 use crate::poll::{Events, Poll, Token};
 use crate::socket::Socket;
-use disk::{Files, NextWrite, Place};
+use disk::{Content, Files, NextWrite, Place};
 pub(crate) use slot::{ClaimNotes, Offer, StoredVoters, VotingAddresses};
 pub use slot::{NewId, Owner, Refusal};
 use slot::{SLOT_BYTES, Slot};
@@ -100,7 +100,7 @@ fn write(socket: &Socket, work: &Work<'_>) {
 /// The addresses of the node that wrote the file in this directory, if that node is a voter.
 #[inline(never)]
 pub(crate) fn voting_addresses(directory: BorrowedFd<'_>) -> Option<VotingAddresses> {
-    let slots = disk::read(directory).ok()??;
+    let slots = disk::read(directory).ok()??.slots;
     let (slot, _) = slot::newest(slots.each_ref()).ok()?;
     voter(slot).map(|(addresses, _)| addresses)
 }
@@ -235,14 +235,14 @@ impl CouncilFile {
         &mut self,
         directory: BorrowedFd<'_>,
     ) -> Result<(Option<Record>, Option<NewId>), Refusal> {
-        let Some(slots) = disk::read(directory)? else {
+        let Some(Content { slots, has_damaged_slot }) = disk::read(directory)? else {
             return Ok((None, Some(NewId::NoFile)));
         };
         let (slot, sequence) = slot::newest(slots.each_ref())?;
         self.next_write = NextWrite::after(sequence);
         self.last = *slot;
         self.notes = ClaimNotes::decode(slot);
-        self.had_damaged_slot = !slots.iter().all(slot::is_valid);
+        self.had_damaged_slot = has_damaged_slot;
         let why = slot::check_owner(slot, &self.owner)?;
         Ok((Some(slot::record(slot).ok_or(Refusal::Damaged)?), why))
     }

@@ -1,6 +1,7 @@
 //! The guard renews the lease, runs the command, and ends the command before the lease ends. The parent of the guard is
 //! the wrapper, which the user has started.
 
+use std::ffi::c_char;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::Ordering;
 
@@ -16,7 +17,7 @@ use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, Shared, wait};
 use crate::child::{next_ended, pipe, reap};
 use crate::logger::complain;
-use crate::monotonic::Alarm;
+use crate::monotonic::{Alarm, Waker};
 use crate::os::{self, Reason};
 
 /// After the command has ended, the processes that it has left behind have this long for their last output. Then they
@@ -79,16 +80,14 @@ fn start_and_guard(
     // to survive the wrapper, and end the command.
     // SAFETY: all arguments of this system call are numbers.
     unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, 0, 0, 0, 0) };
-    // `pkill -KILL midge` must not end the guard together with the wrapper. Nobody would end the command's processes.
-    // SAFETY: the name is a C string, which the kernel only reads.
-    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"lease-guard".as_ptr(), 0, 0, 0) };
+    take_own_name();
     tree::become_subreaper();
     os::lock_memory();
     let mut sigchld = SigSet::empty();
     sigchld.add(nix::sys::signal::SIGCHLD);
     let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
     let sigchld = SignalFd::with_flags(&sigchld, flags)?;
-    let (alarm, children) = (Alarm::new()?, Children::open()?);
+    let (alarm, mut waker, children) = (Alarm::new()?, Waker::new()?, Children::open()?);
     // The command stays in the wrapper's process group, because only this group gets the input and the signals of the
     // terminal. The guard moves to a session and a group of its own, for two reasons:
     // - A SIGSTOP to the wrapper's group must not stop the guard, too.
@@ -106,6 +105,7 @@ fn start_and_guard(
         shared.set_outcome(Outcome::Lost(Loss::NotRenewed));
         return Ok(());
     }
+    waker.set(certificate.sigkill_at())?;
     shared.has_started.store(true, Ordering::Relaxed);
     write(&go, &[0])?;
     let mut guard = Guard {
@@ -120,14 +120,31 @@ fn start_and_guard(
         has_got_sigterm: false,
         loss: Loss::NotRenewed,
     };
-    guard.run(&sigchld, &alarm);
+    guard.run(&sigchld, &alarm, &mut waker);
     shared.note_end();
     Ok(())
 }
 
+/// `pkill -KILL midge` and `kill -KILL $(pidof midge)` must not end the guard together with the wrapper. Nobody would
+/// end the command's processes. Such tools look at the name of a process, and at its first argument.
+fn take_own_name() {
+    unsafe extern "C" {
+        /// The first argument of this process: see program_invocation_name(3).
+        static program_invocation_name: *mut c_char;
+    }
+    // SAFETY: the name is a C string, which the kernel only reads.
+    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"lease-guard".as_ptr(), 0, 0, 0) };
+    // SAFETY: the first argument is a writable C string, and midge keeps no reference to it. strncpy(3) fills exactly
+    // its length, so the null byte behind it stays.
+    unsafe {
+        let first = program_invocation_name;
+        libc::strncpy(first, c"guard".as_ptr(), libc::strlen(first));
+    }
+}
+
 impl Guard<'_> {
     /// Returns when all processes of the command have ended.
-    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm) {
+    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, waker: &mut Waker) {
         let (mut is_ending, mut round, mut next_check) = (false, 0, Instant::ZERO);
         loop {
             while let Ok(Some(_)) = sigchld.read_signal() {}
@@ -159,6 +176,8 @@ impl Guard<'_> {
                 self.children.terminate();
             }
             let sigkill_at = self.certificate.sigkill_at();
+            // This cannot fail, because no certificate ends in the far future.
+            let _ = waker.set(sigkill_at);
             let (deadline, next) = match is_ending {
                 false => (end_at, self.lease.poll_timeout()),
                 true if sigkill_at > now + ALARM_MARGIN => (sigkill_at, next_check),

@@ -14,6 +14,7 @@
 //!   wrapper kills the guard and all processes of the command.
 //! - If the command starts a daemon, the daemon becomes a child of the guard or the wrapper, because both are
 //!   subreapers (prctl(2)). So they can end the daemon, too.
+//! - If both are stopped, a timer lets the guard continue before the lease ends.
 //! - If both are killed, the kernel kills the command (`PR_SET_PDEATHSIG`).
 //! - Both keep their memory in RAM. So they can end the command even if the disk with the midge program does not
 //!   answer.

@@ -1,6 +1,6 @@
 //! `midge lead` ends the processes that its command leaves behind, and no others.
 
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
@@ -53,13 +53,36 @@ fn status_of_the_command_is_passed_on_even_if_the_guard_fails() {
     }
 }
 
-/// So `pkill midge` and `killall midge` spare the guard, which then ends all processes of the command.
+/// So `pkill midge`, `pkill -f 'midge lead'` and `killall midge` spare the guard, which then ends all processes of the command.
 #[test]
 fn name_of_the_guard_does_not_contain_midge() {
     let council = council_of_one();
-    let output =
-        lead(&council.agents[0], &["--", "sh", "-c", "cat /proc/$PPID/comm"]).output().unwrap();
-    assert_eq!(stdout(&output), "lease-guard\n");
+    let script = "cat /proc/$PPID/comm; tr '\\0' '\\n' </proc/$PPID/cmdline | head -n 1";
+    let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
+    assert_eq!(stdout(&output), "lease-guard\nguard\n");
+}
+
+/// The command stops the wrapper and the guard.
+#[test]
+fn command_is_ended_although_both_processes_of_midge_are_stopped() {
+    let council = council_of_one();
+    let script =
+        "sleep 1000 & kill -STOP $(cut -d ' ' -f 4 /proc/$PPID/stat) $PPID; echo stopped; wait";
+    let mut lead = lead(&council.agents[0], &["--", "sh", "-c", script]);
+    let mut lead = Running::start(lead.stdout(Stdio::piped()));
+    let mut line = String::new();
+    BufReader::new(lead.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    assert_eq!(line, "stopped\n");
+    council.agents[0].signal(Signal::SIGSTOP);
+    // The guard ends when all processes of the command have ended. The wrapper cannot reap it.
+    let guard = fs::read_to_string(format!("/proc/{0}/task/{0}/children", lead.id())).unwrap();
+    let stat = format!("/proc/{}/stat", guard.trim());
+    eventually("the guard has ended", || {
+        let state = fs::read_to_string(&stat).unwrap();
+        if state.contains(") Z ") { Ok(()) } else { Err(state) }
+    });
+    kill(Pid::from_raw(lead.id() as i32), Signal::SIGKILL).unwrap();
+    council.agents[0].signal(Signal::SIGCONT);
 }
 
 /// stderr is a full pipe, so midge has to wait for a reader before it can write the message about leftover processes.

@@ -45,6 +45,11 @@ impl ClaimChecks {
         }
     }
 
+    /// The last reading, if it is from before the restart.
+    pub(in crate::node) fn restored_reading(&self, council: &Council) -> Option<ToldClaim> {
+        self.last_reading(council).filter(|_| self.is_restored)
+    }
+
     /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
     /// store may have failed since.
     pub(in crate::node) fn reading_to_tell(&self, now: Instant, council: &Council) -> ToldClaim {

@@ -291,6 +291,20 @@ fn reading_of_another_claim_outlasts_a_restart_of_its_reader() {
     }
 }
 
+#[test]
+fn only_voter_does_not_lead_after_a_restart_if_it_has_read_another_claim_before() {
+    let mut cluster = returning_beside_a_new_machine();
+    cluster.remove(1);
+    let node = &mut cluster.hosts[0].node;
+    let council = node.council();
+    node.note_founder_in_claim(council.mark().written_into(council.record().cluster ^ 1 << 32));
+    let old = cluster.remove(0);
+    restart(&mut cluster, &old, 1);
+    cluster.run_without_leader(60_000);
+    read_own_claim(&mut cluster, 1);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+}
+
 /// The reader has joined the inquiry while its command ran.
 #[test]
 fn reading_from_before_a_check_refutes_only_earlier_news() {

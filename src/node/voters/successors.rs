@@ -83,6 +83,15 @@ impl<const N: usize> Review<'_, N> {
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
+    /// Whether this leader leaves, all other voters run the first release, and a transfer to one of them has failed.
+    /// Their disks may be too slow for them to elect each other, but fast enough for an only voter.
+    pub(super) fn have_old_successors_failed(&self) -> bool {
+        let mut others = self.voters().iter().filter(|it| it.id != self.me());
+        self.is_leaving
+            && others.clone().all(|it| self.is_old(it))
+            && others.any(|it| self.protocols.council.has_failed_as_successor(it.id))
+    }
+
     /// If voters go, the disk of this leader has failed, and the other voters could elect nobody, the leader makes
     /// another node the only voter. Call this if there is no [next leader](Self::next_leader).
     pub(super) fn only_successor(&self, members: &ShowMembers<'_>) -> Option<Voters> {

@@ -108,8 +108,8 @@ impl Voting {
         voting.claim.known.former_voters = FormerVoters::restored(former_voters);
         voting.claim.known.predecessor = predecessor;
         if file.had_damaged_slot {
-            let note = "one of the two records in the file `council` is damaged, so this node uses the other \
-                        one. If there was no power cut, check the disk";
+            let note = "one of the two records in the file `council` is damaged, so this node uses the newest \
+                        intact one. If there was no power cut, check the disk";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
         }
         voting.file = Some(file);

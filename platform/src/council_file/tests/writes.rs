@@ -135,8 +135,28 @@ fn next_agent_stores_the_found_record_without_a_write_and_the_next_one_beside_it
         assert_eq!(agent.write((2, &record(3))), Some(2));
         let sequence = slot::sequence(&agent.file.last);
         expected[free_offset..][..SLOT_BYTES].copy_from_slice(&slot(&OWNER, sequence, &record(3)));
-        assert_eq!(fs::read(folder.file()).unwrap(), expected);
+        assert_eq!(fs::read(folder.file()).unwrap()[..expected.len()], expected);
         assert_eq!(folder.read(), Ok((Some(record(3)), None)));
+    }
+}
+
+/// The agent was killed before it had copied its newest record to the other slot.
+#[test]
+fn damage_to_any_sector_takes_no_record_back() {
+    for newest in [2, 3] {
+        let folder = Folder::new();
+        let mut agent = Loop::new(&folder);
+        for change in 1..=newest {
+            assert_eq!(agent.write((change, &record(change))), Some(change));
+        }
+        let good = fs::read(folder.file()).unwrap();
+        for start in (0..good.len()).step_by(4_096) {
+            let mut bytes = good.clone();
+            bytes[start..].iter_mut().take(4_096).for_each(|byte| *byte = 0);
+            fs::write(folder.file(), bytes).unwrap();
+            assert_eq!(folder.read(), Ok((Some(record(newest)), None)), "{start}");
+        }
+        assert_eq!(good[4_096 + SLOT_BYTES], b'\n', "the first release needs this line end");
     }
 }
 
