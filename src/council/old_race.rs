@@ -105,7 +105,11 @@ impl Council {
         if may_win || has_favourite {
             race.count(message.term);
         }
-        let is_due = race.is_attempt_due() || is_needed && self.cannot_wait(now.mono, candidate);
+        if are_quorum && !is_needed && self.has_slow_start() {
+            return self.takes_over(now, candidate);
+        }
+        let is_due =
+            self.old_race.is_attempt_due() || is_needed && self.cannot_wait(now.mono, candidate);
         if !is_due || message.term <= self.record.term {
             return false;
         }
@@ -147,6 +151,15 @@ impl Council {
     /// election timeout.
     pub(super) fn probes_reach(&self) -> bool {
         self.role == Role::Follower && self.election.lacks_quorum && self.follows(Rule::ProbeReach)
+    }
+
+    /// Whether all disks seem to be storing the first term of a race: that of this node has stalled, and no old voter has
+    /// got as far as asking for a vote. If this node waited for its disk, they would begin another write in vain.
+    fn has_slow_start(&self) -> bool {
+        let OldRace { terms, attempts, asked_at, has_stalled, .. } = self.old_race;
+        (terms > 1 && attempts == 0 && asked_at == Instant::ZERO)
+            && (has_stalled && !self.is_durable())
+            && self.follows(Rule::TakeOverAtOnce)
     }
 
     /// Whether this node votes ahead at once, because the `candidate` cannot win without its slow disk. A vote in the

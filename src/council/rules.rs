@@ -189,6 +189,8 @@ pub enum Rule {
     ProbeReach,
     /// A slow voter without which an old candidate cannot win votes ahead at the first request.
     VoteAheadAtOnce,
+    /// A voter takes over in the second term of a race if all disks seem to be slow.
+    TakeOverAtOnce,
     /// A voter stops helping an old candidate that never asks for votes, if a later release can win instead.
     PreferLaterCandidate,
     /// A voter that lacks the newest version leaves the first attempts to end a race to the others.

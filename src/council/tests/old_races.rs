@@ -109,6 +109,24 @@ fn voter_takes_over_and_keeps_the_old_voters_waiting_during_its_write() {
     assert_eq!((race.node().role(), race.node().record().term), (Role::Leader, term));
 }
 
+/// An old voter that asks for a vote has a fast disk, and may win by itself.
+#[test]
+fn stalled_voter_takes_over_in_the_second_term_unless_an_old_one_has_a_fast_disk() {
+    for is_fast in [false, true] {
+        let mut race = Race::new(0);
+        let (id, first) = (race.version, race.term.next());
+        race.send(
+            2,
+            first,
+            if is_fast { Body::Vote { id, transfer: false } } else { Body::PreVote { id } },
+        );
+        race.node().store_again();
+        race.node().set_unsaved_for(Constants::DEFAULT.lease());
+        race.send(2, first.next(), Body::PreVote { id });
+        assert_eq!(race.node().role() == Role::Candidate, !is_fast);
+    }
+}
+
 #[test]
 fn voter_whose_disk_has_failed_lets_the_old_voters_go() {
     let mut race = Race::new(0);
@@ -330,6 +348,10 @@ fn rules_of_the_race_are_needed() {
     mutation::assert_needed(
         Rule::ProbeReach,
         voter_finds_out_during_the_race_that_it_reaches_a_quorum_again,
+    );
+    mutation::assert_needed(
+        Rule::TakeOverAtOnce,
+        stalled_voter_takes_over_in_the_second_term_unless_an_old_one_has_a_fast_disk,
     );
     mutation::assert_needed(
         Rule::VoteAheadAtOnce,

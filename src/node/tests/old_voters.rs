@@ -60,3 +60,24 @@ fn restarted_voters_add_a_margin_only_if_they_have_known_an_old_voter() {
         }
     }
 }
+
+/// The disks of the old voters stall during each transfer, so that it fails.
+#[test]
+fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() {
+    let mut cluster =
+        Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.hosts[0].node.leave(cluster.now);
+    for _ in 0..25_000 {
+        let council = cluster.hosts[0].node.council();
+        if council.record().state.configuration.voters().count() == 1 {
+            break;
+        }
+        // Only the election of a successor needs a write in a later term.
+        let term = council.record().term;
+        for host in &mut cluster.hosts[1..] {
+            host.disk_hangs = host.node.council().record().term > term;
+        }
+        cluster.run(1);
+    }
+    assert_eq!(cluster.voters(0).len(), 1);
+}
