@@ -1,6 +1,7 @@
 //! Voters of the first release beside a long lease.
 
 use super::*;
+use crate::council::Now;
 
 /// Three voters, of which host 1 leads. The longest promise equals the lease.
 fn with_long_lease(first_release: &[u8]) -> Cluster {
@@ -61,23 +62,25 @@ fn restarted_voters_add_a_margin_only_if_they_have_known_an_old_voter() {
     }
 }
 
-/// The disks of the old voters stall during each transfer, so that it fails.
+/// The old voters give each of their elections up, as they do with slow disks.
 #[test]
 fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() {
     let mut cluster =
         Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_millis(50));
     cluster.hosts[0].node.leave(cluster.now);
+    let has_one_voter = |it: &Cluster| it.voters(0).len() == 1;
     for _ in 0..25_000 {
-        let council = cluster.hosts[0].node.council();
-        if council.record().state.configuration.voters().count() == 1 {
+        if has_one_voter(&cluster) {
             break;
         }
-        // Only the election of a successor needs a write in a later term.
-        let term = council.record().term;
         for host in &mut cluster.hosts[1..] {
-            host.disk_hangs = host.node.council().record().term > term;
+            let council = &mut host.node.protocols.council;
+            if matches!(council.role(), Role::PreCandidate | Role::Candidate) {
+                council.postpone_election(&Now { mono: cluster.now, window: None });
+            }
         }
         cluster.run(1);
     }
-    assert_eq!(cluster.voters(0).len(), 1);
+    assert!(has_one_voter(&cluster));
 }
