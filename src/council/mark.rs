@@ -73,6 +73,11 @@ impl ClaimMark {
         cluster_of_claimant(founder) | half as u64
     }
 
+    /// The mark of a council in the same generation that was never recovered.
+    pub(crate) const fn without_recovery(self) -> Self {
+        Self { recovery: 0, ..self }
+    }
+
     /// A cluster id that fits this mark and the `founder` of a claim. After a recovery, other ids fit, too.
     pub(crate) const fn cluster(self, founder: u64) -> u64 {
         let half = if self.recovery == 0 { 0 } else { RECOVERY_MAX + self.recovery as u32 - 1 };

@@ -1,7 +1,7 @@
 //! What a node remembers of its former councils. Their voters may have been lost, and may return. The section "Ending"
 //! of `docs/council.md` has the rules.
 
-use super::{Council, EndedCouncil, NOBODY, Releases, has_origin_of_claim};
+use super::{Council, EndedCouncil, NOBODY, Releases, ToldClaim, has_origin_of_claim};
 use crate::time::Instant;
 
 /// How many former councils a node remembers.
@@ -46,6 +46,9 @@ pub struct Past {
     /// The founder in this node's last reading of the claim, if that may end its council, or the first one that it
     /// meets. Otherwise 0. The store may fail before the node can read the claim again.
     pub other_founder: u64,
+    /// When that reading has ended. A clock that has begun anew since then makes it seem later, which is safe. If the
+    /// node has another clock now, pass [`Instant::FAR_FUTURE`]: the reading then counts as made at the restart.
+    pub other_read_at: Instant,
     /// Which releases the other voters run.
     pub releases: Releases,
 }
@@ -57,14 +60,16 @@ impl Past {
         doubts_end: false,
         news: 0,
         other_founder: NOBODY,
+        other_read_at: Instant::ZERO,
         releases: Releases::Unknown,
     };
 }
 
 impl Council {
-    pub(crate) fn past(&self, other_founder: u64) -> Past {
+    pub(crate) fn past(&self, other: ToldClaim) -> Past {
         Past {
-            other_founder,
+            other_founder: other.founder,
+            other_read_at: other.read_at,
             councils: self.participation.former,
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,

@@ -70,14 +70,14 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn past(&self) -> Past {
         let council = &self.protocols.council;
-        council.past(self.claim_checks.founder_to_store(council))
+        council.past(self.claim_checks.reading_to_keep(council).unwrap_or(ToldClaim::NONE))
     }
 
     /// Call this after a restart, with the stored [past](Self::past). The node then tells voters of its former councils
     /// of their ends. Further calls before the next restart change nothing.
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
-            self.claim_checks.restore_founder(now, past.other_founder);
+            self.claim_checks.inherit_reading(past.other_founder, past.other_read_at.min(now));
         }
     }
 
@@ -203,8 +203,8 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
+        self.claim_checks.note_founder(self.now, self.with_mark(founder));
         let (now, council) = (self.now, &mut self.protocols.council);
-        self.claim_checks.note_founder(now, founder);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.
@@ -256,7 +256,7 @@ impl<const N: usize> Node<N> {
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
         // No driver passes such a reading to this node again.
-        if let Some(own) = self.claim_checks.restored_reading(&self.protocols.council) {
+        if let Some(own) = self.claim_checks.inherited_reading(&self.protocols.council) {
             self.protocols.council.note_told_claim(now, own);
         }
         let Some(claim @ ToldClaim { founder, .. }) = self.protocols.council.told_claim() else {

@@ -39,8 +39,8 @@ pub(super) struct ClaimChecks {
     founder: u64,
     /// When that reading ended.
     founder_at: Instant,
-    /// That reading is from before the start of this node, and `founder_at` is that start.
-    is_restored: bool,
+    /// That reading is from before the start of this node, or from another member.
+    is_inherited: bool,
     /// When this node may tell voters of that reading again.
     tells_at: Instant,
     /// The position in the announcement of the next voter that it [warns](Self::encode_warning).
@@ -77,7 +77,7 @@ impl ClaimChecks {
         read_at: Instant::ZERO,
         founder: 0,
         founder_at: Instant::ZERO,
-        is_restored: false,
+        is_inherited: false,
         tells_at: Instant::ZERO,
         warned: 0,
         shares_left: 0,
@@ -105,7 +105,8 @@ impl ClaimChecks {
     }
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
-        (self.founder, self.founder_at, self.is_restored) = (founder, now.max(self.read_at), false);
+        (self.founder, self.founder_at, self.is_inherited) =
+            (founder, now.max(self.read_at), false);
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts

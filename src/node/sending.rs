@@ -38,6 +38,7 @@ impl<const N: usize> Node<N> {
             || self.claim_checks.encode_next(&mut self.protocols, now, since, question, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, &self.claim_checks, out)
             || self.claim_checks.encode_warning(&mut self.protocols, &self.announcements, now, out)
+            || self.encode_kept_reading(now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.predecessor_news.encode_next(&mut self.protocols, self.announcements.latest(), now, out)
             || self.link_check.encode_next(&mut self.protocols, now, out)

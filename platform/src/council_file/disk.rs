@@ -24,9 +24,10 @@ pub(super) const OFFSETS: [u32; 2] = [0, 4_096];
 /// damage. So without the mirror, a bad sector could take back a vote or a promise.
 const MIRROR_DISTANCE: u32 = 8_192;
 
-/// The first release cuts a long file at the last line end that it has read. So a file gets mirrors only when it has a
-/// line end behind its slots.
-const LINE_END_AT: u32 = OFFSETS[1] + SLOT_BYTES as u32;
+/// The first release cuts a long file at the last line end that it has read. So a file gets mirrors only when it has
+/// line ends behind its slots. There are several, because a byte may be damaged.
+const LINE_ENDS: &[u8] = &[b'\n'; 16];
+const LINE_ENDS_AT: u32 = OFFSETS[1] + SLOT_BYTES as u32;
 
 /// Where a record is written. The last record stays on the disk until the new one is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +95,7 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
         Place::NewFile => {
             disk.create()?;
             OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
-            // Both slots have this record, so the mirrors only need their line end yet.
+            // Both slots have this record, so the mirrors only need their line ends yet.
             disk.write_mirror(OFFSETS[1], slot);
             disk.sync()?;
             disk.rename()?;
@@ -143,11 +144,13 @@ pub(super) struct Files<'a> {
     agent: &'a Socket,
     /// The file that was opened last.
     file: Option<OwnedFd>,
+    /// The last slot has got its mirror.
+    pub(super) has_mirror: bool,
 }
 
 impl<'a> Files<'a> {
     pub(super) const fn new(directory: BorrowedFd<'a>, agent: &'a Socket) -> Self {
-        Self { directory, agent, file: None }
+        Self { directory, agent, file: None, has_mirror: false }
     }
 
     /// Creates the next new file, with empty slots, unless it has its full length already. So an agent can replace the
@@ -225,15 +228,12 @@ impl Disk for Files<'_> {
 
     fn write_mirror(&mut self, offset: u32, slot: &Slot) {
         let Ok(file) = self.file() else { return };
-        let has_line_end = fstat(file).is_ok_and(|it| it.st_size > LINE_END_AT.into());
+        let has_line_ends = fstat(file).is_ok_and(|it| it.st_size > LINE_ENDS_AT.into());
         // A write of the first slot must not touch the sector of the second one.
-        let _ = if has_line_end {
-            write_at(file, offset + MIRROR_DISTANCE, slot)
-        } else if offset == OFFSETS[1] {
-            write_at(file, LINE_END_AT, b"\n")
-        } else {
-            Ok(())
-        };
+        if offset == OFFSETS[1] {
+            let _ = write_at(file, LINE_ENDS_AT, LINE_ENDS);
+        }
+        self.has_mirror = has_line_ends && write_at(file, offset + MIRROR_DISTANCE, slot).is_ok();
     }
 
     fn sync(&mut self) -> Result<(), Errno> {

@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 692 | 8 | when the node has read the founder at 700, in microseconds of its monotonic clock; or 0 |
 //! | 700 | 8 | the [founder of another council](Past::other_founder) that the node has read last; or 0 |
 //! | 708 | 1 | the [releases](Releases) of the voters: 0 = the first one counts; 1 = only later ones; else unknown |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
@@ -32,13 +33,13 @@
 use core::fmt;
 
 use heapless::Vec;
-use midge::Address;
 use midge::council::{
     EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, Past, Record, Releases, Term, Voter,
 };
 use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
 use midge::wire::crc_32c;
+use midge::{Address, Instant};
 use nix::errno::Errno;
 
 use crate::os::Reason;
@@ -61,6 +62,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const OTHER_READ_AT: usize = OTHER_FOUNDER_AT - 8;
 const OTHER_FOUNDER_AT: usize = RELEASES_AT - 8;
 const RELEASES_AT: usize = NEWS_AT - 1;
 const NEWS_AT: usize = DOUBT_AT - 4;
@@ -152,7 +154,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OTHER_FOUNDER_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OTHER_READ_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -252,6 +254,7 @@ impl ClaimNotes {
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
         put(OTHER_FOUNDER_AT, self.past.other_founder);
+        put(OTHER_READ_AT, self.past.other_read_at.as_micros());
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
         put(FIRST_TERM_AT, self.first_term.token());
@@ -271,6 +274,7 @@ impl ClaimNotes {
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),
+                other_read_at: Instant::from_micros(number(&slot[OTHER_READ_AT..OTHER_FOUNDER_AT])),
                 releases: [Releases::First, Releases::Later]
                     .into_iter()
                     .find(|it| *it as u8 == slot[RELEASES_AT])

@@ -189,6 +189,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
             doubts_end: true,
             news: 0x7654_3210,
             other_founder: u64::MAX - 2,
+            other_read_at: Instant::from_micros(1 << 60),
         },
         has_unused_id: true,
         first_founder: u64::MAX,

@@ -14,7 +14,8 @@
 //!   wrapper kills the guard and all processes of the command.
 //! - If the command starts a daemon, the daemon becomes a child of the guard or the wrapper, because both are
 //!   subreapers (prctl(2)). So they can end the daemon, too.
-//! - If both are stopped, a timer lets the guard continue before the lease ends.
+//! - If both are stopped, a timer lets the guard continue before the lease ends. If the guard is killed, the
+//!   [`Lifeline`] lets a stopped wrapper continue.
 //! - If both are killed, the kernel kills the command (`PR_SET_PDEATHSIG`).
 //! - Both keep their memory in RAM. So they can end the command even if the disk with the midge program does not
 //!   answer.
@@ -22,6 +23,7 @@
 
 mod command;
 mod guard;
+mod lifeline;
 mod priority;
 mod throttling;
 mod tree;
@@ -44,6 +46,7 @@ use crate::monotonic::{Alarm, now_and_slept};
 use crate::os;
 
 pub(crate) use command::Command;
+use lifeline::Lifeline;
 use priority::Priority;
 pub(crate) use throttling::{default_start_delay, throttled_periods};
 use tree::Children;
@@ -424,13 +427,14 @@ impl Wrapper {
                 libc::syscall(libc::SYS_fcntl, end.as_raw_fd(), libc::F_SETFL, libc::O_NONBLOCK)
             };
         }
+        let (lifeline, of_guard) = Lifeline::new()?;
         // SAFETY: this process has one thread, and the copy exits in `guard::run`.
         let guard = Pid::from_raw(unsafe { os::fork(libc::SIGCHLD)? });
         if guard.as_raw() == 0 {
             drop(to_guard);
-            guard::run((command, self.priority), lease, held, signal_pipe, self.shared);
+            guard::run((command, self.priority), lease, held, signal_pipe, &lifeline, self.shared);
         }
-        drop(signal_pipe);
+        drop((signal_pipe, of_guard));
         let ended = self.supervise(guard, &to_guard, lease, children)?;
         lease.forget();
         if self.shared.has_leftovers.load(Ordering::Relaxed) {

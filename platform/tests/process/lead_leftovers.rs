@@ -85,6 +85,16 @@ fn command_is_ended_although_both_processes_of_midge_are_stopped() {
     council.agents[0].signal(Signal::SIGCONT);
 }
 
+/// `output` returns only when the child of the command has closed stdout.
+#[test]
+fn stopped_wrapper_ends_the_processes_of_the_command_when_the_guard_is_killed() {
+    let council = council_of_one();
+    let script = "sleep 1000 & wrapper=$(cut -d ' ' -f 4 /proc/$PPID/stat); kill -STOP $wrapper; \
+                  until grep -q ') T ' /proc/$wrapper/stat; do sleep 0.01; done; kill -KILL $PPID; wait";
+    let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
+    assert!(stderr(&output).contains("signal 9 has killed the process lease-guard"), "{output:?}");
+}
+
 /// stderr is a full pipe, so midge has to wait for a reader before it can write the message about leftover processes.
 /// It must end these processes first. If it waited first, it could not renew the lease, and the processes would get
 /// SIGKILL without a SIGTERM, because they must not outlive the lease.

@@ -3,6 +3,7 @@
 use super::ClaimChecks;
 use crate::address::Address;
 use crate::council::{ClaimCheck, Council, Inquiry, NOBODY, Role, ToldClaim};
+use crate::member::Member;
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::inquiry::encode_inquiry;
@@ -19,7 +20,8 @@ const ASKING_TIME: Duration = Duration::from_secs(30);
 impl ClaimChecks {
     /// The last reading, unless a later one has named the council.
     fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
-        let span_ms = if self.is_restored {
+        // An inherited reading must not count as the second one of a doubt.
+        let span_ms = if self.is_inherited {
             u32::MAX
         } else {
             self.founder_at.millis_since(self.read_at(self.founder_at))
@@ -28,26 +30,25 @@ impl ClaimChecks {
         (self.founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
     }
 
-    /// See [`Past::other_founder`](crate::council::Past::other_founder).
-    pub(in crate::node) fn founder_to_store(&self, council: &Council) -> u64 {
+    /// The last reading, if it may end the council of this node, or the first one that this node meets.
+    pub(in crate::node) fn reading_to_keep(&self, council: &Council) -> Option<ToldClaim> {
         let is_new = council.claimant().is_none() && council.ended().is_none();
-        let counts = |founder: &u64| {
-            council.may_be_ended_by(*founder) || is_new && council.is_marked(*founder)
-        };
-        self.last_reading(council).map(|it| it.founder).filter(counts).unwrap_or(NOBODY)
+        self.last_reading(council).filter(|it| {
+            council.may_be_ended_by(it.founder) || is_new && it.founder != council.me().id
+        })
     }
 
-    /// This node has read this `founder` at some time before its restart. So only a reading from after the restart
-    /// outdates that one, and it never counts as the second reading of a doubt.
-    pub(in crate::node) const fn restore_founder(&mut self, now: Instant, founder: u64) {
-        if self.founder == NOBODY {
-            (self.founder, self.founder_at, self.is_restored) = (founder, now, true);
+    /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
+    pub(in crate::node) fn inherit_reading(&mut self, founder: u64, read_at: Instant) {
+        // Each hop makes the same reading seem a little later.
+        if self.founder == NOBODY || read_at > self.founder_at + NEWS_INTERVAL {
+            (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
         }
     }
 
-    /// The last reading, if it is from before the restart.
-    pub(in crate::node) fn restored_reading(&self, council: &Council) -> Option<ToldClaim> {
-        self.last_reading(council).filter(|_| self.is_restored)
+    /// The last reading, if this node has inherited it.
+    pub(in crate::node) fn inherited_reading(&self, council: &Council) -> Option<ToldClaim> {
+        self.last_reading(council).filter(|_| self.is_inherited)
     }
 
     /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
@@ -97,6 +98,50 @@ impl ClaimChecks {
 }
 
 impl<const N: usize> Node<N> {
+    /// Another council may have been unable to mark its claim. If this `founder` seems to be that of such a council,
+    /// returns it with a mark, so that it counts like any other. A live member may still give its claim to this council.
+    pub(in crate::node) fn with_mark(&self, founder: u64) -> u64 {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let is_of_other_council = founder != NOBODY
+            && !council.is_marked(founder)
+            && self.has_origin_of_claim()
+            && council.council_of_other_founder(founder, true).is_some()
+            && !swim.members(0).any(|(_, it)| it.id == founder && it.is_live());
+        if is_of_other_council {
+            council.mark().without_recovery().written_into(founder)
+        } else {
+            founder
+        }
+    }
+
+    fn is_without_leader_and_inquiry(&self, now: Instant) -> bool {
+        !self.may_have_leader(now) && self.inquires_since().is_none()
+    }
+
+    /// Tells the next member of a reading that may end the council, while too few voters are there for an inquiry. This
+    /// node may be gone when they return. Returns `false` if no datagram is due.
+    pub(in crate::node) fn encode_kept_reading(
+        &mut self,
+        now: Instant,
+        out: &mut Outgoing<'_>,
+    ) -> bool {
+        if now < self.claim_checks.tells_at {
+            return false;
+        }
+        let kept = self.claim_checks.reading_to_keep(&self.protocols.council);
+        let Some(kept) = kept.filter(|_| self.is_without_leader_and_inquiry(now)) else {
+            return false;
+        };
+        let Self { protocols, claim_checks, .. } = self;
+        let Some((_, Member { address, .. })) = claim_checks.next_member(&protocols.swim) else {
+            return false;
+        };
+        claim_checks.tells_at = now + NEWS_INTERVAL;
+        let own =
+            Inquiry::without_news(protocols.council.record().cluster, protocols.council.me().id);
+        encode_inquiry(protocols, address, &kept.told_in(now, own), out)
+    }
+
     /// Handles the reading of which a member has `told`. If it is outdated, the member learns that now: this node
     /// forgets the later reading when it restarts.
     pub(in crate::node) fn handle_told_claim(
@@ -108,6 +153,12 @@ impl<const N: usize> Node<N> {
         // If the date is too early, the member corrects it with its next datagram.
         let claim =
             ToldClaim::of(now, self.protocols.may_have_waited_since(now).unwrap_or(now), told);
+        let claim = ToldClaim { founder: self.with_mark(claim.founder), ..claim };
+        if self.is_without_leader_and_inquiry(now)
+            && self.protocols.council.may_be_ended_by(claim.founder)
+        {
+            self.claim_checks.inherit_reading(claim.founder, claim.read_at);
+        }
         let Protocols { council, swim, .. } = &mut self.protocols;
         council.note_told_claim(now, claim);
         if council.may_be_ended_by(claim.founder)

@@ -305,6 +305,51 @@ fn only_voter_does_not_lead_after_a_restart_if_it_has_read_another_claim_before(
     cluster.run_until("a leader", |it| it.leader().is_some());
 }
 
+/// One voter and the member are back before the others. The member reads a claim, and is gone when they return.
+#[test]
+fn reading_of_another_claim_outlasts_its_reader_whether_it_has_a_mark_or_not() {
+    for (is_marked, is_new) in [(true, false), (false, false), (true, true), (false, true)] {
+        let mut cluster = founded_with_a_member();
+        let council = cluster.hosts[0].node.council();
+        let other = council.record().cluster ^ 1 << 32 | 77;
+        let founder = if is_marked { council.mark().written_into(other) } else { other };
+        let voters = [1, 2, 3].map(|host| cluster.remove(cluster.position(host)));
+        let member = cluster.remove(0);
+        let restart = |cluster: &mut Cluster, host: u8| {
+            let at = restart(cluster, &voters[usize::from(host) - 1], host);
+            let term = voters[0].node.first_term();
+            cluster.hosts[at].node.restore_first_term(term);
+        };
+        restart(&mut cluster, 1);
+        cluster.start(8, member.disk.as_ref().filter(|_| !is_new));
+        cluster.run(5_000);
+        cluster.hosts[1].node.note_founder_in_claim(founder);
+        cluster.run(3_000);
+        cluster.remove(1);
+        (2..=3).for_each(|host| restart(&mut cluster, host));
+        cluster.run_without_leader(60_000);
+        read_own_claim(&mut cluster, 2);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+/// An operator has repaired the claim while the reader was off. The store fails afterwards.
+#[test]
+fn stored_reading_keeps_its_age() {
+    let mut cluster = founded_with_a_member();
+    let node = &mut cluster.hosts[3].node;
+    let council = node.council();
+    node.note_founder_in_claim(council.mark().written_into(council.record().cluster ^ 1 << 32));
+    let reader = cluster.remove(3);
+    cluster.run(5_000);
+    read_own_claim(&mut cluster, 1);
+    cluster.run(5_000);
+    let at = restart(&mut cluster, &reader, 8);
+    assert_ne!(cluster.hosts[at].node.past().other_founder, 0);
+    cluster.run(10_000);
+    assert_eq!(cluster.hosts[at].node.past().other_founder, 0);
+}
+
 /// The reader has joined the inquiry while its command ran.
 #[test]
 fn reading_from_before_a_check_refutes_only_earlier_news() {

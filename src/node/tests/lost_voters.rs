@@ -197,7 +197,10 @@ fn councils_that_have_ended_in_order_displace_no_lost_one() {
         council.note_former(FormerCouncil { ended, exit }, false);
     }
     let first = disks[0].as_ref().unwrap().cluster;
-    assert_eq!(council.past(0).councils.map(|it| it.ended.cluster), [first, 8, 3, 1]);
+    assert_eq!(
+        council.past(crate::council::ToldClaim::NONE).councils.map(|it| it.ended.cluster),
+        [first, 8, 3, 1]
+    );
     // A member that leaves before the last node does not learn of the end.
     let term = council.as_inferred_end().term;
     let nights = [1, 2, 3].map(|night| crate::council::OF_CLAIMANT | night << 32);
@@ -207,7 +210,10 @@ fn councils_that_have_ended_in_order_displace_no_lost_one() {
             false,
         );
     }
-    assert_eq!(council.past(0).councils.map(|it| it.ended.cluster), [first, nights[2], 3, 1]);
+    assert_eq!(
+        council.past(crate::council::ToldClaim::NONE).councils.map(|it| it.ended.cluster),
+        [first, nights[2], 3, 1]
+    );
 }
 
 /// Host 1 is paused while its driver reads the claim. Meanwhile its council is lost, and the first one leads again,

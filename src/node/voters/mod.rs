@@ -305,9 +305,6 @@ impl<const N: usize> Review<'_, N> {
         if let Some(only) = self.only_successor(&members) {
             return Some(only);
         }
-        if self.have_old_successors_failed() {
-            return successors(1);
-        }
         if self.stopping_voter == Some(me) && self.is_only_voter() {
             // One learner is enough, and may be at any distance. The successor has time to add more voters.
             return successors(1);

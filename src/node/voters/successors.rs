@@ -83,24 +83,28 @@ impl<const N: usize> Review<'_, N> {
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
-    /// Whether this leader leaves, all other voters run the first release, and a transfer to one of them has failed.
-    /// Their disks may be too slow for them to elect each other, but fast enough for an only voter.
-    pub(super) fn have_old_successors_failed(&self) -> bool {
+    /// Whether this leader leaves, a transfer to a voter of the first release has failed, and no other voter may
+    /// succeed. The disks of old voters may be too slow for an election among several.
+    fn have_old_successors_failed(&self) -> bool {
+        let council = &self.protocols.council;
         let mut others = self.voters().iter().filter(|it| it.id != self.me());
         self.is_leaving
-            && others.clone().all(|it| self.is_old(it))
-            && others.any(|it| self.protocols.council.has_failed_as_successor(it.id))
+            && !others
+                .clone()
+                .any(|it| !self.is_old(it) && self.is_well(it) && self.may_succeed(it))
+            && others.any(|it| self.is_old(it) && council.has_failed_as_successor(it.id))
     }
 
-    /// If voters go, the disk of this leader has failed, and the other voters could elect nobody, the leader makes
-    /// another node the only voter. Call this if there is no [next leader](Self::next_leader).
+    /// If voters go, and the others could elect nobody, the leader makes another node the only voter. It does so if its
+    /// own disk has failed, or [old successors](Self::have_old_successors_failed) have. Call this if there is no
+    /// [next leader](Self::next_leader).
     pub(super) fn only_successor(&self, members: &ShowMembers<'_>) -> Option<Voters> {
         let Protocols { council, swim, .. } = self.protocols;
         let has_failed = |it: &Voter| council.failed_check_at(self.now, it.id).is_some();
-        if !self.do_voters_go()
-            || !self.watch.is_useless(self.now, self.me())
-            || !self.voters().iter().any(has_failed)
-        {
+        let have_disks_failed = self.do_voters_go()
+            && self.watch.is_useless(self.now, self.me())
+            && self.voters().iter().any(has_failed);
+        if !have_disks_failed && !self.have_old_successors_failed() {
             return None;
         }
         let stops = |it: &Voter| swim.condition(it.address).is_stopping();
@@ -123,8 +127,8 @@ impl<const N: usize> Review<'_, N> {
             };
             choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
         };
-        // With a slow disk, a node of the first release is not elected even as the only voter.
-        choose(false).or_else(|| choose(self.are_too_few_staying(&stops)))
+        // A node of the first release bears a slower disk as the only voter than among several, but not a very slow one.
+        choose(false).or_else(|| choose(self.is_leaving || self.are_too_few_staying(&stops)))
     }
 }
 

@@ -129,6 +129,8 @@ fn next_agent_stores_the_found_record_without_a_write_and_the_next_one_beside_it
         let folder = Folder::new();
         folder.put(&records.map(|(sequence, number)| slot(&OWNER, sequence, &record(number))));
         let mut expected = fs::read(folder.file()).unwrap();
+        expected.extend([b'\n'; 16]);
+        fs::write(folder.file(), &expected).unwrap();
         let mut agent = Loop::new(&folder);
         assert_eq!(agent.write((1, &record(2))), Some(1));
         assert_eq!(fs::read(folder.file()).unwrap(), expected);
@@ -137,6 +139,21 @@ fn next_agent_stores_the_found_record_without_a_write_and_the_next_one_beside_it
         expected[free_offset..][..SLOT_BYTES].copy_from_slice(&slot(&OWNER, sequence, &record(3)));
         assert_eq!(fs::read(folder.file()).unwrap()[..expected.len()], expected);
         assert_eq!(folder.read(), Ok((Some(record(3)), None)));
+    }
+}
+
+/// The first release has written the file, so the next record gets no mirror.
+#[test]
+fn record_without_a_mirror_is_reported_when_both_slots_have_it() {
+    let folder = Folder::new();
+    folder.put(&slots());
+    let mut agent = Loop::new(&folder);
+    assert_eq!(agent.write((1, &record(2))), Some(1));
+    assert_eq!(agent.write((2, &record(3))), Some(2));
+    let bytes = fs::read(folder.file()).unwrap();
+    for offset in OFFSETS {
+        let slot = bytes[offset as usize..][..SLOT_BYTES].try_into().unwrap();
+        assert_eq!(slot::record(slot), Some(record(3)));
     }
 }
 
