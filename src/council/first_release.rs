@@ -167,6 +167,11 @@ impl Council {
         election.scale(3, 2).clamp(HOLD, LONGEST_BLOCK)
     }
 
+    /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).
+    pub(crate) fn has_slow_write(&self, id: u64) -> bool {
+        self.has_newest(id) && !self.can_elect_alone(id)
+    }
+
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
     /// last write was slow.
     pub(crate) fn can_elect_alone(&self, id: u64) -> bool {

@@ -157,7 +157,9 @@ impl Council {
     /// got as far as asking for a vote. If this node waited for its disk, they would begin another write in vain.
     fn has_slow_start(&self) -> bool {
         let OldRace { terms, attempts, asked_at, has_stalled, .. } = self.old_race;
-        (terms > 1 && attempts == 0 && asked_at == Instant::ZERO)
+        // The race does not count a term that this node has begun.
+        let is_in_second_term = terms > 1 || self.election.candidate_since().is_some();
+        (is_in_second_term && attempts == 0 && asked_at == Instant::ZERO)
             && (has_stalled && !self.is_durable())
             && self.follows(Rule::TakeOverAtOnce)
     }

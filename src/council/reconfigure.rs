@@ -442,6 +442,11 @@ impl Council {
         self.change.stage() == Stage::Learning
     }
 
+    /// Whether this leader waits for learners that will replace it, too.
+    pub(crate) fn awaits_own_replacement(&self) -> bool {
+        self.awaits_learners() && !self.change.target().contains(&self.settings.me)
+    }
+
     /// Tells this node for how long its disk has stored nothing, although a record is waiting. After [`DISK_STALL`], it
     /// asks leaders not to make it a voter.
     pub(crate) const fn set_unsaved_for(&mut self, time: Duration) {

@@ -271,7 +271,8 @@ fn look_for_successor<const N: usize>(
         let clocks = protocols.clocks(now);
         let leads_first =
             !is_leaving && council.has_to_lead_first(&clocks, begun_at + LONGEST_WAIT_TO_LEAD);
-        if has_other_voters && !council.is_other_voter_leaving() && !leads_first {
+        let changes_voters = council.is_other_voter_leaving() || council.awaits_own_replacement();
+        if has_other_voters && !changes_voters && !leads_first {
             let council = &mut protocols.council;
             // A node that only stops has already checked the disks of the voters.
             let to = if is_leaving {

@@ -84,3 +84,15 @@ fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() 
     }
     assert!(has_one_voter(&cluster));
 }
+
+#[test]
+fn leader_that_leaves_prefers_a_later_member_to_old_voters_with_slow_disks() {
+    let mut cluster =
+        Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let spare = cluster.start(8, None);
+    cluster.run(10_000);
+    cluster.hosts[1..spare].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
+    assert_eq!(cluster.leader(), Some(spare));
+}

@@ -83,16 +83,17 @@ impl<const N: usize> Review<'_, N> {
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
-    /// Whether this leader leaves, a transfer to a voter of the first release has failed, and no other voter may
-    /// succeed. The disks of old voters may be too slow for an election among several.
+    /// Whether this leader leaves, a voter of the first release has a slow disk or has failed to take over, and no
+    /// other voter may succeed. Old voters with slow disks cannot elect each other.
     fn have_old_successors_failed(&self) -> bool {
         let council = &self.protocols.council;
         let mut others = self.voters().iter().filter(|it| it.id != self.me());
+        let has_failed = |id| council.has_failed_as_successor(id) || council.has_slow_write(id);
         self.is_leaving
             && !others
                 .clone()
                 .any(|it| !self.is_old(it) && self.is_well(it) && self.may_succeed(it))
-            && others.any(|it| self.is_old(it) && council.has_failed_as_successor(it.id))
+            && others.any(|it| self.is_old(it) && has_failed(it.id))
     }
 
     /// If voters go, and the others could elect nobody, the leader makes another node the only voter. It does so if its
