@@ -46,8 +46,8 @@ pub struct Past {
     /// The founder in this node's last reading of the claim, if that may end its council, or the first one that it
     /// meets. Otherwise 0. The store may fail before the node can read the claim again.
     pub other_founder: u64,
-    /// When that reading has ended. A clock that has begun anew since then makes it seem later, which is safe. If the
-    /// node has another clock now, pass [`Instant::FAR_FUTURE`]: the reading then counts as made at the restart.
+    /// When that reading has ended. If the node has another monotonic clock now, as after a reboot,
+    /// pass [`Instant::FAR_FUTURE`]: the reading then counts as made at the restart.
     pub other_read_at: Instant,
     /// Which releases the other voters run.
     pub releases: Releases,

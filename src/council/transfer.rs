@@ -146,8 +146,8 @@ impl Council {
 
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
     /// newest version of the replicated state. This node prefers a voter that is alive, then one whose check has not
-    /// failed lately, then one that is not about to stop or to leave, then one to which no transfer has failed, and
-    /// then one that can grant locks.
+    /// failed lately, then one that is not about to stop or to leave, then one to which no transfer has failed, then
+    /// one that is not old and slow, and then one that can grant locks.
     fn choose_successor(&self, now: &Now, to: u64) -> Option<u64> {
         let is_ready = |id: u64| {
             id != self.settings.me.id
@@ -167,6 +167,7 @@ impl Council {
                     self.failed_check_at(now.mono, *id),
                     is_going,
                     peer.transfers,
+                    !self.can_elect_alone(*id),
                     lacks_locks,
                 )
             })

@@ -203,7 +203,7 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        self.claim_checks.note_founder(self.now, self.with_mark(founder));
+        self.claim_checks.note_founder(self.now, self.with_mark(founder, false));
         let (now, council) = (self.now, &mut self.protocols.council);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
@@ -256,7 +256,9 @@ impl<const N: usize> Node<N> {
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
         // No driver passes such a reading to this node again.
-        if let Some(own) = self.claim_checks.inherited_reading(&self.protocols.council) {
+        if let Some(own) = self.claim_checks.inherited_reading(&self.protocols.council)
+            && !self.is_without_leader_and_inquiry(now)
+        {
             self.protocols.council.note_told_claim(now, own);
         }
         let Some(claim @ ToldClaim { founder, .. }) = self.protocols.council.told_claim() else {

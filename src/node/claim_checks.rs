@@ -43,6 +43,10 @@ pub(super) struct ClaimChecks {
     is_inherited: bool,
     /// When this node may tell voters of that reading again.
     tells_at: Instant,
+    /// Many members have to learn at once of a [reading that this node keeps](Node::encode_kept_reading).
+    pub(super) tells_many: bool,
+    /// How many more members learn of it now.
+    left_to_tell: u32,
     /// The position in the announcement of the next voter that it [warns](Self::encode_warning).
     warned: u8,
     /// How many more times it [shares](Node::share_held_claim) a reading that has named its council.
@@ -79,6 +83,8 @@ impl ClaimChecks {
         founder_at: Instant::ZERO,
         is_inherited: false,
         tells_at: Instant::ZERO,
+        tells_many: false,
+        left_to_tell: 0,
         warned: 0,
         shares_left: 0,
         asks_at: Instant::ZERO,
@@ -105,6 +111,7 @@ impl ClaimChecks {
     }
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
+        self.tells_many |= founder != self.founder;
         (self.founder, self.founder_at, self.is_inherited) =
             (founder, now.max(self.read_at), false);
     }

@@ -372,6 +372,7 @@ impl<const N: usize> Node<N> {
 
     fn start_shutdown(&mut self, now: Instant, shutdown: Shutdown) {
         self.tasks.shutdown = shutdown;
+        self.claim_checks.tells_many = true;
         self.update_condition();
         if self.protocols.council.has_vote() || !matches!(shutdown, Shutdown::Leaving(_)) {
             self.tell_of_shutdown(now);

@@ -20,12 +20,14 @@ const NEW_NAME: &CStr = c"council.new";
 /// The offsets of the two slots in the file, in bytes. The slots share no sector, even if sectors have 4,096 bytes.
 pub(super) const OFFSETS: [u32; 2] = [0, 4_096];
 
-/// Each slot has a *mirror* at this distance. The newest record is only in one slot, and a torn write looks like later
-/// damage. So without the mirror, a bad sector could take back a vote or a promise.
-const MIRROR_DISTANCE: u32 = 8_192;
+/// Each slot has two *mirrors*, at these distances. The newest record is only in one slot, and a torn write looks like
+/// later damage. So without a mirror, damage could take back a vote or a promise. The near one needs no further block of
+/// the disk. The far one is in another sector, even if sectors have 4,096 bytes.
+const NEAR_MIRROR: u32 = 2_048;
+const FAR_MIRROR: u32 = 8_192;
 
-/// The first release cuts a long file at the last line end that it has read. So a file gets mirrors only when it has
-/// line ends behind its slots. There are several, because a byte may be damaged.
+/// The first release cuts a long file at the last line end that it has read. So the file grows only with or after line
+/// ends behind its slots. There are several, because a byte may be damaged.
 const LINE_ENDS: &[u8] = &[b'\n'; 16];
 const LINE_ENDS_AT: u32 = OFFSETS[1] + SLOT_BYTES as u32;
 
@@ -78,8 +80,8 @@ pub(super) trait Disk {
     /// Reads both slots. Bypasses the system's cache, except for data that the system still has to write.
     fn read(&mut self) -> Result<[Slot; 2], Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
-    /// Writes the mirror of the slot at this offset. The disk may have no room for it, which must not prevent a vote.
-    fn write_mirror(&mut self, offset: u32, slot: &Slot);
+    /// Writes the mirrors of the slot at this offset. The disk may have no room for them, which must not prevent a vote.
+    fn write_mirrors(&mut self, offset: u32, slot: &Slot);
     /// Waits until the written slots are on the disk.
     fn sync(&mut self) -> Result<(), Errno>;
     /// Replaces the present file with the new one.
@@ -95,8 +97,8 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
         Place::NewFile => {
             disk.create()?;
             OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
-            // Both slots have this record, so the mirrors only need their line ends yet.
-            disk.write_mirror(OFFSETS[1], slot);
+            // Both slots have this record, but the next one needs the line ends.
+            disk.write_mirrors(OFFSETS[1], slot);
             disk.sync()?;
             disk.rename()?;
             disk.sync_directory().map(|()| 0)
@@ -105,7 +107,7 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
             disk.open()?;
             let offset = *OFFSETS.get(at).ok_or(Errno::EINVAL)?;
             disk.write(offset, slot)?;
-            disk.write_mirror(offset, slot);
+            disk.write_mirrors(offset, slot);
             disk.sync().map(|()| 1 - at)
         }
         Place::Found => adopt(disk, slot),
@@ -144,13 +146,11 @@ pub(super) struct Files<'a> {
     agent: &'a Socket,
     /// The file that was opened last.
     file: Option<OwnedFd>,
-    /// The last slot has got its mirror.
-    pub(super) has_mirror: bool,
 }
 
 impl<'a> Files<'a> {
     pub(super) const fn new(directory: BorrowedFd<'a>, agent: &'a Socket) -> Self {
-        Self { directory, agent, file: None, has_mirror: false }
+        Self { directory, agent, file: None }
     }
 
     /// Creates the next new file, with empty slots, unless it has its full length already. So an agent can replace the
@@ -226,14 +226,17 @@ impl Disk for Files<'_> {
         write_at(self.file()?, offset, slot)
     }
 
-    fn write_mirror(&mut self, offset: u32, slot: &Slot) {
+    fn write_mirrors(&mut self, offset: u32, slot: &Slot) {
         let Ok(file) = self.file() else { return };
         let has_line_ends = fstat(file).is_ok_and(|it| it.st_size > LINE_ENDS_AT.into());
         // A write of the first slot must not touch the sector of the second one.
         if offset == OFFSETS[1] {
             let _ = write_at(file, LINE_ENDS_AT, LINE_ENDS);
         }
-        self.has_mirror = has_line_ends && write_at(file, offset + MIRROR_DISTANCE, slot).is_ok();
+        let _ = write_at(file, offset + NEAR_MIRROR, slot);
+        if has_line_ends {
+            let _ = write_at(file, offset + FAR_MIRROR, slot);
+        }
     }
 
     fn sync(&mut self) -> Result<(), Errno> {
@@ -269,7 +272,13 @@ pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<Content>, Refusal
     if are_valid[0] != are_valid[1] {
         let damaged = usize::from(are_valid[0]);
         // The first release writes no mirrors. One that is missing or outdated loses against the other slot.
-        let _ = read_at(&file, OFFSETS[damaged] + MIRROR_DISTANCE, &mut slots[damaged]);
+        for distance in [NEAR_MIRROR, FAR_MIRROR] {
+            let mut mirror = [0; SLOT_BYTES];
+            let _ = read_at(&file, OFFSETS[damaged] + distance, &mut mirror);
+            if sequence(&mirror) > sequence(&slots[damaged]) {
+                slots[damaged] = mirror;
+            }
+        }
     }
     Ok(Some(Content { slots, has_damaged_slot: are_valid != [true; 2] }))
 }

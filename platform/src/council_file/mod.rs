@@ -13,7 +13,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{NOBODY, Past, Record, Term};
+use midge::council::{Past, Record, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -80,7 +80,7 @@ const FOUND: u8 = u8::MAX - 1;
 
 /// The work of a helper: writes a slot or a new file, and sends the error number (errno) to the agent, or 0 if there is
 /// no error. A second byte is 1 if the helper could not reserve the space for the next new file. A third one
-/// is the slot that the next write may overwrite. A fourth one is 1 if the record is only in one place.
+/// is the slot that the next write may overwrite.
 fn write(socket: &Socket, work: &Work<'_>) {
     let (Some(directory), Ok(slot)) = (work.directory, work.input.try_into()) else { return };
     let place = match work.kind {
@@ -91,11 +91,8 @@ fn write(socket: &Socket, work: &Work<'_>) {
     let mut files = Files::new(directory, socket);
     let answer = match disk::write(&mut files, place, slot) {
         // The record is safe even if there is no space for the reserve. The next write tries again.
-        Ok(free_slot) => {
-            let lacks_mirror = matches!(place, Place::Slot(_)) && !files.has_mirror;
-            [0, files.reserve_space().is_err().into(), free_slot as u8, lacks_mirror.into()]
-        }
-        Err(error) => [error_byte(error), 0, 0, 0],
+        Ok(free_slot) => [0, files.reserve_space().is_err().into(), free_slot as u8],
+        Err(error) => [error_byte(error), 0, 0],
     };
     let _ = socket.send(&answer);
 }
@@ -134,8 +131,6 @@ pub struct CouncilFile {
     helper: Option<Helper>,
     /// The number of the change that the helper writes.
     change: u64,
-    /// A change that only one slot has, without a mirror. It is not reported yet.
-    unmirrored: Option<u64>,
     started_at: Instant,
     has_answered: bool,
     retry_at: Instant,
@@ -171,7 +166,6 @@ impl CouncilFile {
             next_write: NextWrite::after(0),
             helper: None,
             change: 0,
-            unmirrored: None,
             started_at: Instant::ZERO,
             has_answered: false,
             retry_at: Instant::ZERO,
@@ -191,7 +185,7 @@ impl CouncilFile {
     /// again. A write that is under way gets the number 0, so that it confirms none of the new changes.
     pub(crate) fn begin_again(&mut self, address: Address) {
         self.owner.address = address;
-        (self.change, self.unmirrored) = (0, None);
+        self.change = 0;
     }
 
     /// Sets the earlier address to which the owner returns with its vote. [`run`](Self::run) then writes a record with
@@ -248,12 +242,9 @@ impl CouncilFile {
         self.next_write = NextWrite::after(sequence);
         self.last = *slot;
         self.notes = ClaimNotes::decode(slot);
+        self.notes.check_clock();
         self.had_damaged_slot = has_damaged_slot;
         let why = slot::check_owner(slot, &self.owner)?;
-        if why.is_some() && self.notes.past.other_founder != NOBODY {
-            // That time may be from the clock of another machine.
-            self.notes.past.other_read_at = Instant::FAR_FUTURE;
-        }
         Ok((Some(slot::record(slot).ok_or(Refusal::Damaged)?), why))
     }
 
@@ -398,7 +389,7 @@ impl CouncilFile {
         // The helper closes its socket right after its answer. One event may report both, so the loop goes on until
         // nothing is left to read.
         while let Some(helper) = &self.helper {
-            let mut answer = [0; 4];
+            let mut answer = [0; 3];
             match helper.read(&mut answer) {
                 Ok(0) => {
                     self.helper = None;
@@ -418,8 +409,7 @@ impl CouncilFile {
                             self.copy_at = now + pause + write_time.times(WRITES_OF_AN_ELECTION);
                         }
                         self.trouble = None;
-                        written =
-                            if self.is_copying { None } else { self.note_stored(answer[3] != 0) };
+                        written = Some(self.change).filter(|_| !self.is_copying);
                     } else if self.next_write.place == Place::Found {
                         // This is no fault of the disk. If that has one, the new file shows it.
                         self.next_write.finish(None);
@@ -432,17 +422,6 @@ impl CouncilFile {
             }
         }
         written
-    }
-
-    /// A write has stored the newest change. Returns the change that no bad sector can take back any more. Without a
-    /// mirror, that needs the next write, which goes to the other slot.
-    fn note_stored(&mut self, lacks_mirror: bool) -> Option<u64> {
-        let earlier = self.unmirrored.take();
-        if lacks_mirror && earlier != Some(self.change) {
-            self.unmirrored = Some(self.change);
-            return earlier;
-        }
-        Some(self.change)
     }
 
     fn fail(&mut self, now: Instant, trouble: Trouble) {

@@ -191,6 +191,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
             other_founder: u64::MAX - 2,
             other_read_at: Instant::from_micros(1 << 60),
         },
+        clock_origin: 0x89ab_cdef,
         has_unused_id: true,
         first_founder: u64::MAX,
         offer: Offer { id: u64::MAX - 1, only_gives: true },
@@ -406,5 +407,17 @@ fn change_of_the_past_gets_a_write_of_its_own() {
         let past = Past { doubts_end, ..Past::NONE };
         file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
         assert!(file.has_changed);
+    }
+}
+
+#[test]
+fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
+    let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
+    let unknown = Instant::FAR_FUTURE;
+    for (shift_secs, expected) in [(0, past.other_read_at), (3_600, unknown), (-60, unknown)] {
+        let clock_origin = ClaimNotes::origin_for(&past).wrapping_add_signed(shift_secs);
+        let mut notes = ClaimNotes { past, clock_origin, ..ClaimNotes::NONE };
+        notes.check_clock();
+        assert_eq!(notes.past.other_read_at, expected);
     }
 }

@@ -94,8 +94,10 @@ fn start_and_guard(
     let sigchld = SignalFd::with_flags(&sigchld, flags)?;
     let (alarm, children) = (Alarm::new()?, Children::open()?);
     let mut waker = Waker::new().inspect_err(|_| {
-        complain(format_args!("cannot create a timer, so the command outlasts the lease if midge is suspended; check: ulimit -i"));
-    }).ok();
+        complain(format_args!(
+            "cannot create a timer; the limit of pending signals may be too low: ulimit -i"
+        ));
+    })?;
     // The command stays in the wrapper's process group, because only this group gets the input and the signals of the
     // terminal. The guard moves to a session and a group of its own, for two reasons:
     // - A SIGSTOP to the wrapper's group must not stop the guard, too.
@@ -113,7 +115,7 @@ fn start_and_guard(
         shared.set_outcome(Outcome::Lost(Loss::NotRenewed));
         return Ok(());
     }
-    wake_before(&mut waker, certificate.sigkill_at());
+    waker.set(certificate.sigkill_at())?;
     shared.has_started.store(true, Ordering::Relaxed);
     write(&go, &[0])?;
     let mut guard = Guard {
@@ -131,13 +133,6 @@ fn start_and_guard(
     guard.run(&sigchld, &alarm, &mut waker);
     shared.note_end();
     Ok(())
-}
-
-fn wake_before(waker: &mut Option<Waker>, deadline: Instant) {
-    if let Some(waker) = waker {
-        // This cannot fail, because no certificate ends in the far future.
-        let _ = waker.set(deadline);
-    }
 }
 
 /// `pkill -KILL midge` and `kill -KILL $(pidof midge)` must not end the guard together with the wrapper. Nobody would
@@ -159,7 +154,7 @@ fn take_own_name() {
 
 impl Guard<'_> {
     /// Returns when all processes of the command have ended.
-    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, waker: &mut Option<Waker>) {
+    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, waker: &mut Waker) {
         let (mut is_ending, mut round, mut next_check) = (false, 0, Instant::ZERO);
         loop {
             while let Ok(Some(_)) = sigchld.read_signal() {}
@@ -191,7 +186,8 @@ impl Guard<'_> {
                 self.children.terminate();
             }
             let sigkill_at = self.certificate.sigkill_at();
-            wake_before(waker, sigkill_at);
+            // This cannot fail, because no certificate ends in the far future.
+            let _ = waker.set(sigkill_at);
             let (deadline, next) = match is_ending {
                 false => (end_at, self.lease.poll_timeout()),
                 true if sigkill_at > now + ALARM_MARGIN => (sigkill_at, next_check),

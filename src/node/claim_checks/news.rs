@@ -3,7 +3,6 @@
 use super::ClaimChecks;
 use crate::address::Address;
 use crate::council::{ClaimCheck, Council, Inquiry, NOBODY, Role, ToldClaim};
-use crate::member::Member;
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::inquiry::encode_inquiry;
@@ -16,6 +15,9 @@ const NEWS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After its start, a node asks the voters for this long for a reading that has named the council.
 const ASKING_TIME: Duration = Duration::from_secs(30);
+
+/// A node tells this many members at once of a new reading that it keeps, and again when it shuts down.
+const TOLD_AT_ONCE: u32 = 256;
 
 impl ClaimChecks {
     /// The last reading, unless a later one has named the council.
@@ -41,7 +43,7 @@ impl ClaimChecks {
     /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
     pub(in crate::node) fn inherit_reading(&mut self, founder: u64, read_at: Instant) {
         // Each hop makes the same reading seem a little later.
-        if self.founder == NOBODY || read_at > self.founder_at + NEWS_INTERVAL {
+        if self.founder_at == Instant::ZERO || read_at > self.founder_at + NEWS_INTERVAL {
             (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
         }
     }
@@ -98,13 +100,20 @@ impl ClaimChecks {
 }
 
 impl<const N: usize> Node<N> {
+    /// Call this after [`note_founder_in_claim`](Self::note_founder_in_claim) if the first claim that this node has read
+    /// for its council had another founder. The node then tells the voters of this one, even if it has no mark.
+    pub fn note_changed_founder(&mut self) {
+        self.claim_checks.founder = self.with_mark(self.claim_checks.founder, true);
+    }
+
     /// Another council may have been unable to mark its claim. If this `founder` seems to be that of such a council,
-    /// returns it with a mark, so that it counts like any other. A live member may still give its claim to this council.
-    pub(in crate::node) fn with_mark(&self, founder: u64) -> u64 {
+    /// returns it with a mark, so that it counts like any other. A live member may still give its claim to this
+    /// council. `has_changed` = this council is known to have had another claim.
+    pub(in crate::node) fn with_mark(&self, founder: u64, has_changed: bool) -> u64 {
         let Protocols { council, swim, .. } = &self.protocols;
         let is_of_other_council = founder != NOBODY
             && !council.is_marked(founder)
-            && self.has_origin_of_claim()
+            && (has_changed || self.has_origin_of_claim())
             && council.council_of_other_founder(founder, true).is_some()
             && !swim.members(0).any(|(_, it)| it.id == founder && it.is_live());
         if is_of_other_council {
@@ -114,7 +123,7 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    fn is_without_leader_and_inquiry(&self, now: Instant) -> bool {
+    pub(in crate::node) fn is_without_leader_and_inquiry(&self, now: Instant) -> bool {
         !self.may_have_leader(now) && self.inquires_since().is_none()
     }
 
@@ -125,21 +134,29 @@ impl<const N: usize> Node<N> {
         now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        if now < self.claim_checks.tells_at {
+        let council = &self.protocols.council;
+        // A node that has forgotten its council tells of that end instead.
+        let kept = self.claim_checks.reading_to_keep(council).filter(|_| council.ended().is_none());
+        let kept = kept.filter(|_| self.is_without_leader_and_inquiry(now));
+        let Self { protocols, claim_checks: checks, .. } = self;
+        let is_urgent = core::mem::take(&mut checks.tells_many);
+        let Some(kept) = kept else {
+            checks.left_to_tell = 0;
             return false;
+        };
+        let others = protocols.swim.live_count().saturating_sub(1);
+        if is_urgent || now >= checks.tells_at {
+            checks.left_to_tell = others.min(if is_urgent { TOLD_AT_ONCE } else { 1 });
+            checks.tells_at = now + NEWS_INTERVAL;
         }
-        let kept = self.claim_checks.reading_to_keep(&self.protocols.council);
-        let Some(kept) = kept.filter(|_| self.is_without_leader_and_inquiry(now)) else {
-            return false;
-        };
-        let Self { protocols, claim_checks, .. } = self;
-        let Some((_, Member { address, .. })) = claim_checks.next_member(&protocols.swim) else {
-            return false;
-        };
-        claim_checks.tells_at = now + NEWS_INTERVAL;
+        let Some(left) = checks.left_to_tell.checked_sub(1) else { return false };
+        checks.left_to_tell = left;
+        let swim = &protocols.swim;
+        let mut receivers = (0..others).filter_map(|_| Some(checks.next_member(swim)?.1.address));
+        let Some(to) = receivers.find(|it| !swim.runs_first_release(*it)) else { return false };
         let own =
             Inquiry::without_news(protocols.council.record().cluster, protocols.council.me().id);
-        encode_inquiry(protocols, address, &kept.told_in(now, own), out)
+        encode_inquiry(protocols, to, &kept.told_in(now, own), out)
     }
 
     /// Handles the reading of which a member has `told`. If it is outdated, the member learns that now: this node
@@ -153,14 +170,13 @@ impl<const N: usize> Node<N> {
         // If the date is too early, the member corrects it with its next datagram.
         let claim =
             ToldClaim::of(now, self.protocols.may_have_waited_since(now).unwrap_or(now), told);
-        let claim = ToldClaim { founder: self.with_mark(claim.founder), ..claim };
-        if self.is_without_leader_and_inquiry(now)
-            && self.protocols.council.may_be_ended_by(claim.founder)
-        {
+        let claim = ToldClaim { founder: self.with_mark(claim.founder, false), ..claim };
+        if !self.is_without_leader_and_inquiry(now) {
+            self.protocols.council.note_told_claim(now, claim);
+        } else if self.protocols.council.may_be_ended_by(claim.founder) {
             self.claim_checks.inherit_reading(claim.founder, claim.read_at);
         }
-        let Protocols { council, swim, .. } = &mut self.protocols;
-        council.note_told_claim(now, claim);
+        let Protocols { council, swim, .. } = &self.protocols;
         if council.may_be_ended_by(claim.founder)
             && let Some(held) = council.held_since(now, claim.read_at)
             && let Some(slot) = swim.slot_of(from)

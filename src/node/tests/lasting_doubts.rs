@@ -333,6 +333,28 @@ fn reading_of_another_claim_outlasts_its_reader_whether_it_has_a_mark_or_not() {
     }
 }
 
+/// All voters are away. The reader later finds that an operator has removed the claim.
+#[test]
+fn members_learn_at_once_of_a_reading_and_do_not_take_an_outdated_one_back() {
+    let mut cluster = Cluster::founded_with_the_claim(1_000);
+    (4..=9).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    (1..=3).for_each(|host| _ = cluster.remove(cluster.position(host)));
+    cluster.run(60_000);
+    let count_holders =
+        |it: &Cluster| it.hosts.iter().filter(|host| host.node.past().other_founder != 0).count();
+    let node = &mut cluster.hosts[0].node;
+    node.note_founder_in_claim(node.council().record().cluster ^ 1 << 32 | 77);
+    assert_eq!(node.past().other_founder, 0, "the cluster id does not show a claim");
+    node.note_changed_founder();
+    cluster.run(50);
+    assert_eq!(count_holders(&cluster), 6);
+    cluster.run(5_000);
+    cluster.hosts[0].node.note_founder_in_claim(0);
+    cluster.run(20_000);
+    assert_eq!(count_holders(&cluster), 5);
+}
+
 /// An operator has repaired the claim while the reader was off. The store fails afterwards.
 #[test]
 fn stored_reading_keeps_its_age() {

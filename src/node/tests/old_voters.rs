@@ -96,3 +96,18 @@ fn leader_that_leaves_prefers_a_later_member_to_old_voters_with_slow_disks() {
     cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
     assert_eq!(cluster.leader(), Some(spare));
 }
+
+#[test]
+fn leader_that_leaves_transfers_to_the_old_voter_with_the_fast_disk() {
+    for (slow, fast) in [(1, 2), (2, 1)] {
+        let mut cluster =
+            Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.hosts[slow].write_time = Duration::from_secs(2);
+        let now = Now { mono: cluster.now, window: None };
+        cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+        cluster.run(5_000);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
+        assert_eq!(cluster.leader(), Some(fast));
+    }
+}

@@ -3,7 +3,7 @@
 use super::{Review, must_not_vote};
 use crate::council::{Eligible, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters};
 use crate::member::{Member, State};
-use crate::node::protocols::Protocols;
+use crate::node::protocols::{Protocols, is_live};
 
 impl<const N: usize> Review<'_, N> {
     /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
@@ -83,17 +83,21 @@ impl<const N: usize> Review<'_, N> {
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
-    /// Whether this leader leaves, a voter of the first release has a slow disk or has failed to take over, and no
-    /// other voter may succeed. Old voters with slow disks cannot elect each other.
+    /// Whether this leader leaves, and too many voters of the first release have slow disks, or have failed to take
+    /// over. Such voters cannot elect each other.
     fn have_old_successors_failed(&self) -> bool {
         let council = &self.protocols.council;
-        let mut others = self.voters().iter().filter(|it| it.id != self.me());
-        let has_failed = |id| council.has_failed_as_successor(id) || council.has_slow_write(id);
+        let others = || self.voters().iter().filter(|it| it.id != self.me());
+        let has_failed = |it: &Voter| {
+            self.is_old(it)
+                && (council.has_failed_as_successor(it.id) || council.has_slow_write(it.id))
+        };
+        let useful = others().filter(|it| self.is_well(it) && !has_failed(it));
         self.is_leaving
-            && !others
-                .clone()
-                .any(|it| !self.is_old(it) && self.is_well(it) && self.may_succeed(it))
-            && others.any(|it| self.is_old(it) && has_failed(it.id))
+            && others().any(has_failed)
+            && !useful.clone().any(|it| !self.is_old(it) && self.may_succeed(it))
+            // This leader votes, too.
+            && useful.filter(|it| self.is_old(it)).count() < self.voters().len() / 2
     }
 
     /// If voters go, and the others could elect nobody, the leader makes another node the only voter. It does so if its
@@ -109,15 +113,13 @@ impl<const N: usize> Review<'_, N> {
             return None;
         }
         let stops = |it: &Voter| swim.condition(it.address).is_stopping();
-        let choose = |takes_first_release: bool| {
+        let choose = |takes_old: &dyn Fn(&Voter) -> bool| {
             let fits = |it: &Voter| {
                 // At a stop, all nodes may restart.
                 let keeps_vote = self.is_urgent
                     || self.voters().contains(it)
                     || swim.condition(it.address).keeps_record();
-                !stops(it)
-                    && keeps_vote
-                    && (takes_first_release || !swim.runs_first_release(it.address))
+                !stops(it) && keeps_vote && (!self.is_old(it) || takes_old(it))
             };
             let fitting = |see: &mut dyn FnMut(&PossibleVoter)| {
                 members(&mut |c| {
@@ -128,8 +130,20 @@ impl<const N: usize> Review<'_, N> {
             };
             choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
         };
-        // A node of the first release bears a slower disk as the only voter than among several, but not a very slow one.
-        choose(false).or_else(|| choose(self.is_leaving || self.are_too_few_staying(&stops)))
+        // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
+        // one. So it is the last resort, while a voter of a later release may still end its write.
+        let may_be_writing = |it: &Voter| {
+            it.id != self.me()
+                && !self.is_old(it)
+                && is_live(swim, it)
+                && self.watch.may_be_writing(self.now, it.id)
+        };
+        let can_wait = self.voters().iter().any(may_be_writing);
+        let takes_old =
+            self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
+        choose(&|_| false)
+            .or_else(|| choose(&|it| takes_old && council.can_elect_alone(it.id)))
+            .or_else(|| choose(&|_| takes_old))
     }
 }
 

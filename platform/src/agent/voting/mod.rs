@@ -274,10 +274,12 @@ impl Voting {
             node.handle_persisted(now, 0);
         } else {
             file.set_former(now, former);
+            let past = node.past();
             let notes = ClaimNotes {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
-                past: node.past(),
+                past,
+                clock_origin: ClaimNotes::origin_for(&past),
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
                 offer: self.claim.known.offer_to_store(now, node),

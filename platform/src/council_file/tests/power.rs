@@ -270,7 +270,7 @@ impl File {
 
 impl Disk for SimDisk<'_> {
     /// The records have to be safe on a disk that has no room for mirrors.
-    fn write_mirror(&mut self, _: u32, _: &Slot) {}
+    fn write_mirrors(&mut self, _: u32, _: &Slot) {}
 
     fn open(&mut self) -> Result<(), Errno> {
         self.lock = None;

@@ -129,31 +129,34 @@ fn next_agent_stores_the_found_record_without_a_write_and_the_next_one_beside_it
         let folder = Folder::new();
         folder.put(&records.map(|(sequence, number)| slot(&OWNER, sequence, &record(number))));
         let mut expected = fs::read(folder.file()).unwrap();
-        expected.extend([b'\n'; 16]);
-        fs::write(folder.file(), &expected).unwrap();
         let mut agent = Loop::new(&folder);
         assert_eq!(agent.write((1, &record(2))), Some(1));
         assert_eq!(fs::read(folder.file()).unwrap(), expected);
         assert_eq!(agent.write((2, &record(3))), Some(2));
         let sequence = slot::sequence(&agent.file.last);
         expected[free_offset..][..SLOT_BYTES].copy_from_slice(&slot(&OWNER, sequence, &record(3)));
-        assert_eq!(fs::read(folder.file()).unwrap()[..expected.len()], expected);
+        let bytes = fs::read(folder.file()).unwrap();
+        for at in OFFSETS.map(|offset| offset as usize) {
+            assert_eq!(bytes[at..][..SLOT_BYTES], expected[at..][..SLOT_BYTES]);
+        }
         assert_eq!(folder.read(), Ok((Some(record(3)), None)));
     }
 }
 
-/// The first release has written the file, so the next record gets no mirror.
+/// The first release has written the file, so the next record gets only the near mirror. That release reads 6 KiB.
 #[test]
-fn record_without_a_mirror_is_reported_when_both_slots_have_it() {
-    let folder = Folder::new();
-    folder.put(&slots());
-    let mut agent = Loop::new(&folder);
-    assert_eq!(agent.write((1, &record(2))), Some(1));
-    assert_eq!(agent.write((2, &record(3))), Some(2));
-    let bytes = fs::read(folder.file()).unwrap();
-    for offset in OFFSETS {
-        let slot = bytes[offset as usize..][..SLOT_BYTES].try_into().unwrap();
-        assert_eq!(slot::record(slot), Some(record(3)));
+fn first_record_after_an_upgrade_survives_a_damaged_byte_and_a_downgrade() {
+    for (free, [first, second]) in [(0, [0, 1]), (1, [1, 0])] {
+        let folder = Folder::new();
+        folder.put(&[slots()[first], slots()[second]]);
+        let mut agent = Loop::new(&folder);
+        assert_eq!(agent.write((1, &record(2))), Some(1));
+        assert_eq!(agent.write((2, &record(3))), Some(2));
+        let mut bytes = fs::read(folder.file()).unwrap();
+        assert!(bytes.get(4_096 + SLOT_BYTES).is_none_or(|byte| *byte == b'\n'));
+        bytes[OFFSETS[free] as usize + 80] ^= 1;
+        fs::write(folder.file(), bytes).unwrap();
+        assert_eq!(folder.read(), Ok((Some(record(3)), None)));
     }
 }
 
