@@ -137,11 +137,6 @@ impl VoterWatch {
         })
     }
 
-    /// Whether the disk of this voter has stood still for no longer than an ordinary stall.
-    pub(super) fn may_be_writing(&self, now: Instant, id: u64) -> bool {
-        self.seen.iter().any(|it| it.id == id && now.since(it.stored_at) < TIMEOUT_AT_STOP)
-    }
-
     /// Whether it is time to check the disks of the voters.
     pub(super) fn is_check_due(&self, now: Instant) -> bool {
         now.since(self.checked_at) >= CHECK_INTERVAL

@@ -19,6 +19,7 @@ use crate::claims::{Claim, conflict};
 use crate::electing::{Council, LONG_LEASE, now_us, voter, wait_for_probes};
 use crate::harness::{Directory, Options, Running, command_with_default_signals, eventually, skip};
 use crate::late_network::{SWITCH, in_network, ip, program_on_machine};
+use crate::pauses::{pause, pause_for_good, resume};
 use crate::runs::{log_runs, runs};
 
 /// The environment variable with the path of the log that [`command_of_other_tests`] writes.
@@ -228,7 +229,7 @@ fn command_ends_in_time_when_midge_lead_is_paused_and_the_agent_is_killed() {
 #[test]
 fn daemon_ends_in_time_when_the_guard_is_paused_and_the_agent_is_killed() {
     runs_again_after("setsid $RUN & wait", &[STUBBORN], |cluster, node| {
-        kill(child_of(cluster.wrapper_pid(node)), Signal::SIGSTOP).unwrap();
+        pause_for_good(child_of(cluster.wrapper_pid(node)));
         cluster.council.agents[node].crash();
     });
 }
@@ -284,7 +285,7 @@ fn command_ends_in_time_when_the_network_of_the_leader_is_cut() {
 }
 
 /// A CPU limit pauses the command together with midge. The test hides the real cgroups behind files that show such a
-/// limit, and makes the pause with SIGSTOP. The command resumes first.
+/// limit, and makes the pause itself. The command resumes first.
 #[test]
 fn next_node_waits_for_a_command_that_a_cpu_limit_has_paused() {
     with_cgroups("echo 4000 100000 | tee cpu.max >cpu/cpu.max", || {
@@ -293,7 +294,7 @@ fn next_node_waits_for_a_command_that_a_cpu_limit_has_paused() {
         let wrapper = cluster.wrapper_pid(first.agent);
         let guard = child_of(wrapper);
         let command = child_of(guard);
-        [wrapper, guard, command].iter().for_each(|pid| kill(*pid, Signal::SIGSTOP).unwrap());
+        [wrapper, guard, command].into_iter().for_each(pause);
         let agent = &cluster.council.agents[first.agent];
         let output = agent.client(&["transfer"]);
         assert!(output.status.success(), "{output:?}");
@@ -303,13 +304,13 @@ fn next_node_waits_for_a_command_that_a_cpu_limit_has_paused() {
             if claims.last().is_some_and(is_next) { Ok(()) } else { Err(format!("{claims:?}")) }
         });
         let resumed_us = now_us();
-        kill(command, Signal::SIGCONT).unwrap();
+        resume(command);
         eventually("the command runs again", || {
             let runs = cluster.runs();
             let is_resumed = |run: &Claim| run.agent == first.agent && run.until_us > resumed_us;
             if runs.iter().any(is_resumed) { Ok(()) } else { Err(format!("{runs:?}")) }
         });
-        [guard, wrapper].iter().for_each(|pid| kill(*pid, Signal::SIGCONT).unwrap());
+        [guard, wrapper].into_iter().for_each(resume);
         cluster.run_after(first.token);
         cluster.check_runs();
     });

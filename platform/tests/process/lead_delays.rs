@@ -5,15 +5,13 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use nix::errno::Errno;
-use nix::libc;
 use nix::sys::signal::Signal;
-use nix::unistd::Pid;
 
 use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Directory, Running, eventually, skip, stderr, stdout};
 use crate::lead::{child_of, with_cgroups};
 use crate::lead_status::{council_of_one, lead, pid_of, running, shell};
+use crate::pauses::{pause, resume};
 
 /// The test hides the real cgroups behind a directory of its own, in which the command counts a throttled period.
 #[test]
@@ -60,20 +58,6 @@ fn midge_raises_its_priority_but_not_that_of_the_command() {
     }
 }
 
-/// Makes a request of ptrace(2) that has no arguments.
-fn trace(request: i64, pid: Pid) {
-    // SAFETY: all arguments of this system call are numbers.
-    let result =
-        unsafe { libc::syscall(libc::SYS_ptrace, request as libc::c_long, pid.as_raw(), 0, 0) };
-    Errno::result(result).unwrap();
-}
-
-/// Keeps a process from the processor until it is detached. After SIGSTOP, the guard would wake itself.
-fn pause(pid: Pid) {
-    trace(libc::PTRACE_SEIZE.into(), pid);
-    trace(libc::PTRACE_INTERRUPT.into(), pid);
-}
-
 /// Both processes of midge are paused until after the lease. The command goes on, or ends by itself meanwhile.
 #[test]
 fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
@@ -86,9 +70,9 @@ fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
     });
     sleep(Duration::from_secs(6));
     for (lead, [guard, wrapper]) in &mut runs {
-        trace(libc::PTRACE_DETACH.into(), *guard);
+        resume(*guard);
         sleep(Duration::from_millis(100));
-        trace(libc::PTRACE_DETACH.into(), *wrapper);
+        resume(*wrapper);
         let mut message = String::new();
         BufReader::new(lead.stderr.take().unwrap()).read_line(&mut message).unwrap();
         assert!(message.contains("ms after the lease"), "{message}");

@@ -18,6 +18,7 @@ use crate::harness::{
 };
 use crate::lead::{Cluster, PLAIN, STUBBORN, child_of};
 use crate::lead_status::{council_of_one, pid_of};
+use crate::pauses::pause_for_good;
 
 /// Starts `midge lock` on each node, and causes an incident on the node that holds the lock. Then another node must get
 /// the lock, and the command must never run on two nodes at the same time. [`Cluster::start`] explains `script` and
@@ -78,7 +79,7 @@ fn lock_passes_on_when_midge_lock_is_paused_and_the_agent_is_killed() {
 #[test]
 fn lock_passes_on_when_the_guard_is_paused() {
     passes_on_when("setsid $RUN & wait", &[STUBBORN], |cluster, node| {
-        kill(child_of(cluster.wrapper_pid(node)), Signal::SIGSTOP).unwrap();
+        pause_for_good(child_of(cluster.wrapper_pid(node)));
     });
 }
 

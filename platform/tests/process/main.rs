@@ -46,6 +46,7 @@ mod mock_agent;
 mod names;
 mod nameserver;
 mod page;
+mod pauses;
 mod removed_claim;
 mod restored_claim;
 mod scaled_to_zero;

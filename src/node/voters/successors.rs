@@ -132,12 +132,8 @@ impl<const N: usize> Review<'_, N> {
         };
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
         // one. So it is the last resort, while a voter of a later release may still end its write.
-        let may_be_writing = |it: &Voter| {
-            it.id != self.me()
-                && !self.is_old(it)
-                && is_live(swim, it)
-                && self.watch.may_be_writing(self.now, it.id)
-        };
+        let may_be_writing =
+            |it: &Voter| it.id != self.me() && !self.is_old(it) && is_live(swim, it);
         let can_wait = self.voters().iter().any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
