@@ -304,8 +304,8 @@ impl Council {
         is_over
     }
 
-    /// This voter has resumed a doubt, and an election needs it. Unless it may still hear of a lease, it goes on as if a
-    /// member had told it of a claim at its restart. So it passes the doubt on with its votes.
+    /// This voter has resumed a doubt, and an election needs it. Unless it may still hear of a lease, it goes on as if
+    /// a member had told it of a claim at its restart. So it passes the doubt on with its votes.
     pub(crate) fn stop_abstaining(&mut self, now: Instant) {
         let restarted_at = self.doubt.rumour.sign_at;
         if now.since(restarted_at) >= ABSTAINING_TIME {

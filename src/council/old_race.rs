@@ -153,8 +153,8 @@ impl Council {
         self.role == Role::Follower && self.election.lacks_quorum && self.follows(Rule::ProbeReach)
     }
 
-    /// Whether all disks seem to be storing the first term of a race: that of this node has stalled, and no old voter has
-    /// got as far as asking for a vote. If this node waited for its disk, they would begin another write in vain.
+    /// Whether all disks seem to be storing the first term of a race: that of this node has stalled, and no old voter
+    /// has got as far as asking for a vote. If this node waited for its disk, they would begin another write in vain.
     fn has_slow_start(&self) -> bool {
         let OldRace { terms, attempts, asked_at, has_stalled, .. } = self.old_race;
         // The race does not count a term that this node has begun.

@@ -11,7 +11,8 @@ use crate::time::{Duration, Instant};
 /// Each voter that abstains asks for a reading at least once in a period of this length.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// No election is possible if this many periods in a row have shown so. In the first one, a network may just be healing.
+/// No election is possible if this many periods in a row have shown so. In the first one, a network may just be
+/// healing.
 const PERIODS: u8 = 2;
 
 /// Finds out whether the voters that abstain keep the others from electing a leader.

@@ -2,6 +2,7 @@
 //! council. It does so before it believes that the council has ended, or tells others that theirs has. Section 2.16 of
 //! `docs/wire.md` has the rules.
 
+mod kept;
 mod news;
 
 use heapless::Vec;
@@ -218,7 +219,8 @@ impl<const N: usize> Node<N> {
         now < self.claim_checks.asked_until || self.protocols.council.doubts_until().is_some()
     }
 
-    /// Whether this node or the elected one doubts the end of their council. No node leads until one has read the claim.
+    /// Whether this node or the elected one doubts the end of their council. No node leads until one has read the
+    /// claim.
     #[must_use]
     pub fn doubts_end(&self, now: Instant) -> bool {
         self.protocols.council.doubts_until().is_some()

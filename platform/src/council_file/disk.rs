@@ -21,8 +21,8 @@ const NEW_NAME: &CStr = c"council.new";
 pub(super) const OFFSETS: [u32; 2] = [0, 4_096];
 
 /// Each slot has two *mirrors*, at these distances. The newest record is only in one slot, and a torn write looks like
-/// later damage. So without a mirror, damage could take back a vote or a promise. The near one needs no further block of
-/// the disk. The far one is in another sector, even if sectors have 4,096 bytes.
+/// later damage. So without a mirror, damage could take back a vote or a promise. The near one needs no further block
+/// of the disk. The far one is in another sector, even if sectors have 4,096 bytes.
 const NEAR_MIRROR: u32 = 2_048;
 const FAR_MIRROR: u32 = 8_192;
 
@@ -80,7 +80,8 @@ pub(super) trait Disk {
     /// Reads both slots. Bypasses the system's cache, except for data that the system still has to write.
     fn read(&mut self) -> Result<[Slot; 2], Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
-    /// Writes the mirrors of the slot at this offset. The disk may have no room for them, which must not prevent a vote.
+    /// Writes the mirrors of the slot at this offset. The disk may have no room for them, which must not prevent a
+    /// vote.
     fn write_mirrors(&mut self, offset: u32, slot: &Slot);
     /// Waits until the written slots are on the disk.
     fn sync(&mut self) -> Result<(), Errno>;

@@ -53,7 +53,8 @@ fn status_of_the_command_is_passed_on_even_if_the_guard_fails() {
     }
 }
 
-/// So `pkill midge`, `pkill -f 'midge lead'` and `killall midge` spare the guard, which then ends all processes of the command.
+/// So `pkill midge`, `pkill -f 'midge lead'` and `killall midge` spare the guard, which then ends all processes of the
+/// command.
 #[test]
 fn name_of_the_guard_does_not_contain_midge() {
     let council = council_of_one();

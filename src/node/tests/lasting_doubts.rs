@@ -196,7 +196,8 @@ fn read_own_claim(cluster: &mut Cluster, host: u8) {
     cluster.hosts[at].node.dismiss_told_end(cluster.now);
 }
 
-/// Only one other voter is left when host 3 returns. With `is_replaced`, that one has got its vote after the refutation.
+/// Only one other voter is left when host 3 returns. With `is_replaced`, that one has got its vote after the
+/// refutation.
 #[test]
 fn voter_that_was_off_learns_that_its_doubt_was_refuted() {
     for is_replaced in [false, true] {

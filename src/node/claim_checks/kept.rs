@@ -1,0 +1,98 @@
+//! A node may read the claim of another council while the voters of its own are away, and the store may fail before
+//! they return. So the node keeps that reading over restarts, and hands it to other members.
+
+use super::ClaimChecks;
+use super::news::NEWS_INTERVAL;
+use crate::council::{Council, Inquiry, NOBODY, ToldClaim};
+use crate::node::Node;
+use crate::node::inquiry::encode_inquiry;
+use crate::node::protocols::Protocols;
+use crate::time::Instant;
+use crate::wire::Outgoing;
+
+/// A node tells this many members at once of a new reading that it keeps, and again when it shuts down.
+const TOLD_AT_ONCE: u32 = 256;
+
+impl ClaimChecks {
+    /// The last reading, if it may end the council of this node, or the first one that this node meets.
+    pub(in crate::node) fn reading_to_keep(&self, council: &Council) -> Option<ToldClaim> {
+        let is_new = council.claimant().is_none() && council.ended().is_none();
+        self.last_reading(council).filter(|it| {
+            council.may_be_ended_by(it.founder) || is_new && it.founder != council.me().id
+        })
+    }
+
+    /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
+    pub(in crate::node) fn inherit_reading(&mut self, founder: u64, read_at: Instant) {
+        // Each hop makes the same reading seem a little later.
+        if self.founder_at == Instant::ZERO || read_at > self.founder_at + NEWS_INTERVAL {
+            (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
+        }
+    }
+
+    /// The last reading, if this node has inherited it.
+    pub(in crate::node) fn inherited_reading(&self, council: &Council) -> Option<ToldClaim> {
+        self.last_reading(council).filter(|_| self.is_inherited)
+    }
+}
+
+impl<const N: usize> Node<N> {
+    /// Call this after [`note_founder_in_claim`](Self::note_founder_in_claim) if the first claim that this node has
+    /// read for its council had another founder. The node then tells the voters of this one, even if it has no mark.
+    pub fn note_changed_founder(&mut self) {
+        self.claim_checks.founder = self.with_mark(self.claim_checks.founder, true);
+    }
+
+    /// Another council may have been unable to mark its claim. If this `founder` seems to be that of such a council,
+    /// returns it with a mark, so that it counts like any other. A live member may still give its claim to this
+    /// council. `has_changed` = this council is known to have had another claim.
+    pub(in crate::node) fn with_mark(&self, founder: u64, has_changed: bool) -> u64 {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let is_of_other_council = founder != NOBODY
+            && !council.is_marked(founder)
+            && (has_changed || self.has_origin_of_claim())
+            && council.council_of_other_founder(founder, true).is_some()
+            && !swim.members(0).any(|(_, it)| it.id == founder && it.is_live());
+        if is_of_other_council {
+            council.mark().without_recovery().written_into(founder)
+        } else {
+            founder
+        }
+    }
+
+    pub(in crate::node) fn is_without_leader_and_inquiry(&self, now: Instant) -> bool {
+        !self.may_have_leader(now) && self.inquires_since().is_none()
+    }
+
+    /// Tells the next member of a reading that may end the council, while too few voters are there for an inquiry. This
+    /// node may be gone when they return. Returns `false` if no datagram is due.
+    pub(in crate::node) fn encode_kept_reading(
+        &mut self,
+        now: Instant,
+        out: &mut Outgoing<'_>,
+    ) -> bool {
+        let council = &self.protocols.council;
+        // A node that has forgotten its council tells of that end instead.
+        let kept = self.claim_checks.reading_to_keep(council).filter(|_| council.ended().is_none());
+        let kept = kept.filter(|_| self.is_without_leader_and_inquiry(now));
+        let Self { protocols, claim_checks: checks, .. } = self;
+        let is_urgent = core::mem::take(&mut checks.tells_many);
+        let Some(kept) = kept else {
+            checks.left_to_tell = 0;
+            return false;
+        };
+        let others = protocols.swim.live_count().saturating_sub(1);
+        if is_urgent || now >= checks.tells_at {
+            checks.left_to_tell = others.min(if is_urgent { TOLD_AT_ONCE } else { 1 });
+            checks.tells_at = now + NEWS_INTERVAL;
+        }
+        let Some(left) = checks.left_to_tell.checked_sub(1) else { return false };
+        checks.left_to_tell = left;
+        let swim = &protocols.swim;
+        let mut receivers = (0..others).filter_map(|_| Some(checks.next_member(swim)?.1.address));
+        let Some(to) = receivers.find(|it| !swim.runs_first_release(*it)) else { return false };
+        let own =
+            Inquiry::without_news(protocols.council.record().cluster, protocols.council.me().id);
+        encode_inquiry(protocols, to, &kept.told_in(now, own), out)
+    }
+}
