@@ -203,7 +203,7 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        self.claim_checks.note_founder(self.now, self.with_mark(founder, false));
+        self.claim_checks.note_founder(self.now, self.with_mark(founder));
         let (now, council) = (self.now, &mut self.protocols.council);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {

@@ -38,7 +38,9 @@ pub(super) struct ClaimChecks {
     read_at: Instant,
     /// The founder in that reading; 0 = none.
     founder: u64,
-    /// When that reading ended.
+    /// See [`Node::set_first_founder`].
+    first_founder: u64,
+    /// When the last reading ended.
     founder_at: Instant,
     /// That reading is from before the start of this node, or from another member.
     is_inherited: bool,
@@ -81,6 +83,7 @@ impl ClaimChecks {
     pub(super) const NONE: Self = Self {
         read_at: Instant::ZERO,
         founder: 0,
+        first_founder: 0,
         founder_at: Instant::ZERO,
         is_inherited: false,
         tells_at: Instant::ZERO,
@@ -112,6 +115,10 @@ impl ClaimChecks {
     }
 
     pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
+        if self.is_inherited && self.read_at(now) < self.founder_at {
+            // A slow store has answered with an earlier claim than the inherited one.
+            return;
+        }
         self.tells_many |= founder != self.founder;
         (self.founder, self.founder_at, self.is_inherited) =
             (founder, now.max(self.read_at), false);

@@ -363,9 +363,7 @@ impl KnownClaim {
         }
         let before_own = ended.filter(|_| council.has_claimant(founder));
         self.predecessor = council.ended().or(before_own).or(self.predecessor);
-        if self.loss(node) == Some(LostClaim::ToFounder) {
-            node.note_changed_founder();
-        }
+        node.set_first_founder(self.first_founder(node.council()));
         if has_changed {
             self.warn_of_end(now, node);
         }

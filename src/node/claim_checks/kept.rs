@@ -24,8 +24,15 @@ impl ClaimChecks {
 
     /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
     pub(in crate::node) fn inherit_reading(&mut self, founder: u64, read_at: Instant) {
-        // Each hop makes the same reading seem a little later.
-        if self.founder_at == Instant::ZERO || read_at > self.founder_at + NEWS_INTERVAL {
+        let known_until = if founder == self.founder {
+            // Each hop makes the same reading seem a little later.
+            self.founder_at + NEWS_INTERVAL
+        } else if self.is_inherited {
+            self.founder_at
+        } else {
+            self.read_at(self.founder_at)
+        };
+        if self.founder_at == Instant::ZERO || read_at > known_until {
             (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
         }
     }
@@ -37,16 +44,19 @@ impl ClaimChecks {
 }
 
 impl<const N: usize> Node<N> {
-    /// Call this after [`note_founder_in_claim`](Self::note_founder_in_claim) if the first claim that this node has
-    /// read for its council had another founder. The node then tells the voters of this one, even if it has no mark.
-    pub fn note_changed_founder(&mut self) {
-        self.claim_checks.founder = self.with_mark(self.claim_checks.founder, true);
+    /// Sets the `founder` in the first claim that this node has read for its present council; 0 = there is none. Any
+    /// other founder then counts as that of another council, even if it has no mark.
+    pub fn set_first_founder(&mut self, founder: u64) {
+        if core::mem::replace(&mut self.claim_checks.first_founder, founder) != founder {
+            self.claim_checks.founder = self.with_mark(self.claim_checks.founder);
+        }
     }
 
     /// Another council may have been unable to mark its claim. If this `founder` seems to be that of such a council,
     /// returns it with a mark, so that it counts like any other. A live member may still give its claim to this
-    /// council. `has_changed` = this council is known to have had another claim.
-    pub(in crate::node) fn with_mark(&self, founder: u64, has_changed: bool) -> u64 {
+    /// council.
+    pub(in crate::node) fn with_mark(&self, founder: u64) -> u64 {
+        let has_changed = ![NOBODY, founder].contains(&self.claim_checks.first_founder);
         let Protocols { council, swim, .. } = &self.protocols;
         let is_of_other_council = founder != NOBODY
             && !council.is_marked(founder)

@@ -87,7 +87,7 @@ impl<const N: usize> Node<N> {
         // If the date is too early, the member corrects it with its next datagram.
         let claim =
             ToldClaim::of(now, self.protocols.may_have_waited_since(now).unwrap_or(now), told);
-        let claim = ToldClaim { founder: self.with_mark(claim.founder, false), ..claim };
+        let claim = ToldClaim { founder: self.with_mark(claim.founder), ..claim };
         if !self.is_without_leader_and_inquiry(now) {
             self.protocols.council.note_told_claim(now, claim);
         } else if self.protocols.council.may_be_ended_by(claim.founder) {

@@ -347,13 +347,32 @@ fn members_learn_at_once_of_a_reading_and_do_not_take_an_outdated_one_back() {
     let node = &mut cluster.hosts[0].node;
     node.note_founder_in_claim(node.council().record().cluster ^ 1 << 32 | 77);
     assert_eq!(node.past().other_founder, 0, "the cluster id does not show a claim");
-    node.note_changed_founder();
+    node.set_first_founder(node.council().record().cluster);
     cluster.run(50);
     assert_eq!(count_holders(&cluster), 6);
     cluster.run(5_000);
     cluster.hosts[0].node.note_founder_in_claim(0);
     cluster.run(20_000);
     assert_eq!(count_holders(&cluster), 5);
+}
+
+/// The answer of the store comes before the news of the other member, or after it.
+#[test]
+fn own_reading_outdates_that_of_another_member_only_if_it_has_begun_later() {
+    for is_answer_first in [true, false] {
+        let mut cluster = founded_with_a_member();
+        let (now, node) = (cluster.now, &mut cluster.hosts[3].node);
+        let other = node.council().mark().written_into(node.council().record().cluster ^ 1 << 32);
+        node.note_claim_read_at(now - Duration::from_secs(2));
+        if is_answer_first {
+            node.note_founder_in_claim(0);
+        }
+        node.claim_checks.inherit_reading(other, now - Duration::from_secs(1));
+        if !is_answer_first {
+            node.note_founder_in_claim(0);
+        }
+        assert_eq!(node.past().other_founder, other);
+    }
 }
 
 /// An operator has repaired the claim while the reader was off. The store fails afterwards.

@@ -4,6 +4,11 @@ use super::{Review, must_not_vote};
 use crate::council::{Eligible, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters};
 use crate::member::{Member, State};
 use crate::node::protocols::{Protocols, is_live};
+use crate::time::Duration;
+
+/// A leader that leaves waits this long for the disk of a voter of a later release. The rest of its time is enough for
+/// a change of voters.
+const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
 
 impl<const N: usize> Review<'_, N> {
     /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
@@ -134,11 +139,14 @@ impl<const N: usize> Review<'_, N> {
         // one. So it is the last resort, while a voter of a later release may still end its write.
         let may_be_writing =
             |it: &Voter| it.id != self.me() && !self.is_old(it) && is_live(swim, it);
-        let can_wait = self.voters().iter().any(may_be_writing);
+        let can_wait =
+            self.leaving_for < TIME_FOR_LATER_VOTER && self.voters().iter().any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         choose(&|_| false)
-            .or_else(|| choose(&|it| takes_old && council.can_elect_alone(it.id)))
+            .or_else(|| {
+                choose(&|it| (takes_old || self.is_leaving) && council.can_elect_alone(it.id))
+            })
             .or_else(|| choose(&|_| takes_old))
     }
 }
