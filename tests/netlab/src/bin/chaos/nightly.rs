@@ -11,6 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use netlab::until;
+use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -82,6 +83,14 @@ fn start_job(cluster: &Cluster, host: usize, night: u64) -> Outcome<Child> {
     Ok(cluster.network.hosts()[host].spawn(&mut job)?)
 }
 
+/// Makes a request of ptrace(2) for these processes, children first. It fails for a process that has ended.
+fn trace(pids: &[u32], request: i64) {
+    for pid in pids.iter().rev() {
+        // SAFETY: all arguments of this system call are numbers.
+        unsafe { libc::syscall(libc::SYS_ptrace, request as libc::c_long, *pid, 0, 0) };
+    }
+}
+
 /// Kills (`kind` 0), pauses (1) or cuts off (2) the host that holds the lock.
 fn disturb(cluster: &mut Cluster, host: usize, jobs: &[Child], kind: u64) -> Outcome<()> {
     let processes = descendants(jobs[host].id());
@@ -99,17 +108,20 @@ fn disturb(cluster: &mut Cluster, host: usize, jobs: &[Child], kind: u64) -> Out
         }
         1 => {
             cluster.signal(host, Signal::SIGSTOP);
-            signal(&processes, Signal::SIGSTOP);
+            let (of_midge, job) = processes.split_at(processes.len() - 1);
+            // After SIGSTOP, midge would wake itself. That cannot happen while its host is paused.
+            trace(of_midge, libc::PTRACE_SEIZE.into());
+            trace(of_midge, libc::PTRACE_INTERRUPT.into());
+            signal(job, Signal::SIGSTOP);
             let others = || jobs.iter().enumerate().filter(|(other, _)| *other != host);
             let runs = || others().any(|(_, job)| !children(job.id()).is_empty());
             until(PATIENCE, runs).ok_or("no other host has got the lock")?;
-            // The last process is the job. Only the job continues: the agent and `midge lock` are still paused, so
-            // nothing stops the job before the store refuses its next write.
-            let (rest, last) = processes.split_at(processes.len() - 1);
-            signal(last, Signal::SIGCONT);
-            until(PATIENCE, || last.iter().all(|pid| has_ended(*pid)))
+            // Only the job continues: the agent and `midge lock` are still paused, so nothing stops the job before
+            // the store refuses its next write.
+            signal(job, Signal::SIGCONT);
+            until(PATIENCE, || job.iter().all(|pid| has_ended(*pid)))
                 .ok_or("the paused job has not ended")?;
-            signal(rest, Signal::SIGCONT);
+            trace(of_midge, libc::PTRACE_DETACH.into());
             cluster.signal(host, Signal::SIGCONT);
         }
         _ => {
