@@ -2,10 +2,9 @@
 //! they return. So the node keeps that reading over restarts, and hands it to other members.
 
 use super::ClaimChecks;
-use super::news::NEWS_INTERVAL;
-use crate::council::{Council, Inquiry, NOBODY, ToldClaim};
+use super::news::{NEWS_INTERVAL, encode_reading};
+use crate::council::{Council, NOBODY, ToldClaim};
 use crate::node::Node;
-use crate::node::inquiry::encode_inquiry;
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
 use crate::wire::Outgoing;
@@ -101,8 +100,6 @@ impl<const N: usize> Node<N> {
         let swim = &protocols.swim;
         let mut receivers = (0..others).filter_map(|_| Some(checks.next_member(swim)?.1.address));
         let Some(to) = receivers.find(|it| !swim.runs_first_release(*it)) else { return false };
-        let own =
-            Inquiry::without_news(protocols.council.record().cluster, protocols.council.me().id);
-        encode_inquiry(protocols, to, &kept.told_in(now, own), out)
+        encode_reading(protocols, now, to, kept, out)
     }
 }

@@ -70,9 +70,20 @@ impl ClaimChecks {
         } else {
             return false;
         };
-        let own = Inquiry::without_news(council.record().cluster, council.me().id);
-        encode_inquiry(protocols, to, &told.told_in(now, own), out)
+        encode_reading(protocols, now, to, told, out)
     }
+}
+
+/// Encodes a datagram that only tells of this reading.
+pub(super) fn encode_reading<const N: usize>(
+    protocols: &mut Protocols<N>,
+    now: Instant,
+    to: Address,
+    reading: ToldClaim,
+    out: &mut Outgoing<'_>,
+) -> bool {
+    let own = Inquiry::without_news(protocols.council.record().cluster, protocols.council.me().id);
+    encode_inquiry(protocols, to, &reading.told_in(now, own), out)
 }
 
 impl<const N: usize> Node<N> {

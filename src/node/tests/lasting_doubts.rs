@@ -3,12 +3,17 @@
 use super::late_readings::{doubting_beside_a_spare, founded_with_a_member};
 use super::told_claims::{read_on_the_voter, returning_beside_a_new_machine};
 use super::*;
-use crate::council::{Now, Past, ToldClaim};
+use crate::council::{Council, Now, Past, ToldClaim};
+
+/// The founder in the marked claim of a council with another origin.
+fn other_founder(council: &Council) -> u64 {
+    council.mark().written_into(council.record().cluster ^ 1 << 32)
+}
 
 /// The host at this position begins to doubt the claim of another founder.
 fn begin_doubt(cluster: &mut Cluster, at: usize) {
     let council = &mut cluster.hosts[at].node.protocols.council;
-    let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+    let founder = other_founder(council);
     council.doubt_told_claim(cluster.now, ToldClaim { founder, read_at: cluster.now, span_ms: 0 });
 }
 
@@ -182,13 +187,6 @@ fn no_member_names_an_elected_node_that_doubts() {
     assert_eq!(count_naming(&cluster), 3);
 }
 
-/// Restarts a host with all that it has stored. Returns its position.
-fn restart(cluster: &mut Cluster, old: &Host, host: u8) -> usize {
-    let at = cluster.start(host, old.disk.as_ref());
-    cluster.hosts[at].node.restore_past(cluster.now, &old.node.past());
-    at
-}
-
 /// A reading of this host names its council.
 fn read_own_claim(cluster: &mut Cluster, host: u8) {
     let at = cluster.position(host);
@@ -219,7 +217,7 @@ fn voter_that_was_off_learns_that_its_doubt_was_refuted() {
             assert!(cluster.hosts[spare].node.council().has_refuted(off.node.past().news));
         } else {
             cluster.remove(0);
-            restart(&mut cluster, &off, 3);
+            cluster.start_with_disk_of(&off, 3);
             cluster.run_until("a leader", |it| it.leader().is_some());
         }
     }
@@ -239,7 +237,7 @@ fn refutation_of_a_first_reading_does_not_end_the_doubt_of_a_later_one() {
     let off = cluster.remove(at);
     cluster.remove(0);
     cluster.run(5_000);
-    restart(&mut cluster, &off, 3);
+    cluster.start_with_disk_of(&off, 3);
     cluster.run_without_leader(60_000);
 }
 
@@ -255,7 +253,7 @@ fn reading_that_has_refuted_a_doubt_outlasts_a_rolling_restart() {
     for host in [1, 2] {
         cluster.run(8_000);
         let old = cluster.remove(cluster.position(host));
-        restart(&mut cluster, &old, host);
+        cluster.start_with_disk_of(&old, host);
     }
     cluster.run_until("a leader", |it| it.leader().is_some());
     cluster.run(8_000);
@@ -272,8 +270,7 @@ fn reading_of_another_claim_outlasts_a_restart_of_its_reader() {
         let mut cluster = Cluster::founded_with_the_claim(1_000);
         cluster.start(8, None);
         cluster.run(10_000);
-        let council = cluster.hosts[0].node.council();
-        let founder = council.mark().written_into(council.record().cluster ^ 1 << 32);
+        let founder = other_founder(cluster.hosts[0].node.council());
         let voters = [1, 2, 3].map(|host| (cluster.remove(cluster.position(host)), host));
         if is_new {
             cluster.remove(0);
@@ -281,9 +278,9 @@ fn reading_of_another_claim_outlasts_a_restart_of_its_reader() {
         }
         cluster.hosts[0].node.note_founder_in_claim(founder);
         let reader = cluster.remove(0);
-        voters.iter().for_each(|(old, host)| _ = restart(&mut cluster, old, *host));
+        voters.iter().for_each(|(old, host)| _ = cluster.start_with_disk_of(old, *host));
         for _ in 0..2 {
-            let at = restart(&mut cluster, &reader, 8);
+            let at = cluster.start_with_disk_of(&reader, 8);
             cluster.run_without_leader(60_000);
             cluster.remove(at);
         }
@@ -297,10 +294,9 @@ fn only_voter_does_not_lead_after_a_restart_if_it_has_read_another_claim_before(
     let mut cluster = returning_beside_a_new_machine();
     cluster.remove(1);
     let node = &mut cluster.hosts[0].node;
-    let council = node.council();
-    node.note_founder_in_claim(council.mark().written_into(council.record().cluster ^ 1 << 32));
+    node.note_founder_in_claim(other_founder(node.council()));
     let old = cluster.remove(0);
-    restart(&mut cluster, &old, 1);
+    cluster.start_with_disk_of(&old, 1);
     cluster.run_without_leader(60_000);
     read_own_claim(&mut cluster, 1);
     cluster.run_until("a leader", |it| it.leader().is_some());
@@ -316,18 +312,13 @@ fn reading_of_another_claim_outlasts_its_reader_whether_it_has_a_mark_or_not() {
         let founder = if is_marked { council.mark().written_into(other) } else { other };
         let voters = [1, 2, 3].map(|host| cluster.remove(cluster.position(host)));
         let member = cluster.remove(0);
-        let restart = |cluster: &mut Cluster, host: u8| {
-            let at = restart(cluster, &voters[usize::from(host) - 1], host);
-            let term = voters[0].node.first_term();
-            cluster.hosts[at].node.restore_first_term(term);
-        };
-        restart(&mut cluster, 1);
+        cluster.start_with_disk_of(&voters[0], 1);
         cluster.start(8, member.disk.as_ref().filter(|_| !is_new));
         cluster.run(5_000);
         cluster.hosts[1].node.note_founder_in_claim(founder);
         cluster.run(3_000);
         cluster.remove(1);
-        (2..=3).for_each(|host| restart(&mut cluster, host));
+        (2..).zip(&voters[1..]).for_each(|(host, old)| _ = cluster.start_with_disk_of(old, host));
         cluster.run_without_leader(60_000);
         read_own_claim(&mut cluster, 2);
         cluster.run_until("a leader", |it| it.leader().is_some());
@@ -362,7 +353,7 @@ fn own_reading_outdates_that_of_another_member_only_if_it_has_begun_later() {
     for is_answer_first in [true, false] {
         let mut cluster = founded_with_a_member();
         let (now, node) = (cluster.now, &mut cluster.hosts[3].node);
-        let other = node.council().mark().written_into(node.council().record().cluster ^ 1 << 32);
+        let other = other_founder(node.council());
         node.note_claim_read_at(now - Duration::from_secs(2));
         if is_answer_first {
             node.note_founder_in_claim(0);
@@ -380,13 +371,12 @@ fn own_reading_outdates_that_of_another_member_only_if_it_has_begun_later() {
 fn stored_reading_keeps_its_age() {
     let mut cluster = founded_with_a_member();
     let node = &mut cluster.hosts[3].node;
-    let council = node.council();
-    node.note_founder_in_claim(council.mark().written_into(council.record().cluster ^ 1 << 32));
+    node.note_founder_in_claim(other_founder(node.council()));
     let reader = cluster.remove(3);
     cluster.run(5_000);
     read_own_claim(&mut cluster, 1);
     cluster.run(5_000);
-    let at = restart(&mut cluster, &reader, 8);
+    let at = cluster.start_with_disk_of(&reader, 8);
     assert_ne!(cluster.hosts[at].node.past().other_founder, 0);
     cluster.run(10_000);
     assert_eq!(cluster.hosts[at].node.past().other_founder, 0);

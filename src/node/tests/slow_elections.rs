@@ -23,10 +23,16 @@ impl Cluster {
     /// Restarts this host with its disk.
     pub(super) fn restart_host(&mut self, host: u8) {
         let old = self.remove(self.position(host));
+        self.start_with_disk_of(&old, host);
+    }
+
+    /// Starts this host with all that the `old` one has stored. Returns its position.
+    pub(super) fn start_with_disk_of(&mut self, old: &Host, host: u8) -> usize {
         let at = self.start(host, old.disk.as_ref());
         self.hosts[at].write_time = old.write_time;
         self.hosts[at].node.restore_first_term(old.node.first_term());
         self.hosts[at].node.restore_past(self.now, &old.node.past());
+        at
     }
 
     /// Runs until a host leads, and for half a lease more. Only then may a host stop waiting for a lease.
