@@ -3,7 +3,7 @@
 //! release *holds* the term. The section "Slow disks" of `docs/council.md` has the rule.
 
 use super::local::Peer;
-use super::{Constants, Council, LONGEST_WRITE, NOBODY, Role, Term, Version, Voter};
+use super::{Constants, Council, LONGEST_WRITE, NOBODY, Role, Rule, Term, Version, Voter};
 use crate::time::{Duration, Instant};
 
 /// After this many terms without a leader, this node assumes that a voter of the first release has a slow disk.
@@ -11,6 +11,9 @@ const TERMS_IN_VAIN: u8 = 2;
 
 /// That voter may have to finish a write before it stores its vote, and each write may take 10 s.
 pub(super) const HOLD: Duration = Duration::from_secs(21);
+
+/// A leader waits this long for a write of 10 s.
+const TIME_FOR_WRITE: Duration = Duration::from_secs(11);
 
 /// An elected node keeps other voters from electing another one for this long at most.
 const LONGEST_BLOCK: Duration = Duration::from_secs(27);
@@ -21,6 +24,17 @@ const HEAD_START: Duration = Duration::from_millis(1_500);
 /// After an absence, the old voter gets no pre-vote for this time, and for a lease more unless its version is
 /// newer. By then, each other voter has asked for votes.
 const TIME_FOR_OTHERS: Duration = Duration::from_secs(3);
+
+/// What the time of a write means for a voter of the first release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Pace {
+    /// It gives each election up before it has stored its own vote. Or the time is not known.
+    TooSlow,
+    /// It can elect itself as the only voter.
+    Slow,
+    /// It can take part in any election.
+    Quick,
+}
 
 /// The terms that this node has entered beside a voter of the first release, since the last commit that it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -167,6 +181,41 @@ impl Council {
         election.scale(3, 2).clamp(HOLD, LONGEST_BLOCK)
     }
 
+    /// Until when this leader stays in its term even without a lease. A voter of the first release acknowledges nothing
+    /// while it writes. If the disk of the leader has failed, it could not be elected again, and nor could that voter.
+    pub(super) fn outlasts_old_writes_until(&self) -> Instant {
+        let stays = !self.is_durable() && self.has_committed_in_term() && self.has_old_peer();
+        if stays && self.follows(Rule::OutlastOldWrites) {
+            self.leadership.proposed_at + TIME_FOR_WRITE
+        } else {
+            Instant::ZERO
+        }
+    }
+
+    /// The pace of a voter that has stored this `version` now.
+    pub(super) fn pace_of(&self, now: Instant, version: Version) -> Pace {
+        let (state, time) = (&self.record.state, now.since(self.leadership.proposed_at));
+        if version != state.id || time >= state.constants.lease() {
+            Pace::TooSlow
+        } else if time >= state.constants.election_timeout().scale(1, 2) {
+            Pace::Slow
+        } else {
+            Pace::Quick
+        }
+    }
+
+    /// Whether this node could lead as the only voter, as far as this leader knows. `None` = its present write will
+    /// show that.
+    pub(crate) fn can_lead_alone(&self, now: Instant, id: u64) -> Option<bool> {
+        let Some(peer) = self.peers.get(id).filter(|peer| peer.runs_first_release) else {
+            return Some(true);
+        };
+        if self.has_newest(id) {
+            return Some(peer.pace != Pace::TooSlow);
+        }
+        (self.pace_of(now, self.record.state.id) == Pace::TooSlow).then_some(false)
+    }
+
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).
     pub(crate) fn has_slow_write(&self, id: u64) -> bool {
         self.has_newest(id) && !self.can_elect_alone(id)
@@ -175,6 +224,6 @@ impl Council {
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
     /// last write was slow.
     pub(crate) fn can_elect_alone(&self, id: u64) -> bool {
-        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.writes_quickly)
+        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.pace == Pace::Quick)
     }
 }

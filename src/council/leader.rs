@@ -218,13 +218,15 @@ impl Council {
     }
 
     /// When this leader steps down if no more heartbeats are acknowledged. This is the end of its lease in monotonic
-    /// time, or a later instant in three cases:
+    /// time, or a later instant in four cases:
     ///
     /// - While it [waits for disks](Self::awaits_first_writes), the leader has `change_timeout` from its election. As
     ///   long as a quorum answers, it has up to [`LONGEST_WRITE`]: the next leader would wait for the same disks again.
     ///   But once it has had a lease, it only has [`CATCH_UP_TIME`] or [`LONGEST_STALL`]. It has less time if it
     ///   [may block](Self::may_block_first_release) other voters.
     /// - After that, it still has at least the length of a lease from its election.
+    /// - While its own disk lacks its newest version, it [outlasts](Self::outlasts_old_writes_until) the writes of old
+    ///   voters.
     /// - While it can abandon a change of voters (rule 7), it does not step down as long as a majority of the old
     ///   voters acknowledges its heartbeats, because no other leader could abandon the change.
     ///
@@ -249,7 +251,7 @@ impl Council {
         }
         let caught_up_at = if awaits_writes { self.catch_up_ends_at() } else { Instant::ZERO };
         let earliest_end = (elected_at + constants.shortened(constants.lease())).max(caught_up_at);
-        let end = self.lease_end().mono.max(earliest_end);
+        let end = self.lease_end().mono.max(earliest_end).max(self.outlasts_old_writes_until());
         if !self.may_abandon_change() {
             return end;
         }
@@ -301,7 +303,10 @@ impl Council {
         let usable = self.usable(now);
         let end = LeaseEnd { mono: self.leadership_ends_at(), ..self.lease_end() };
         let is_new = now.mono < self.leadership.elected_at() + self.record.state.constants.lease();
-        let has_more_time = is_new || self.awaits_first_writes() || self.may_abandon_change();
+        let has_more_time = is_new
+            || self.awaits_first_writes()
+            || self.may_abandon_change()
+            || now.mono < self.outlasts_old_writes_until();
         now.mono >= end.mono || !end.is_ahead(&usable) && !has_more_time
     }
 

@@ -200,10 +200,7 @@ impl Council {
         let number =
             if self.follows(Rule::AckOfNumber) { ack.number } else { lease.last_heartbeat() };
         let promised = self.acknowledged_end(number);
-        let quick = self.record.state.constants.election_timeout().scale(1, 2);
-        let is_prompt =
-            ack.id == self.record.state.id && now.mono.since(self.leadership.proposed_at) < quick;
-        self.peers.note_write(message.from.id, ack.id, is_prompt);
+        self.peers.note_write(message.from.id, ack.id, self.pace_of(now.mono, ack.id));
         if self.peers.receive_ack(now.mono, message.from.id, ack, promised) {
             self.advance_commit(now);
             // The inquiry may have delayed this step.

@@ -191,6 +191,8 @@ pub enum Rule {
     VoteAheadAtOnce,
     /// A voter takes over in the second term of a race if all disks seem to be slow.
     TakeOverAtOnce,
+    /// A leader that has not stored its newest version stays without a lease while old voters write it.
+    OutlastOldWrites,
     /// A voter stops helping an old candidate that never asks for votes, if a later release can win instead.
     PreferLaterCandidate,
     /// A voter that lacks the newest version leaves the first attempts to end a race to the others.

@@ -22,7 +22,8 @@ pub(super) const OFFSETS: [u32; 2] = [0, 4_096];
 
 /// Each slot has two *mirrors*, at these distances. The newest record is only in one slot, and a torn write looks like
 /// later damage. So without a mirror, damage could take back a vote or a promise. The near one needs no further block
-/// of the disk. The far one is in another sector, even if sectors have 4,096 bytes.
+/// of the disk. The far one is in another sector, even if sectors have 4,096 bytes. If the file cannot grow by that
+/// sector, the far mirror is in the [reserve](Files::reserve_space), at the offset of its slot.
 const NEAR_MIRROR: u32 = 2_048;
 const FAR_MIRROR: u32 = 8_192;
 
@@ -83,6 +84,8 @@ pub(super) trait Disk {
     /// Writes the mirrors of the slot at this offset. The disk may have no room for them, which must not prevent a
     /// vote.
     fn write_mirrors(&mut self, offset: u32, slot: &Slot);
+    /// Writes the [`LINE_ENDS`], if there is room for them.
+    fn write_line_ends(&self);
     /// Waits until the written slots are on the disk.
     fn sync(&mut self) -> Result<(), Errno>;
     /// Replaces the present file with the new one.
@@ -99,7 +102,7 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
             disk.create()?;
             OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
             // Both slots have this record, but the next one needs the line ends.
-            disk.write_mirrors(OFFSETS[1], slot);
+            disk.write_line_ends();
             disk.sync()?;
             disk.rename()?;
             disk.sync_directory().map(|()| 0)
@@ -163,6 +166,15 @@ impl<'a> Files<'a> {
         }
         let empty = [0; SLOT_BYTES];
         OFFSETS.into_iter().try_for_each(|offset| self.write(offset, &empty))
+    }
+
+    /// Writes a far mirror into the reserve. A sync of its own would double the time of the write. So this only asks
+    /// the system to begin writing, ahead of the sync of the slot.
+    fn write_to_reserve(&self, offset: u32, slot: &Slot) -> Result<(), Errno> {
+        let mut reserve = Self::new(self.directory, self.agent);
+        reserve.reserve_space()?;
+        reserve.write(offset, slot)?;
+        posix_fadvise(reserve.file()?, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)
     }
 
     /// Fails if the agent of this helper has ended. A helper can run longer than its agent, and must not write to the
@@ -232,12 +244,16 @@ impl Disk for Files<'_> {
         let has_line_ends = fstat(file).is_ok_and(|it| it.st_size > LINE_ENDS_AT.into());
         // A write of the first slot must not touch the sector of the second one.
         if offset == OFFSETS[1] {
-            let _ = write_at(file, LINE_ENDS_AT, LINE_ENDS);
+            self.write_line_ends();
         }
         let _ = write_at(file, offset + NEAR_MIRROR, slot);
-        if has_line_ends {
-            let _ = write_at(file, offset + FAR_MIRROR, slot);
+        if !has_line_ends || write_at(file, offset + FAR_MIRROR, slot).is_err() {
+            let _ = self.write_to_reserve(offset, slot);
         }
+    }
+
+    fn write_line_ends(&self) {
+        let _ = self.file().and_then(|file| write_at(file, LINE_ENDS_AT, LINE_ENDS));
     }
 
     fn sync(&mut self) -> Result<(), Errno> {
@@ -263,7 +279,8 @@ pub(super) struct Content {
 /// Reads the file, if it exists.
 pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<Content>, Refusal> {
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-    let file = match openat(directory, NAME, flags, Mode::empty()) {
+    let open = |name| openat(directory, name, flags, Mode::empty());
+    let file = match open(NAME) {
         Ok(file) => file,
         Err(Errno::ENOENT) => return Ok(None),
         Err(error) => return Err(Refusal::Unreadable(error)),
@@ -273,9 +290,13 @@ pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<Content>, Refusal
     if are_valid[0] != are_valid[1] {
         let damaged = usize::from(are_valid[0]);
         // The first release writes no mirrors. One that is missing or outdated loses against the other slot.
-        for distance in [NEAR_MIRROR, FAR_MIRROR] {
+        let reserve = open(NEW_NAME).ok();
+        let in_reserve = reserve.as_ref().map(|reserve| (reserve, 0));
+        for (file, distance) in
+            [(&file, NEAR_MIRROR), (&file, FAR_MIRROR)].into_iter().chain(in_reserve)
+        {
             let mut mirror = [0; SLOT_BYTES];
-            let _ = read_at(&file, OFFSETS[damaged] + distance, &mut mirror);
+            let _ = read_at(file, OFFSETS[damaged] + distance, &mut mirror);
             if sequence(&mirror) > sequence(&slots[damaged]) {
                 slots[damaged] = mirror;
             }

@@ -5,6 +5,7 @@
 //! A [`Helper`] writes the file, so that the agent's loop never waits for the disk. The file has two slots, which are
 //! written in turn. [`slot`] encodes a record, and [`disk`] writes it.
 
+mod clock_id;
 mod disk;
 mod slot;
 #[cfg(test)]
@@ -21,6 +22,7 @@ use crate::helper::{self, Helper, Work, error_byte};
 use crate::os::{self, Reason};
 use crate::poll::{Events, Poll, Token};
 use crate::socket::Socket;
+use clock_id::ClockId;
 use disk::{Content, Files, NextWrite, Place};
 pub(crate) use slot::{ClaimNotes, Offer, StoredVoters, VotingAddresses};
 pub use slot::{NewId, Owner, Refusal};
@@ -242,7 +244,7 @@ impl CouncilFile {
         self.next_write = NextWrite::after(sequence);
         self.last = *slot;
         self.notes = ClaimNotes::decode(slot);
-        self.notes.check_clock();
+        self.notes.check_clock(ClockId::of(&self.notes.past));
         self.had_damaged_slot = has_damaged_slot;
         let why = slot::check_owner(slot, &self.owner)?;
         Ok((Some(slot::record(slot).ok_or(Refusal::Damaged)?), why))
@@ -284,7 +286,14 @@ impl CouncilFile {
                 return None;
             }
         }
-        self.notes.encode(&mut next);
+        let notes = if self.next_write.place == Place::Found {
+            // A node takes a missing first term from its record. A write for it would delay an election.
+            let ClaimNotes { first_term, clock, .. } = ClaimNotes::decode(&self.last);
+            ClaimNotes { first_term, clock, ..self.notes }
+        } else {
+            ClaimNotes { clock: ClockId::of(&self.notes.past), ..self.notes }
+        };
+        notes.encode(&mut next);
         slot::complete(&mut next, self.next_write.next_sequence(), self.former);
         // Nothing is written to a file before the record in it is known to be on the disk.
         if self.next_write.place != Place::Found {

@@ -11,7 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
-//! | 688 | 4 | with the time at 692: the [origin](ClaimNotes::clock_origin) of that clock; or 0 |
+//! | 684 | 8 | with the time at 692: the [id](ClockId) of that clock, as a boot and an origin of 4 bytes each; or 0 |
 //! | 692 | 8 | when the node has read the founder at 700, in microseconds of its monotonic clock; or 0 |
 //! | 700 | 8 | the [founder of another council](Past::other_founder) that the node has read last; or 0 |
 //! | 708 | 1 | the [releases](Releases) of the voters: 0 = the first one counts; 1 = only later ones; else unknown |
@@ -35,7 +35,7 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::council::{
-    EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, NOBODY, Past, Record, Releases, Term, Voter,
+    EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, Past, Record, Releases, Term, Voter,
 };
 use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
@@ -43,7 +43,8 @@ use midge::wire::crc_32c;
 use midge::{Address, Instant};
 use nix::errno::Errno;
 
-use crate::os::{self, Reason};
+use super::ClockId;
+use crate::os::Reason;
 
 /// Two sectors of 512 bytes, which is more than the longest record needs.
 pub(super) const SLOT_BYTES: usize = 1_024;
@@ -63,6 +64,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const BOOT_AT: usize = CLOCK_ORIGIN_AT - 4;
 const CLOCK_ORIGIN_AT: usize = OTHER_READ_AT - 4;
 const OTHER_READ_AT: usize = OTHER_FOUNDER_AT - 8;
 const OTHER_FOUNDER_AT: usize = RELEASES_AT - 8;
@@ -80,9 +82,6 @@ const UNUSED_ID_AT: usize = FIRST_TERM_AT - 1;
 const FIRST_TERM_AT: usize = FORMER_AT - 8;
 const FORMER_AT: usize = SUM_AT - 18;
 const SUM_AT: usize = SLOT_BYTES - 4;
-
-/// Two [origins](ClaimNotes::clock_origin) of one clock differ by up to this much, because they are rounded.
-const ORIGIN_ERROR_SECS: u32 = 2;
 
 /// The node that a file belongs to.
 #[derive(Clone, Copy, Debug)]
@@ -159,7 +158,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..CLOCK_ORIGIN_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..BOOT_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -223,8 +222,8 @@ pub(crate) struct ClaimNotes {
     /// The last council that the node knows to have ended.
     pub(crate) predecessor: Option<EndedCouncil>,
     pub(crate) past: Past,
-    /// Identifies the clock of [`Past::other_read_at`]: the Unix time minus its time, in seconds modulo 2^32.
-    pub(crate) clock_origin: u32,
+    /// The clock of [`Past::other_read_at`]. Each write fills it in.
+    pub(crate) clock: ClockId,
     /// The node has ended its council, and no claim can name its present id.
     pub(crate) has_unused_id: bool,
     /// The founder in the first claim that the node has read for the council in the record; 0 = none.
@@ -239,25 +238,16 @@ impl ClaimNotes {
         first_term: Term::ZERO,
         predecessor: None,
         past: Past::NONE,
-        clock_origin: 0,
+        clock: ClockId::NONE,
         has_unused_id: false,
         first_founder: 0,
         offer: Offer::NONE,
         former_voters: StoredVoters::NONE,
     };
 
-    /// The [`clock_origin`](Self::clock_origin) for this `past`, on the clocks of this machine.
-    pub(crate) fn origin_for(past: &Past) -> u32 {
-        if past.other_founder == NOBODY {
-            return 0;
-        }
-        (os::unix_ms() / 1_000).wrapping_sub(os::now().as_micros() / 1_000_000) as u32
-    }
-
-    /// Drops the time of the stored reading if it is from another clock, or the Unix time has been set since.
-    pub(super) fn check_clock(&mut self) {
-        let distance = Self::origin_for(&self.past).wrapping_sub(self.clock_origin).cast_signed();
-        if distance.unsigned_abs() > ORIGIN_ERROR_SECS {
+    /// Drops the time of the stored reading unless it is from the `present` clock.
+    pub(super) const fn check_clock(&mut self, present: ClockId) {
+        if !self.clock.is_same(present) {
             self.past.other_read_at = Instant::FAR_FUTURE;
         }
     }
@@ -267,7 +257,8 @@ impl ClaimNotes {
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
         slot[RELEASES_AT] = self.past.releases as u8;
         slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
-        slot[CLOCK_ORIGIN_AT..OTHER_READ_AT].copy_from_slice(&self.clock_origin.to_le_bytes());
+        slot[BOOT_AT..CLOCK_ORIGIN_AT].copy_from_slice(&self.clock.boot.to_le_bytes());
+        slot[CLOCK_ORIGIN_AT..OTHER_READ_AT].copy_from_slice(&self.clock.origin.to_le_bytes());
         slot[DOUBT_AT] = self.past.doubts_end.into();
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
@@ -305,7 +296,10 @@ impl ClaimNotes {
                     .find(|it| *it as u8 == slot[RELEASES_AT])
                     .unwrap_or(Releases::Unknown),
             },
-            clock_origin: number(&slot[CLOCK_ORIGIN_AT..OTHER_READ_AT]) as u32,
+            clock: ClockId {
+                boot: number(&slot[BOOT_AT..CLOCK_ORIGIN_AT]) as u32,
+                origin: number(&slot[CLOCK_ORIGIN_AT..OTHER_READ_AT]) as u32,
+            },
             has_unused_id: slot[UNUSED_ID_AT] == 1,
             first_founder: number(&slot[FIRST_FOUNDER_AT..PREDECESSOR_AT]),
             offer: Offer {

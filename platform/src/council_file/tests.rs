@@ -191,7 +191,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
             other_founder: u64::MAX - 2,
             other_read_at: Instant::from_micros(1 << 60),
         },
-        clock_origin: 0x89ab_cdef,
+        clock: ClockId { boot: 0x0123_4567, origin: 0x89ab_cdef },
         has_unused_id: true,
         first_founder: u64::MAX,
         offer: Offer { id: u64::MAX - 1, only_gives: true },
@@ -413,11 +413,18 @@ fn change_of_the_past_gets_a_write_of_its_own() {
 #[test]
 fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
     let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
-    let unknown = Instant::FAR_FUTURE;
-    for (shift_secs, expected) in [(0, past.other_read_at), (3_600, unknown), (-60, unknown)] {
-        let clock_origin = ClaimNotes::origin_for(&past).wrapping_add_signed(shift_secs);
-        let mut notes = ClaimNotes { past, clock_origin, ..ClaimNotes::NONE };
-        notes.check_clock();
-        assert_eq!(notes.past.other_read_at, expected);
+    let clock @ ClockId { boot, origin } = ClockId::of(&past);
+    let (known, unknown) = (past.other_read_at, Instant::FAR_FUTURE);
+    for (what, boot, shift_secs, expected) in [
+        ("a restart", boot, 0, known),
+        ("a step of the Unix time", boot, -60, known),
+        ("a reboot", boot ^ 2, 3_600, unknown),
+        ("a hidden boot id", 0, 0, known),
+        ("a hidden boot id and a step", 0, -60, unknown),
+    ] {
+        let mut notes = ClaimNotes { past, clock, ..ClaimNotes::NONE };
+        notes.check_clock(ClockId { boot, origin: origin.wrapping_add_signed(shift_secs) });
+        assert_eq!(notes.past.other_read_at, expected, "{what}");
     }
+    assert!(!ClockId::NONE.is_same(ClockId { boot: 0, origin: 60 }), "two hidden boot ids");
 }

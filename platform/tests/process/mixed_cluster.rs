@@ -100,6 +100,11 @@ struct Cluster {
 impl Cluster {
     /// Starts a cluster in which all agents run `program`.
     fn found(program: &Path) -> Self {
+        Self::found_with(program, &[])
+    }
+
+    /// The same with `more` options.
+    fn found_with(program: &Path, more: &[&str]) -> Self {
         let directory = Directory::new();
         let hosts = hosts(HOSTS as u32);
         let options: Vec<_> = (0..HOSTS)
@@ -107,6 +112,7 @@ impl Cluster {
                 let state = directory.path(&format!("state{at}"));
                 let mut options =
                     voter(&[&format!("--state-dir={}", state.display()), &format!("--name=n{at}")]);
+                options.more.extend(more.iter().map(ToString::to_string));
                 options.program = program.into();
                 options.bind.clone_from(&hosts[at]);
                 options.api = Some(directory.path(&format!("api{at}")));
@@ -193,12 +199,27 @@ impl Cluster {
         self.agree();
     }
 
-    /// Makes a voter leave, so that the fourth member takes its place. Then starts the agent again.
-    fn change_voters(&mut self) {
+    /// The agents that vote, and the others.
+    fn voters_and_others(&self) -> [Vec<usize>; 2] {
         let answer = self.agents[0].get("/v1/voters").expect("the agent answers");
         let voters = answer["voters"].as_array().expect("voters");
-        let votes = |agent: &Agent| voters.iter().any(|voter| voter["addr"] == agent.addr());
-        let leaver = self.agents.iter().position(votes).expect("a voter");
+        let votes = |at: &usize| voters.iter().any(|it| it["addr"] == self.agents[*at].addr());
+        (0..HOSTS).partition(votes).into()
+    }
+
+    /// Replaces a voter that does not lead by one of the last release, and returns it.
+    fn downgrade_follower(&mut self) -> usize {
+        let (leader, _) = self.agree();
+        let [voters, _] = self.voters_and_others();
+        let voter = voters.into_iter().find(|at| *at != leader).expect("another voter");
+        self.replace(voter, released());
+        self.agree();
+        voter
+    }
+
+    /// Makes a voter leave, so that the fourth member takes its place. Then starts the agent again.
+    fn change_voters(&mut self) {
+        let leaver = self.voters_and_others()[0][0];
         self.run(leaver, &["leave"]).expect("the command succeeds");
         assert!(self.agents[leaver].wait_for_end().success(), "{}", self.agents[leaver].log());
         self.start(leaver);
@@ -212,6 +233,10 @@ impl Cluster {
         eventually("the leader accepts the constants", || {
             self.run(agent, &["config", "set", &lease, "heartbeat_ms=100"])
         });
+        self.wait_for_lease(lease_ms);
+    }
+
+    fn wait_for_lease(&self, lease_ms: u32) {
         eventually("all agents use the constants", || {
             for agent in &self.agents {
                 let config = agent.get("/v1/config")?;
@@ -269,18 +294,8 @@ fn cluster_of_this_build_is_downgraded_and_upgraded() {
 #[test]
 fn restart_of_a_voter_of_the_last_release_does_not_end_the_leadership() {
     let mut cluster = Cluster::found(&binary());
-    let (leader, _) = cluster.agree();
-    let answer = cluster.agents[leader].get("/v1/voters").expect("the agent answers");
-    let voters = answer["voters"].as_array().expect("voters").clone();
-    let votes = |agent: &Agent| voters.iter().any(|voter| voter["addr"] == agent.addr());
-    // The agents that vote, and the others.
-    let [voting, others] = [true, false].map(|expected| {
-        let agents = cluster.agents.iter().enumerate();
-        agents.filter(|(_, agent)| votes(agent) == expected).map(|(at, _)| at).collect::<Vec<_>>()
-    });
-    let voter = voting.into_iter().find(|at| *at != leader).expect("another voter");
-    cluster.replace(voter, released());
-    cluster.agree();
+    let [_, others] = cluster.voters_and_others();
+    let voter = cluster.downgrade_follower();
     for _ in 0..3 {
         cluster.agents[voter].crash();
         cluster.start(voter);
@@ -288,4 +303,26 @@ fn restart_of_a_voter_of_the_last_release_does_not_end_the_leadership() {
     }
     let log = cluster.agents[others[0]].log();
     assert!(!log.contains("event=lost_leader"), "{log}");
+}
+
+#[test]
+fn leader_lengthens_the_default_lease_beside_an_old_voter_until_an_operator_changes_it_back() {
+    let mut cluster = Cluster::found(&binary());
+    cluster.wait_for_lease(1_000);
+    cluster.downgrade_follower();
+    cluster.wait_for_lease(2_000);
+    let (leader, _) = cluster.agree();
+    cluster.configure(leader, 1_000);
+    eventually("the promise falls", || cluster.run(leader, &["config", "set", "promise_ms=1500"]));
+    cluster.agree();
+    let log = cluster.agents[leader].log();
+    assert_eq!(log.matches("lease_ms=2000 note=").count(), 1, "{log}");
+    cluster.wait_for_lease(1_000);
+}
+
+#[test]
+fn leader_keeps_a_chosen_lease_beside_an_old_voter() {
+    let mut cluster = Cluster::found_with(&binary(), &["--lease=1000"]);
+    cluster.downgrade_follower();
+    cluster.wait_for_lease(1_000);
 }

@@ -34,8 +34,8 @@ DEVICES
 # ProtectSystem, ProtectKernelTunables, ProtectControlGroups
 for place in / /dev /run /sys /usr/local/bin; do mount -o remount,bind,ro $place; done
 
-# ProtectProc, ProcSubset
-mount -t proc -o hidepid=invisible,subset=pid proc /proc
+# ProtectProc
+mount -t proc -o hidepid=invisible proc /proc
 
 # User, UMask, CapabilityBoundingSet, AmbientCapabilities, NoNewPrivileges
 umask 077

@@ -4,6 +4,7 @@ use heapless::Vec;
 
 use crate::address::Address;
 use crate::council::configuration::{Configuration, Voter};
+use crate::council::first_release::Pace;
 use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
 use crate::council::promise::NO_TRUE_TIME;
@@ -50,8 +51,8 @@ pub(crate) struct Peer {
     pub(crate) runs_later_release: bool,
     /// It runs the first release, or its release is not known.
     pub(crate) may_be_slewed: bool,
-    /// It has stored the last version that it has acknowledged well within an election timeout.
-    pub(crate) writes_quickly: bool,
+    /// How long it took to store the last version that it has acknowledged.
+    pub(crate) pace: Pace,
     /// It has lately not answered this leader as a member, which a peer that only writes to its disk would do.
     pub(crate) is_silent: bool,
     /// It belongs to another council.
@@ -109,7 +110,7 @@ impl Peer {
             runs_first_release: false,
             runs_later_release: false,
             may_be_slewed: false,
-            writes_quickly: false,
+            pace: Pace::TooSlow,
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,
@@ -326,10 +327,10 @@ impl Peers {
         self.get_mut(id).map(|peer| peer.has_voted = true).is_some()
     }
 
-    /// Call this before [`receive_ack`](Self::receive_ack). `is_prompt` = the newest version was just proposed.
-    pub(crate) fn note_write(&mut self, id: u64, stored: Version, is_prompt: bool) {
+    /// Call this before [`receive_ack`](Self::receive_ack).
+    pub(crate) fn note_write(&mut self, id: u64, stored: Version, pace: Pace) {
         if let Some(peer) = self.get_mut(id).filter(|peer| stored > peer.accepted) {
-            peer.writes_quickly = is_prompt;
+            peer.pace = pace;
         }
     }
 

@@ -1,7 +1,8 @@
 //! Voters of the first release beside a long lease.
 
 use super::*;
-use crate::council::Now;
+use crate::council::mutation::assert_needed;
+use crate::council::{Now, Rule};
 
 /// Three voters, of which host 1 leads. The longest promise equals the lease.
 fn with_long_lease(first_release: &[u8]) -> Cluster {
@@ -109,5 +110,47 @@ fn leader_that_leaves_transfers_to_the_old_voter_with_the_fast_disk() {
         cluster.hosts[0].node.leave(cluster.now);
         cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
         assert_eq!(cluster.leader(), Some(fast));
+    }
+}
+
+/// The wall stands for a slow write, during which an old voter acknowledges nothing.
+#[test]
+fn leader_with_a_failed_disk_outlasts_the_writes_of_old_voters() {
+    for (write_ms, leads_afterwards) in [(4_000, true), (12_000, false)] {
+        let mut cluster =
+            Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        let now = Now { mono: cluster.now, window: None };
+        cluster.hosts[0].disk_hangs = true;
+        cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+        cluster.walls = [[1, 2], [1, 3], [2, 3]].into();
+        cluster.run(2_000);
+        cluster.run_without_leader(write_ms - 2_000);
+        assert_eq!(cluster.hosts[0].node.council().role() == Role::Leader, leads_afterwards);
+        cluster.walls.clear();
+        cluster.run_until("a leader", |it| it.leader().is_some());
+    }
+}
+
+#[test]
+fn mutant_that_does_not_outlast_old_writes_is_found() {
+    assert_needed(
+        Rule::OutlastOldWrites,
+        leader_with_a_failed_disk_outlasts_the_writes_of_old_voters,
+    );
+}
+
+/// The leader stops while the other voter of a later release leaves.
+#[test]
+fn leader_that_stops_gives_the_only_vote_to_an_old_voter_only_if_that_can_elect_itself() {
+    for (write_ms, only_voter) in [(0, 2), (600, 2), (3_000, 1)] {
+        let mut cluster =
+            Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.hosts[1].write_time = Duration::from_millis(write_ms);
+        let now = Now { mono: cluster.now, window: None };
+        cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+        cluster.hosts[2].node.leave(cluster.now);
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run_until("one voter", |it| it.voters(0).len() == 1);
+        assert_eq!(cluster.voters(0), [only_voter], "{write_ms} ms");
     }
 }

@@ -313,7 +313,9 @@ impl<const N: usize> Review<'_, N> {
         match choose_voters(me, voters, target(self.protocols), self.eligible, &members) {
             // The machine of a leader that leaves or stops may be switched off at any time. So the council must not
             // depend on this node alone if another member stays.
-            Some(alone) if is_going && alone.len() == 1 => successors(1).or(Some(alone)),
+            Some(alone) if is_going && alone.len() == 1 => {
+                self.better_only_voter(successors(1), alone)
+            }
             None if self.stopping_voter == Some(me) => successors(1),
             chosen => chosen,
         }

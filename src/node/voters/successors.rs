@@ -105,6 +105,19 @@ impl<const N: usize> Review<'_, N> {
             && useful.filter(|it| self.is_old(it)).count() < self.voters().len() / 2
     }
 
+    /// Chooses between a `successor` and this leader (`me`) as the only voter. A leader that only stops may return, so
+    /// it keeps the vote if the successor could not elect itself. `None` = that is not known yet.
+    pub(super) fn better_only_voter(
+        &self,
+        successor: Option<Voters>,
+        me: Voters,
+    ) -> Option<Voters> {
+        let Some(successor) = successor else { return Some(me) };
+        let can_lead = self.is_leaving
+            || self.protocols.council.can_lead_alone(self.now, successor.first()?.id)?;
+        Some(if can_lead { successor } else { me })
+    }
+
     /// If voters go, and the others could elect nobody, the leader makes another node the only voter. It does so if its
     /// own disk has failed, or [old successors](Self::have_old_successors_failed) have. Call this if there is no
     /// [next leader](Self::next_leader).

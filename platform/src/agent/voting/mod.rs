@@ -1,5 +1,6 @@
 //! The agent's work for the council: it stores the record, and reads the clock.
 
+mod default_lease;
 mod founding;
 mod moves;
 
@@ -8,6 +9,7 @@ use midge::council::{Constants, Council, Record, Term};
 use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
+use self::default_lease::DefaultLease;
 use super::clock::ClockWatch;
 use super::former_voters::FormerVoters;
 use super::founding_claim::FoundingClaim;
@@ -54,6 +56,7 @@ pub(super) struct Voting {
     /// When to check next whether the founders have new addresses.
     next_check: Instant,
     constants: Constants,
+    default_lease: DefaultLease,
     pub(super) claim: FoundingClaim,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
@@ -90,6 +93,7 @@ impl Voting {
             founders: Addresses::new(),
             next_check: Instant::ZERO,
             constants: settings.council.constants,
+            default_lease: DefaultLease::new(&settings.council),
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
             was_founding: false,
@@ -243,6 +247,7 @@ impl Voting {
         node: &mut Node<N>,
     ) {
         self.has_had_clock = self.has_had_clock || !node.lacks_clock(now);
+        self.default_lease.run(now, node);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
@@ -274,16 +279,15 @@ impl Voting {
             node.handle_persisted(now, 0);
         } else {
             file.set_former(now, former);
-            let past = node.past();
             let notes = ClaimNotes {
                 first_term: node.first_term(),
                 predecessor: self.claim.known.predecessor,
-                past,
-                clock_origin: ClaimNotes::origin_for(&past),
+                past: node.past(),
                 has_unused_id: self.claim.has_ended,
                 first_founder: self.claim.known.first_founder(node.council()),
                 offer: self.claim.known.offer_to_store(now, node),
                 former_voters: self.claim.known.former_voters.to_store(node.council()),
+                ..file.notes()
             };
             file.set_notes(now, notes);
         }

@@ -272,6 +272,8 @@ impl Disk for SimDisk<'_> {
     /// The records have to be safe on a disk that has no room for mirrors.
     fn write_mirrors(&mut self, _: u32, _: &Slot) {}
 
+    fn write_line_ends(&self) {}
+
     fn open(&mut self) -> Result<(), Errno> {
         self.lock = None;
         self.step(Step::Open)?;

@@ -143,9 +143,33 @@ fn next_agent_stores_the_found_record_without_a_write_and_the_next_one_beside_it
     }
 }
 
-/// The first release has written the file, so the next record gets only the near mirror. That release reads 6 KiB.
 #[test]
-fn first_record_after_an_upgrade_survives_a_damaged_byte_and_a_downgrade() {
+fn next_agent_knows_the_time_of_a_stored_reading() {
+    let folder = Folder::new();
+    let mut agent = Loop::new(&folder);
+    let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
+    agent.file.set_notes(agent.now, ClaimNotes { past, ..ClaimNotes::NONE });
+    assert_eq!(agent.write((1, &record(1))), Some(1));
+    assert_eq!(Loop::new(&folder).file.notes().past, past);
+}
+
+/// The first release stores no first term, and the node takes it from the record. A write would delay the election.
+#[test]
+fn found_record_needs_no_write_for_its_first_term() {
+    let folder = Folder::new();
+    folder.put(&slots());
+    let mut agent = Loop::new(&folder);
+    let notes = ClaimNotes { first_term: record(2).term, ..agent.file.notes() };
+    agent.file.set_notes(agent.now, notes);
+    assert_eq!(agent.write((1, &record(2))), Some(1));
+    assert!(!agent.file.has_written());
+    assert_eq!(agent.write((2, &record(3))), Some(2));
+    assert_eq!(Loop::new(&folder).file.notes().first_term, notes.first_term);
+}
+
+/// The first release has written the file, and reads only 6 KiB of it. So the file cannot grow yet, as on a full disk.
+#[test]
+fn first_record_after_an_upgrade_survives_damage_and_a_downgrade() {
     for (free, [first, second]) in [(0, [0, 1]), (1, [1, 0])] {
         let folder = Folder::new();
         folder.put(&[slots()[first], slots()[second]]);
@@ -154,9 +178,14 @@ fn first_record_after_an_upgrade_survives_a_damaged_byte_and_a_downgrade() {
         assert_eq!(agent.write((2, &record(3))), Some(2));
         let mut bytes = fs::read(folder.file()).unwrap();
         assert!(bytes.get(4_096 + SLOT_BYTES).is_none_or(|byte| *byte == b'\n'));
-        bytes[OFFSETS[free] as usize + 80] ^= 1;
+        let mut flipped = bytes.clone();
+        flipped[OFFSETS[free] as usize + 80] ^= 1;
+        bytes[OFFSETS[free] as usize..].iter_mut().take(4_096).for_each(|byte| *byte = 0);
         fs::write(folder.file(), bytes).unwrap();
-        assert_eq!(folder.read(), Ok((Some(record(3)), None)));
+        assert_eq!(folder.read(), Ok((Some(record(3)), None)), "a lost sector");
+        fs::write(folder.file(), flipped).unwrap();
+        fs::remove_file(folder.new_file()).unwrap();
+        assert_eq!(folder.read(), Ok((Some(record(3)), None)), "a damaged byte");
     }
 }
 
