@@ -192,6 +192,12 @@ impl Council {
         }
     }
 
+    /// Whether an old voter has nothing to write, and its [`Pace`] is that of a version from before `since`.
+    pub(crate) fn has_stale_pace(&self, since: Instant) -> bool {
+        self.leadership.proposed_at < since
+            && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
+    }
+
     /// The pace of a voter that has stored this `version` now.
     pub(super) fn pace_of(&self, now: Instant, version: Version) -> Pace {
         let (state, time) = (&self.record.state, now.since(self.leadership.proposed_at));

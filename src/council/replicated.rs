@@ -26,7 +26,15 @@ impl Constants {
     pub const NONE: Self =
         Self { lease_ms: 0, promise_ms: 0, drift_ppm: 0, heartbeat_ms: 0, voters: 0 };
 
-    /// The constants of a council whose founder chooses none.
+    /// The constants of an agent's council if its founder has no `--lease`. The round trip from the leader to a voter
+    /// may take 3/8 of the lease, which is enough for voters on distant continents. A shorter lease would also cost
+    /// more traffic: the leader sends four heartbeats in each lease.
+    ///
+    /// The odd millisecond shows that no operator has chosen these times. Beside a member of the first release, the
+    /// leader raises them to those of [`DEFAULT`](Self::DEFAULT).
+    pub const UNCHOSEN: Self = Self { promise_ms: 1_501, ..Self::of_lease(1_000) };
+
+    /// The constants with which the first release founds a council.
     pub const DEFAULT: Self =
         Self { lease_ms: 2_000, promise_ms: 3_000, drift_ppm: 500, heartbeat_ms: 500, voters: 0 };
 
@@ -35,6 +43,16 @@ impl Constants {
     pub const fn of_lease(lease_ms: u32) -> Self {
         let promise_ms = lease_ms.saturating_mul(3) / 2;
         Self { lease_ms, promise_ms, heartbeat_ms: lease_ms / 4, ..Self::DEFAULT }
+    }
+
+    /// The next of two steps from the times of [`UNCHOSEN`](Self::UNCHOSEN) to those of [`DEFAULT`](Self::DEFAULT);
+    /// `None` for any other times. A lease can rise only up to the present longest promise.
+    pub(crate) fn raised_for_first_release(self) -> Option<Self> {
+        let (from, to) = (Self::UNCHOSEN, Self::DEFAULT);
+        let steps = [(from.lease_ms, from.promise_ms), (from.promise_ms, to.promise_ms)];
+        let lease_ms = to.lease_ms.min(self.promise_ms);
+        let next = Self { lease_ms, promise_ms: to.promise_ms, ..self };
+        (steps.contains(&(self.lease_ms, self.promise_ms)) && next.are_valid()).then_some(next)
     }
 
     /// Whether the constants are in their ranges and fit each other.

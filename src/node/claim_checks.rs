@@ -32,6 +32,9 @@ const QUESTION_TIME: Duration = Duration::from_secs(2);
 /// A member tells the voters this many times of a reading that has named the council, because datagrams may be lost.
 const SHARES: u8 = 5;
 
+/// It tells this many times of a founder that it cannot judge, which is enough to reach each voter twice.
+const WARNINGS: u8 = 2 * VOTERS as u8;
+
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
     /// When the last reading of the claim by this node began.
@@ -40,6 +43,8 @@ pub(super) struct ClaimChecks {
     founder: u64,
     /// See [`Node::set_first_founder`].
     first_founder: u64,
+    /// See [`Node::poll_first_founder`].
+    told_first_founder: u64,
     /// When the last reading ended.
     founder_at: Instant,
     /// That reading is from before the start of this node, or from another member.
@@ -52,6 +57,8 @@ pub(super) struct ClaimChecks {
     left_to_tell: u32,
     /// The position in the announcement of the next voter that it [warns](Self::encode_warning).
     warned: u8,
+    /// How many more warnings it sends of a founder that only the voters may be able to judge.
+    warnings_left: u8,
     /// How many more times it [shares](Node::share_held_claim) a reading that has named its council.
     shares_left: u8,
     /// When this voter may [ask](Node::ask_for_held_claim) the next member for such a reading.
@@ -84,12 +91,14 @@ impl ClaimChecks {
         read_at: Instant::ZERO,
         founder: 0,
         first_founder: 0,
+        told_first_founder: 0,
         founder_at: Instant::ZERO,
         is_inherited: false,
         tells_at: Instant::ZERO,
         tells_many: false,
         left_to_tell: 0,
         warned: 0,
+        warnings_left: 0,
         shares_left: 0,
         asks_at: Instant::ZERO,
         confirmed_at: Instant::ZERO,
@@ -120,6 +129,7 @@ impl ClaimChecks {
             return;
         }
         self.tells_many |= founder != self.founder;
+        self.warnings_left = WARNINGS;
         (self.founder, self.founder_at, self.is_inherited) =
             (founder, now.max(self.read_at), false);
     }
@@ -312,6 +322,10 @@ impl<const N: usize> Node<N> {
                 None
             }
             ClaimStep::HeldQuestion => None,
+            ClaimStep::FirstFounder { founder } => {
+                self.claim_checks.told_first_founder = founder;
+                None
+            }
             ClaimStep::Denial => {
                 if let Some(at) = read_at {
                     council.note_denied_claim(now, at);

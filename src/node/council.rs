@@ -13,9 +13,7 @@ use super::{
     FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
 };
 use crate::address::Address;
-use crate::council::{
-    Announcement, ChangeError, Constants, Council, LeaseEnd, Now, Role, Round, Voter,
-};
+use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Role, Round, Voter};
 use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
 use crate::time::{Instant, TimeWindow};
@@ -169,18 +167,6 @@ impl<const N: usize> Node<N> {
 
 /// Requests to the leader.
 impl<const N: usize> Node<N> {
-    /// Proposes other constants at once, if this node leads. Any node can
-    /// [request](Self::request) such a change instead.
-    ///
-    /// # Errors
-    /// Those of [`Council::change_constants`]; nothing has changed.
-    pub fn change_constants(&mut self, now: Instant, to: Constants) -> Result<(), ChangeError> {
-        let clocks = self.protocols.clocks(now);
-        self.protocols.council.change_constants(&clocks, to)?;
-        self.follow_council(now);
-        Ok(())
-    }
-
     /// Sends a request to the leader, which may be this node. Pass the returned token to [`reply`](Self::reply) to get
     /// the answer. Returns `None` while [`OWN_REQUESTS`](crate::limits::OWN_REQUESTS) requests are open, and before
     /// [`init`](Self::init).

@@ -106,6 +106,16 @@ impl KnownClaim {
         (self.first_read_for, self.first_founder) = (cluster, founder);
     }
 
+    /// Call this in each round of the loop. A node that has read no claim takes the first founder of its leader.
+    pub(super) fn exchange_first_founder<const N: usize>(&mut self, node: &mut Node<N>) {
+        if let Some(told) = node.poll_first_founder()
+            && self.first_founder(node.council()) == 0
+        {
+            self.restore_first_founder(node.council().record().cluster, told);
+        }
+        node.set_first_founder(self.first_founder(node.council()));
+    }
+
     /// The program begins to write this id of this node.
     pub(super) const fn note_offer(&mut self, id: u64) {
         if id != self.offered_id && !self.only_gives {

@@ -19,11 +19,6 @@ use crate::keys::KeySource;
 use crate::os::Strings;
 use crate::socket::SocketPaths;
 
-/// The constants of a council that is founded without `--lease`. The round trip from the leader to a voter may take 3/8
-/// of the lease, which is enough for voters on distant continents. A shorter lease would also cost more traffic: the
-/// leader sends four heartbeats in each lease.
-pub(crate) const DEFAULT_CONSTANTS: Constants = Constants::of_lease(1_000);
-
 pub(crate) struct Settings {
     pub(crate) member: MemberSettings,
     pub(crate) network: NetworkSettings,
@@ -65,8 +60,6 @@ pub(crate) struct CouncilSettings {
     pub(crate) founders: Founders,
     /// The constants of a council that this node founds.
     pub(crate) constants: Constants,
-    /// `--lease` was given.
-    pub(crate) has_chosen_lease: bool,
     /// How long a member has to be alive before this node, as the leader, makes it a voter.
     pub(crate) eligible_after_ms: u32,
     /// The node keeps its vote when it moves to another address or machine. The user has to make sure that no other
@@ -151,8 +144,7 @@ impl Settings {
             council: CouncilSettings {
                 bootstrap: Bootstrap::No,
                 founders: Founders::new(),
-                constants: DEFAULT_CONSTANTS,
-                has_chosen_lease: false,
+                constants: Constants::UNCHOSEN,
                 eligible_after_ms: 30_000,
                 keeps_vote: false,
             },

@@ -2,6 +2,7 @@
 
 use midge::council::{NOBODY, Past};
 use midge::wire::crc_32c;
+use midge::{Duration, Instant};
 
 use crate::files::read_file;
 use crate::os;
@@ -35,8 +36,18 @@ impl ClockId {
         }
     }
 
-    pub(super) const fn is_same(self, other: Self) -> bool {
-        let distance = self.origin.wrapping_sub(other.origin).cast_signed().unsigned_abs();
-        self.boot != 0 && self.boot == other.boot || distance <= ORIGIN_ERROR_SECS
+    /// Converts an instant of this clock to the `present` one; [`Instant::FAR_FUTURE`] if that is another clock.
+    ///
+    /// Machines that resume from one snapshot share a boot id, and their clocks differ like those before and after a
+    /// step of the Unix time. So the result is the later one of the two instants that are possible then.
+    pub(super) fn convert(self, at: Instant, present: Self) -> Instant {
+        let shift_secs = self.origin.wrapping_sub(present.origin).cast_signed();
+        if shift_secs.unsigned_abs() <= ORIGIN_ERROR_SECS {
+            at
+        } else if self.boot != 0 && self.boot == present.boot {
+            at + Duration::from_secs(shift_secs.try_into().unwrap_or(0))
+        } else {
+            Instant::FAR_FUTURE
+        }
     }
 }

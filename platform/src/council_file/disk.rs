@@ -84,6 +84,8 @@ pub(super) trait Disk {
     /// Writes the mirrors of the slot at this offset. The disk may have no room for them, which must not prevent a
     /// vote.
     fn write_mirrors(&mut self, offset: u32, slot: &Slot);
+    /// Whether there is room for a new file. Reserves it if necessary.
+    fn has_reserve(&self) -> bool;
     /// Writes the [`LINE_ENDS`], if there is room for them.
     fn write_line_ends(&self);
     /// Waits until the written slots are on the disk.
@@ -126,7 +128,10 @@ fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
     let slots = disk.read()?;
     let [first, second] = slots.each_ref().map(sequence);
     let newer = usize::from(second > first);
-    // A damaged slot may have a bad sector. A new file has another place on the disk.
+    // A damaged slot may have a bad sector. A new file has another place on the disk, if there is room for it.
+    if (first == 0) != (second == 0) && !disk.has_reserve() {
+        return adopt_damaged(disk, slots, newer, found);
+    }
     if first == 0 || second == 0 || slots[newer] != *found {
         return Err(Errno::ESTALE);
     }
@@ -138,9 +143,32 @@ fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
         // An agent writes to a slot only when the other one is on the disk. So the older slot is there.
         return Ok(newer);
     }
+    check_on_disk(disk, &slots).map(|()| 1 - newer)
+}
+
+/// Like [`adopt`], if only one of the `slots` is `valid`. A newer record from a mirror returns to the other one.
+fn adopt_damaged(
+    disk: &mut impl Disk,
+    mut slots: [Slot; 2],
+    valid: usize,
+    found: &Slot,
+) -> Result<usize, Errno> {
+    let damaged = 1 - valid;
+    if slots[valid] == *found {
+        return check_on_disk(disk, &slots).map(|()| damaged);
+    }
+    if sequence(found) <= sequence(&slots[valid]) {
+        return Err(Errno::ESTALE);
+    }
+    slots[damaged] = *found;
+    disk.write(OFFSETS[damaged], found)?;
+    check_on_disk(disk, &slots).map(|()| valid)
+}
+
+/// If an earlier sync has failed, the next one succeeds without a write. Only the disk itself shows what is there.
+fn check_on_disk(disk: &mut impl Disk, slots: &[Slot; 2]) -> Result<(), Errno> {
     disk.sync()?;
-    // If an earlier sync has failed, this one succeeds without a write. Only the disk itself shows what is there.
-    if disk.read()? == slots { Ok(1 - newer) } else { Err(Errno::ESTALE) }
+    if disk.read()? == *slots { Ok(()) } else { Err(Errno::ESTALE) }
 }
 
 /// The present file and the new one, in the state directory.
@@ -150,16 +178,18 @@ pub(super) struct Files<'a> {
     agent: &'a Socket,
     /// The file that was opened last.
     file: Option<OwnedFd>,
+    /// The disk had no room for the far mirror of the written slot.
+    pub(super) lacks_far_mirror: bool,
 }
 
 impl<'a> Files<'a> {
     pub(super) const fn new(directory: BorrowedFd<'a>, agent: &'a Socket) -> Self {
-        Self { directory, agent, file: None }
+        Self { directory, agent, file: None, lacks_far_mirror: false }
     }
 
     /// Creates the next new file, with empty slots, unless it has its full length already. So an agent can replace the
     /// present file even if the disk has filled up by then.
-    pub(super) fn reserve_space(&mut self) -> Result<(), Errno> {
+    fn reserve_space(&mut self) -> Result<(), Errno> {
         self.create()?;
         if fstat(self.file()?)?.st_size as usize >= OFFSETS[1] as usize + SLOT_BYTES {
             return Ok(());
@@ -248,8 +278,12 @@ impl Disk for Files<'_> {
         }
         let _ = write_at(file, offset + NEAR_MIRROR, slot);
         if !has_line_ends || write_at(file, offset + FAR_MIRROR, slot).is_err() {
-            let _ = self.write_to_reserve(offset, slot);
+            self.lacks_far_mirror = self.write_to_reserve(offset, slot).is_err();
         }
+    }
+
+    fn has_reserve(&self) -> bool {
+        Self::new(self.directory, self.agent).reserve_space().is_ok()
     }
 
     fn write_line_ends(&self) {

@@ -23,7 +23,7 @@ use crate::os::{self, Reason};
 use crate::poll::{Events, Poll, Token};
 use crate::socket::Socket;
 use clock_id::ClockId;
-use disk::{Content, Files, NextWrite, Place};
+use disk::{Content, Disk as _, Files, NextWrite, Place};
 pub(crate) use slot::{ClaimNotes, Offer, StoredVoters, VotingAddresses};
 pub use slot::{NewId, Owner, Refusal};
 use slot::{SLOT_BYTES, Slot};
@@ -82,7 +82,7 @@ const FOUND: u8 = u8::MAX - 1;
 
 /// The work of a helper: writes a slot or a new file, and sends the error number (errno) to the agent, or 0 if there is
 /// no error. A second byte is 1 if the helper could not reserve the space for the next new file. A third one
-/// is the slot that the next write may overwrite.
+/// is the slot that the next write may overwrite. A fourth one is 1 if only one sector has the record.
 fn write(socket: &Socket, work: &Work<'_>) {
     let (Some(directory), Ok(slot)) = (work.directory, work.input.try_into()) else { return };
     let place = match work.kind {
@@ -93,8 +93,10 @@ fn write(socket: &Socket, work: &Work<'_>) {
     let mut files = Files::new(directory, socket);
     let answer = match disk::write(&mut files, place, slot) {
         // The record is safe even if there is no space for the reserve. The next write tries again.
-        Ok(free_slot) => [0, files.reserve_space().is_err().into(), free_slot as u8],
-        Err(error) => [error_byte(error), 0, 0],
+        Ok(free_slot) => {
+            [0, (!files.has_reserve()).into(), free_slot as u8, files.lacks_far_mirror.into()]
+        }
+        Err(error) => [error_byte(error), 0, 0, 0],
     };
     let _ = socket.send(&answer);
 }
@@ -133,6 +135,8 @@ pub struct CouncilFile {
     helper: Option<Helper>,
     /// The number of the change that the helper writes.
     change: u64,
+    /// A change that only one sector has. It is not reported yet.
+    unmirrored: Option<u64>,
     started_at: Instant,
     has_answered: bool,
     retry_at: Instant,
@@ -168,6 +172,7 @@ impl CouncilFile {
             next_write: NextWrite::after(0),
             helper: None,
             change: 0,
+            unmirrored: None,
             started_at: Instant::ZERO,
             has_answered: false,
             retry_at: Instant::ZERO,
@@ -187,7 +192,7 @@ impl CouncilFile {
     /// again. A write that is under way gets the number 0, so that it confirms none of the new changes.
     pub(crate) fn begin_again(&mut self, address: Address) {
         self.owner.address = address;
-        self.change = 0;
+        (self.change, self.unmirrored) = (0, None);
     }
 
     /// Sets the earlier address to which the owner returns with its vote. [`run`](Self::run) then writes a record with
@@ -244,7 +249,8 @@ impl CouncilFile {
         self.next_write = NextWrite::after(sequence);
         self.last = *slot;
         self.notes = ClaimNotes::decode(slot);
-        self.notes.check_clock(ClockId::of(&self.notes.past));
+        let ClaimNotes { past, clock, .. } = &mut self.notes;
+        past.other_read_at = clock.convert(past.other_read_at, ClockId::of(past));
         self.had_damaged_slot = has_damaged_slot;
         let why = slot::check_owner(slot, &self.owner)?;
         Ok((Some(slot::record(slot).ok_or(Refusal::Damaged)?), why))
@@ -398,7 +404,7 @@ impl CouncilFile {
         // The helper closes its socket right after its answer. One event may report both, so the loop goes on until
         // nothing is left to read.
         while let Some(helper) = &self.helper {
-            let mut answer = [0; 3];
+            let mut answer = [0; 4];
             match helper.read(&mut answer) {
                 Ok(0) => {
                     self.helper = None;
@@ -418,7 +424,8 @@ impl CouncilFile {
                             self.copy_at = now + pause + write_time.times(WRITES_OF_AN_ELECTION);
                         }
                         self.trouble = None;
-                        written = Some(self.change).filter(|_| !self.is_copying);
+                        written =
+                            if self.is_copying { None } else { self.note_stored(answer[3] != 0) };
                     } else if self.next_write.place == Place::Found {
                         // This is no fault of the disk. If that has one, the new file shows it.
                         self.next_write.finish(None);
@@ -431,6 +438,17 @@ impl CouncilFile {
             }
         }
         written
+    }
+
+    /// A write has stored the newest change. Returns the change that no bad sector can take back any more. Without a
+    /// far mirror, that needs the next write, which goes to the other slot.
+    fn note_stored(&mut self, lacks_far_mirror: bool) -> Option<u64> {
+        let earlier = self.unmirrored.take();
+        if lacks_far_mirror && earlier != Some(self.change) {
+            self.unmirrored = Some(self.change);
+            return earlier;
+        }
+        Some(self.change)
     }
 
     fn fail(&mut self, now: Instant, trouble: Trouble) {

@@ -245,13 +245,6 @@ impl ClaimNotes {
         former_voters: StoredVoters::NONE,
     };
 
-    /// Drops the time of the stored reading unless it is from the `present` clock.
-    pub(super) const fn check_clock(&mut self, present: ClockId) {
-        if !self.clock.is_same(present) {
-            self.past.other_read_at = Instant::FAR_FUTURE;
-        }
-    }
-
     pub(super) fn encode(self, slot: &mut Slot) {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();

@@ -417,14 +417,15 @@ fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
     let (known, unknown) = (past.other_read_at, Instant::FAR_FUTURE);
     for (what, boot, shift_secs, expected) in [
         ("a restart", boot, 0, known),
-        ("a step of the Unix time", boot, -60, known),
+        ("a step forward of the Unix time", boot, 60, known),
+        ("a step back, or a clone with more uptime", boot, -60, known + Duration::from_secs(60)),
         ("a reboot", boot ^ 2, 3_600, unknown),
         ("a hidden boot id", 0, 0, known),
         ("a hidden boot id and a step", 0, -60, unknown),
     ] {
-        let mut notes = ClaimNotes { past, clock, ..ClaimNotes::NONE };
-        notes.check_clock(ClockId { boot, origin: origin.wrapping_add_signed(shift_secs) });
-        assert_eq!(notes.past.other_read_at, expected, "{what}");
+        let present = ClockId { boot, origin: origin.wrapping_add_signed(shift_secs) };
+        assert_eq!(clock.convert(known, present), expected, "{what}");
     }
-    assert!(!ClockId::NONE.is_same(ClockId { boot: 0, origin: 60 }), "two hidden boot ids");
+    let hidden = ClockId { boot: 0, origin: 60 };
+    assert_eq!(ClockId::NONE.convert(known, hidden), unknown, "two hidden boot ids");
 }

@@ -306,23 +306,17 @@ fn restart_of_a_voter_of_the_last_release_does_not_end_the_leadership() {
 }
 
 #[test]
-fn leader_lengthens_the_default_lease_beside_an_old_voter_until_an_operator_changes_it_back() {
+fn leader_raises_the_default_lease_beside_an_old_voter() {
     let mut cluster = Cluster::found(&binary());
     cluster.wait_for_lease(1_000);
     cluster.downgrade_follower();
     cluster.wait_for_lease(2_000);
-    let (leader, _) = cluster.agree();
-    cluster.configure(leader, 1_000);
-    eventually("the promise falls", || cluster.run(leader, &["config", "set", "promise_ms=1500"]));
-    cluster.agree();
-    let log = cluster.agents[leader].log();
-    assert_eq!(log.matches("lease_ms=2000 note=").count(), 1, "{log}");
-    cluster.wait_for_lease(1_000);
 }
 
 #[test]
 fn leader_keeps_a_chosen_lease_beside_an_old_voter() {
     let mut cluster = Cluster::found_with(&binary(), &["--lease=1000"]);
     cluster.downgrade_follower();
+    cluster.elect();
     cluster.wait_for_lease(1_000);
 }

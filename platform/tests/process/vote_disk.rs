@@ -1,6 +1,7 @@
 //! A voter has to store its vote. If its disk fails, it does not vote, but stays a member.
 
 use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -186,10 +187,14 @@ fn voter_whose_disk_has_filled_up_leads_after_a_restart() {
     let state_dir = format!("--state-dir={}", state.display());
     let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", &state_dir]));
     let mut token = council.leader_after(0).token;
-    for filler in ["first", "second"] {
+    for (round, damaged_at) in [None, None, Some(80), Some(4_096 + 80)].into_iter().enumerate() {
         // The first release reserves no space, and another program may have taken that of a later one.
         let _ = fs::remove_file(state.join("council.new"));
-        assert!(fs::write(state.join(filler), [0; 65_536]).is_err(), "the disk is full");
+        assert!(fs::write(state.join(round.to_string()), [0; 65_536]).is_err(), "the disk is full");
+        if let Some(offset) = damaged_at {
+            let file = fs::File::options().write(true).open(state.join("council")).unwrap();
+            file.write_all_at(b"damage", offset).unwrap();
+        }
         council.restart(&[0]);
         token = council.leader_after(token).token;
     }

@@ -44,6 +44,7 @@ const HELD: u8 = 7;
 const HELD_UNCHECKED: u8 = 8;
 const HELD_QUESTION: u8 = 9;
 const QUESTION_OF_ELECTED: u8 = 10;
+const FIRST_FOUNDER: u8 = 11;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -227,6 +228,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         DENIAL => ClaimStep::Denial,
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
+        FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
         step @ (HELD | HELD_UNCHECKED) => ClaimStep::Held { is_unchecked: step == HELD_UNCHECKED },
         step => {
             r.check(step == REFUTATION);
@@ -371,6 +373,10 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),
             ClaimStep::Held { is_unchecked } => {
                 b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
+            }
+            ClaimStep::FirstFounder { founder } => {
+                b.put(&[FIRST_FOUNDER]);
+                put_ids(b, [founder]);
             }
             ClaimStep::Refutation { news } => {
                 b.put(&[REFUTATION]);

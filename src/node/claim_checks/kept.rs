@@ -3,7 +3,7 @@
 
 use super::ClaimChecks;
 use super::news::{NEWS_INTERVAL, encode_reading};
-use crate::council::{Council, NOBODY, ToldClaim};
+use crate::council::{ClaimCheck, ClaimStep, Council, NOBODY, ToldClaim};
 use crate::node::Node;
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
@@ -49,6 +49,20 @@ impl<const N: usize> Node<N> {
         if core::mem::replace(&mut self.claim_checks.first_founder, founder) != founder {
             self.claim_checks.founder = self.with_mark(self.claim_checks.founder);
         }
+    }
+
+    /// The first founder that the leader has told this node of, once. A driver that has none for this council stores
+    /// it, and [sets](Self::set_first_founder) it. The store may fail before this node can read the claim.
+    pub fn poll_first_founder(&mut self) -> Option<u64> {
+        Some(core::mem::take(&mut self.claim_checks.told_first_founder)).filter(|it| *it != NOBODY)
+    }
+
+    /// What this leader sends with a version, if only the first founder tells which claim belongs to its council.
+    pub(super) fn first_founder_news(&self) -> Option<ClaimCheck> {
+        let (cluster, founder) =
+            (self.protocols.council.record().cluster, self.claim_checks.first_founder);
+        let news = ClaimCheck { cluster, age_ms: 0, step: ClaimStep::FirstFounder { founder } };
+        (founder != NOBODY && !self.has_origin_of_claim()).then_some(news)
     }
 
     /// Another council may have been unable to mark its claim. If this `founder` seems to be that of such a council,

@@ -38,6 +38,14 @@ impl ClaimChecks {
         self.last_reading(council).filter(|_| counts).unwrap_or(ToldClaim::NONE)
     }
 
+    /// Whether this member still has to tell of a founder without a mark that does not fit the cluster id. The first
+    /// release may have made that claim for this council. Voters that have read another one know better.
+    fn has_unknown_founder(&self, council: &Council) -> bool {
+        self.warnings_left > 0
+            && !council.is_marked(self.founder)
+            && council.council_of_other_founder(self.founder, true).is_some()
+    }
+
     /// Warns the voters in turn if the last reading has shown another council, or passes such a warning on. The leader
     /// may have begun to lead without a reading, and the store may have failed since. Returns `false` if none is due.
     pub(in crate::node) fn encode_warning<const N: usize>(
@@ -57,7 +65,7 @@ impl ClaimChecks {
         let (to, told) = if let Some(told) = council.take_told_claim() {
             (leader, told)
         } else if now >= self.tells_at
-            && council.warns_leader_of(self.founder, term)
+            && (council.warns_leader_of(self.founder, term) || self.has_unknown_founder(council))
             && let Some(told) = self.last_reading(council)
         {
             // The leader is the first of these voters. A voter warns only the leader.
@@ -66,6 +74,7 @@ impl ClaimChecks {
             self.warned =
                 if usize::from(self.warned) + 1 < voters.len() { self.warned + 1 } else { 0 };
             self.tells_at = now + NEWS_INTERVAL;
+            self.warnings_left = self.warnings_left.saturating_sub(1);
             (*next.unwrap_or(&leader), told)
         } else {
             return false;
@@ -151,7 +160,7 @@ impl<const N: usize> Node<N> {
     pub(in crate::node) fn hand_on_refuting_news(&mut self, now: Instant, to: Address) {
         let Protocols { council, swim, .. } = &self.protocols;
         let Some(slot) = swim.slot_of(to) else { return };
-        for check in council.refuting_news(now) {
+        for check in council.refuting_news(now).chain(self.first_founder_news()) {
             // If the list is full, the next version brings the news.
             let _ = self.claim_checks.answers.push((slot as u16, check));
         }

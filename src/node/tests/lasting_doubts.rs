@@ -403,3 +403,35 @@ fn rules_for_lasting_doubts_are_needed() {
         voters_that_have_restarted_during_a_doubt_leave_one_by_one_without_losing_it,
     );
 }
+
+/// The cluster id shows no claim, and the store may fail before a new voter has read it.
+#[test]
+fn leader_tells_new_voters_of_the_first_founder() {
+    let mut cluster = Cluster::founded(0);
+    cluster.hosts[0].node.set_first_founder(77);
+    (2..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.run_until("three voters", |it| it.voters(2).len() == 3);
+    for host in &mut cluster.hosts[1..] {
+        assert_eq!([(); 2].map(|()| host.node.poll_first_founder()), [Some(77), None]);
+    }
+}
+
+/// Only the voters know that the claim of their council had another founder.
+#[test]
+fn new_member_tells_the_voters_of_a_founder_that_it_cannot_judge() {
+    for (first_founder, is_doubted) in [(77 << 32 | 5, false), (78 << 32 | 5, true)] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(60_000);
+        assert!(!cluster.hosts[0].node.has_origin_of_claim());
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_first_founder(first_founder));
+        let member = cluster.start(4, None);
+        cluster.run(10_000);
+        for host in &mut cluster.hosts[..member] {
+            let council = &mut host.node.protocols.council;
+            council.handle_held_claim(&Now { mono: cluster.now, window: None }, None, true);
+        }
+        cluster.hosts[member].node.note_founder_in_claim(77 << 32 | 5);
+        cluster.run(3_000);
+        assert_eq!(cluster.leader().is_none(), is_doubted);
+    }
+}

@@ -142,15 +142,57 @@ fn mutant_that_does_not_outlast_old_writes_is_found() {
 /// The leader stops while the other voter of a later release leaves.
 #[test]
 fn leader_that_stops_gives_the_only_vote_to_an_old_voter_only_if_that_can_elect_itself() {
-    for (write_ms, only_voter) in [(0, 2), (600, 2), (3_000, 1)] {
+    for (write_ms, is_writing, only_voter) in
+        [(0, false, 2), (600, false, 2), (600, true, 2), (3_000, false, 1), (3_000, true, 1)]
+    {
         let mut cluster =
             Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
         cluster.hosts[1].write_time = Duration::from_millis(write_ms);
         let now = Now { mono: cluster.now, window: None };
-        cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+        if is_writing {
+            cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+            cluster.run(10);
+        }
         cluster.hosts[2].node.leave(cluster.now);
         cluster.hosts[0].node.stop(cluster.now);
         cluster.run_until("one voter", |it| it.voters(0).len() == 1);
         assert_eq!(cluster.voters(0), [only_voter], "{write_ms} ms");
     }
+}
+
+/// Host 1 has founded a council with these constants, and the other hosts run the first release.
+fn beside_old_members(constants: Constants, others: u8) -> Cluster {
+    let mut cluster = Cluster { first_release: (2..=others + 1).collect(), ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+    (2..=others + 1).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(60_000);
+    cluster
+}
+
+fn times(host: &Host) -> (u32, u32) {
+    let constants = host.node.council().record().state.constants;
+    (constants.lease_ms, constants.promise_ms)
+}
+
+#[test]
+fn leader_raises_only_a_lease_that_nobody_has_chosen_beside_old_members() {
+    let halfway = Constants::UNCHOSEN.raised_for_first_release().unwrap();
+    for (constants, expected) in [
+        (Constants::UNCHOSEN, (2_000, 3_000)),
+        (halfway, (2_000, 3_000)),
+        (Constants::of_lease(1_000), (1_000, 1_500)),
+        (Constants { lease_ms: 1_500, ..halfway }, (1_500, 3_000)),
+    ] {
+        assert_eq!(times(&beside_old_members(constants, 2).hosts[0]), expected);
+    }
+    assert_eq!(times(&beside_old_members(Constants::UNCHOSEN, 0).hosts[0]), (1_000, 1_501));
+}
+
+#[test]
+fn only_voter_raises_the_lease_before_it_leaves_its_vote_to_an_old_member() {
+    let mut cluster = beside_old_members(Constants::UNCHOSEN, 1);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("a successor", |it| it.leader() == Some(1));
+    assert_eq!(times(&cluster.hosts[1]), (2_000, 3_000));
 }

@@ -15,11 +15,11 @@ use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
 use super::voter_watch::VoterWatch;
 use crate::council::{
-    Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Rule, Voter, Voters, choose_voters,
-    voter_target,
+    Constants, Council, Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Rule, Voter, Voters,
+    choose_voters, voter_target,
 };
 use crate::limits::COUNCIL_PEERS;
-use crate::member::{Member, State};
+use crate::member::{Member, State, Swim};
 use crate::time::{Duration, Instant};
 
 /// A new leader waits for the disk of a voter only while that voter answers once in each period of this length.
@@ -119,6 +119,15 @@ pub(super) fn update_voters<const N: usize>(
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
     }
+    // A founder keeps its first version until it goes, because only then can it still join another council.
+    let keeps_version =
+        council.is_only_voter() && council.may_be_given_up(council.record().state.id);
+    if (!keeps_version || gives_up_vote || council.is_stopping())
+        && let Some(raised) = raised_constants(council, swim)
+        && council.change_constants(&clocks, raised).is_ok()
+    {
+        return;
+    }
     if watch.is_check_due(now) && council.is_only_voter() {
         // The only voter checks its disk by storing its record again. It proposes no new version: a founder can give up
         // its council for another one only while the council is in its first version. See "After the first version" in
@@ -175,6 +184,16 @@ pub(super) fn update_voters<const N: usize>(
             Ok(())
         }
     };
+}
+
+/// The election timeout of a member of the first release runs while its disk writes. So the leader gives it the default
+/// lease of that release, unless an operator has chosen one.
+fn raised_constants<const N: usize>(council: &Council, swim: &Swim<N>) -> Option<Constants> {
+    let may_vote = |(_, it): (usize, Member<'_>)| {
+        it.is_live() && swim.runs_first_release(it.address) && !must_not_vote(&it)
+    };
+    let raised = council.record().state.constants.raised_for_first_release();
+    raised.filter(|_| swim.has_first_release_member() && swim.members(0).any(may_vote))
 }
 
 /// What the leader does next about its voters.
@@ -243,7 +262,7 @@ impl<const N: usize> Review<'_, N> {
         let are_well = self.voters().iter().all(|voter| self.is_well(voter));
         // Other nodes store a council that a voter remembers, but not a first version, which may be given up.
         let is_first = self.protocols.council.record().state.id.seq == 1 && !self.is_only_voter();
-        if is_first || are_well && self.watch.is_check_due(self.now) {
+        if is_first || are_well && self.watch.is_check_due(self.now) || self.needs_fresh_write() {
             return Some(Step::CheckDisks);
         }
         if are_well && self.voters().len() == target(self.protocols) {
@@ -257,6 +276,9 @@ impl<const N: usize> Review<'_, N> {
         }
         if let Some(learner) = self.unreachable_learner() {
             return Some(Step::PassOver(learner));
+        }
+        if self.retries_later_member() {
+            return Some(Step::RetryLearners);
         }
         let needs_successor =
             self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();

@@ -3,10 +3,10 @@
 use super::{Review, must_not_vote};
 use crate::council::{Eligible, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters};
 use crate::member::{Member, State};
-use crate::node::protocols::{Protocols, is_live};
+use crate::node::protocols::Protocols;
 use crate::time::Duration;
 
-/// A leader that leaves waits this long for the disk of a voter of a later release. The rest of its time is enough for
+/// A leader that leaves waits this long for the disk of a member of a later release. The rest of its time is enough for
 /// a change of voters.
 const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
 
@@ -105,6 +105,26 @@ impl<const N: usize> Review<'_, N> {
             && useful.filter(|it| self.is_old(it)).count() < self.voters().len() / 2
     }
 
+    /// Whether this leader stops, and may soon [choose](Self::better_only_voter) an old voter as the only one. The last
+    /// write of that voter may be long ago, or may have seemed slow because the voter was away.
+    pub(super) fn needs_fresh_write(&self) -> bool {
+        let council = &self.protocols.council;
+        council.is_stopping()
+            && self.is_urgent
+            && !self.is_old_voter_leaving()
+            && council.has_stale_pace(self.now - self.leaving_for)
+    }
+
+    /// Whether this leader tries members again that have failed as learners, because old voters cannot take over. A
+    /// member with a slow disk has the state by now.
+    pub(super) fn retries_later_member(&self) -> bool {
+        let council = &self.protocols.council;
+        self.have_old_successors_failed()
+            && !council.awaits_learners()
+            && council.has_failed_learners(self.now)
+            && !self.watch.has_given_second_chance()
+    }
+
     /// Chooses between a `successor` and this leader (`me`) as the only voter. A leader that only stops may return, so
     /// it keeps the vote if the successor could not elect itself. `None` = that is not known yet.
     pub(super) fn better_only_voter(
@@ -149,11 +169,12 @@ impl<const N: usize> Review<'_, N> {
             choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
         };
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
-        // one. So it is the last resort, while a voter of a later release may still end its write.
-        let may_be_writing =
-            |it: &Voter| it.id != self.me() && !self.is_old(it) && is_live(swim, it);
+        // one. So it is the last resort, while a member of a later release may still end its write.
+        let may_be_writing = |(_, it): (usize, Member<'_>)| {
+            !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
+        };
         let can_wait =
-            self.leaving_for < TIME_FOR_LATER_VOTER && self.voters().iter().any(may_be_writing);
+            self.leaving_for < TIME_FOR_LATER_VOTER && swim.members(0).any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         choose(&|_| false)

@@ -252,7 +252,7 @@ impl FoundingClaim {
         council_since: Instant,
     ) -> bool {
         self.known.exchange_predecessor(node);
-        node.set_first_founder(self.known.first_founder(node.council()));
+        self.known.exchange_first_founder(node);
         if !self.is_used {
             self.log_end(now, node);
             self.warn_of_missing_command(node);

@@ -1,6 +1,5 @@
 //! The agent's work for the council: it stores the record, and reads the clock.
 
-mod default_lease;
 mod founding;
 mod moves;
 
@@ -9,7 +8,6 @@ use midge::council::{Constants, Council, Record, Term};
 use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
-use self::default_lease::DefaultLease;
 use super::clock::ClockWatch;
 use super::former_voters::FormerVoters;
 use super::founding_claim::FoundingClaim;
@@ -56,7 +54,6 @@ pub(super) struct Voting {
     /// When to check next whether the founders have new addresses.
     next_check: Instant,
     constants: Constants,
-    default_lease: DefaultLease,
     pub(super) claim: FoundingClaim,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
@@ -93,7 +90,6 @@ impl Voting {
             founders: Addresses::new(),
             next_check: Instant::ZERO,
             constants: settings.council.constants,
-            default_lease: DefaultLease::new(&settings.council),
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
             was_founding: false,
@@ -247,7 +243,6 @@ impl Voting {
         node: &mut Node<N>,
     ) {
         self.has_had_clock = self.has_had_clock || !node.lacks_clock(now);
-        self.default_lease.run(now, node);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();

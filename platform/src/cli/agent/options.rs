@@ -219,7 +219,7 @@ const COUNCIL: &[Opt] = &[
     Opt::new("lease MS",
         text!("how long a leader leads without an answer from the voters; only founders use this option; default 1000"),
     )
-    .set(|settings, _, value| set_lease(&mut settings.council, value)),
+    .set(|settings, _, value| set_lease(&mut settings.council.constants, value)),
     Opt::new("require-clockbound", text!("vote and lead only while ClockBound gives the time")).set(
         |settings, _, value| store(&mut settings.clock.required, Ok(value.is_on())),
     ),

@@ -204,13 +204,12 @@ pub(super) fn add_founder(council: &mut CouncilSettings, value: &Value) -> Resul
 }
 
 /// Sets the lease of a new council. The longest promise and the heartbeat interval follow from it.
-pub(super) fn set_lease(council: &mut CouncilSettings, value: &Value) -> Result<(), OptionError> {
+pub(super) fn set_lease(constants: &mut Constants, value: &Value) -> Result<(), OptionError> {
     let ms = parse_number(value.text.as_bytes()).and_then(|ms| u32::try_from(ms).ok());
     match ms.map(Constants::of_lease) {
         Some(times) if times.are_valid() => {
-            let Constants { drift_ppm, voters, .. } = council.constants;
-            council.constants = Constants { drift_ppm, voters, ..times };
-            council.has_chosen_lease = true;
+            let Constants { drift_ppm, voters, .. } = *constants;
+            *constants = Constants { drift_ppm, voters, ..times };
             Ok(())
         }
         _ => Err(OptionError::Is(*value, "not a number of milliseconds from 200 to 400000")),

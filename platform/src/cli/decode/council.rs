@@ -85,6 +85,10 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
+            ClaimStep::FirstFounder { founder } => {
+                output.hex("founder", founder, 16);
+                ("first_founder", None)
+            }
         };
         output.display("step", &step);
         if let Some(news) = news {

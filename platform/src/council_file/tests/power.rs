@@ -272,6 +272,11 @@ impl Disk for SimDisk<'_> {
     /// The records have to be safe on a disk that has no room for mirrors.
     fn write_mirrors(&mut self, _: u32, _: &Slot) {}
 
+    /// A new file is still possible, so the walks have both ways to deal with a damaged slot.
+    fn has_reserve(&self) -> bool {
+        false
+    }
+
     fn write_line_ends(&self) {}
 
     fn open(&mut self) -> Result<(), Errno> {

@@ -189,6 +189,23 @@ fn first_record_after_an_upgrade_survives_damage_and_a_downgrade() {
     }
 }
 
+/// The file of the first release cannot grow yet, and a directory prevents the reserve.
+#[test]
+fn record_without_a_far_mirror_is_reported_when_both_slots_have_it() {
+    let folder = Folder::new();
+    folder.put(&slots());
+    let mut agent = Loop::new(&folder);
+    assert_eq!(agent.write((1, &record(2))), Some(1));
+    fs::remove_file(folder.new_file()).unwrap();
+    fs::create_dir(folder.new_file()).unwrap();
+    assert_eq!(agent.write((2, &record(3))), Some(2));
+    let bytes = fs::read(folder.file()).unwrap();
+    for offset in OFFSETS {
+        let slot = bytes[offset as usize..][..SLOT_BYTES].try_into().unwrap();
+        assert_eq!(slot::record(slot), Some(record(3)));
+    }
+}
+
 /// The agent was killed before it had copied its newest record to the other slot.
 #[test]
 fn damage_to_any_sector_takes_no_record_back() {
