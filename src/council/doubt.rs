@@ -81,7 +81,7 @@ pub enum ClaimStep {
         /// The sender leads, and knows of no such reading since the last inquiry began.
         is_unchecked: bool,
     },
-    /// The sender leads a council whose cluster id does not show that it has a claim.
+    /// The sender votes in a council whose cluster id does not show that it has a claim.
     FirstFounder {
         /// The founder in the first claim that was read for the council.
         founder: u64,

@@ -181,7 +181,6 @@ impl Council {
     fn may_have_overtaken(&self) -> bool {
         let constants = &self.record.state.constants;
         constants.promise() > usual_promise(constants)
-            && constants.promise_ms != Constants::UNCHOSEN.promise_ms
     }
 
     /// This council may have replaced another one, whose voters may have had time to lead again.

@@ -30,9 +30,9 @@ impl Constants {
     /// may take 3/8 of the lease, which is enough for voters on distant continents. A shorter lease would also cost
     /// more traffic: the leader sends four heartbeats in each lease.
     ///
-    /// The odd millisecond shows that no operator has chosen these times. Beside a member of the first release, the
-    /// leader raises them to those of [`DEFAULT`](Self::DEFAULT).
-    pub const UNCHOSEN: Self = Self { promise_ms: 1_501, ..Self::of_lease(1_000) };
+    /// The missing millisecond between heartbeats shows that no operator has chosen the lease. Beside a member of the
+    /// first release, the leader raises it to that of [`DEFAULT`](Self::DEFAULT).
+    pub const UNCHOSEN: Self = Self { heartbeat_ms: 249, ..Self::of_lease(1_000) };
 
     /// The constants with which the first release founds a council.
     pub const DEFAULT: Self =
@@ -45,14 +45,23 @@ impl Constants {
         Self { lease_ms, promise_ms, heartbeat_ms: lease_ms / 4, ..Self::DEFAULT }
     }
 
-    /// The next of two steps from the times of [`UNCHOSEN`](Self::UNCHOSEN) to those of [`DEFAULT`](Self::DEFAULT);
-    /// `None` for any other times. A lease can rise only up to the present longest promise.
-    pub(crate) fn raised_for_first_release(self) -> Option<Self> {
-        let (from, to) = (Self::UNCHOSEN, Self::DEFAULT);
-        let steps = [(from.lease_ms, from.promise_ms), (from.promise_ms, to.promise_ms)];
-        let lease_ms = to.lease_ms.min(self.promise_ms);
-        let next = Self { lease_ms, promise_ms: to.promise_ms, ..self };
-        (steps.contains(&(self.lease_ms, self.promise_ms)) && next.are_valid()).then_some(next)
+    /// Whether the lease and the heartbeats are those of [`UNCHOSEN`](Self::UNCHOSEN).
+    #[must_use]
+    pub const fn is_lease_unchosen(&self) -> bool {
+        self.heartbeat_ms == Self::UNCHOSEN.heartbeat_ms && self.lease_ms == Self::UNCHOSEN.lease_ms
+    }
+
+    /// These constants with the lease and the heartbeats of [`DEFAULT`](Self::DEFAULT), and at least its promise.
+    pub(crate) fn with_default_times(self) -> Self {
+        let Self { lease_ms, promise_ms, heartbeat_ms, .. } = Self::DEFAULT;
+        Self { lease_ms, promise_ms: promise_ms.max(self.promise_ms), heartbeat_ms, ..self }
+    }
+
+    /// The next step towards [the default times](Self::with_default_times). A lease can rise only up to the present
+    /// longest promise.
+    pub(crate) fn step_to_default_times(self) -> Self {
+        let to = self.with_default_times();
+        if to.lease_ms <= self.promise_ms { to } else { Self { promise_ms: to.promise_ms, ..self } }
     }
 
     /// Whether the constants are in their ranges and fit each other.

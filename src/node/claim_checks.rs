@@ -321,7 +321,7 @@ impl<const N: usize> Node<N> {
                 council.handle_held_claim(&clocks, read_at, is_unchecked);
                 None
             }
-            ClaimStep::HeldQuestion => None,
+            ClaimStep::HeldQuestion => self.first_founder_news().map(|it| (it.age_ms, it.step)),
             ClaimStep::FirstFounder { founder } => {
                 self.claim_checks.told_first_founder = founder;
                 None

@@ -6,6 +6,7 @@ use heapless::Vec;
 
 use super::announcements::Announcements;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
+use super::voters::needs_default_times;
 use crate::address::Address;
 use crate::council::{
     Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
@@ -147,7 +148,7 @@ impl Founders {
         match self {
             Self::None => {}
             Self::Alone(constants) | Self::Claimant(constants, _) if !has_begun => {
-                let constants = *constants;
+                let constants = first_constants(protocols, *constants);
                 // Each call draws a new cluster id. The council gets the id of the call that founds it.
                 let mut cluster = draw_cluster(protocols);
                 let claimed = cluster_of_claimant(me);
@@ -174,12 +175,18 @@ impl Founders {
                 };
                 if is_complete && has_waited && !protocols.awaits_seeds() {
                     let (hash, cluster) = (hash_list(list), draw_cluster(protocols));
-                    protocols.council.found_with(&clocks, cluster, &voters, hash, *constants);
+                    let constants = first_constants(protocols, *constants);
+                    protocols.council.found_with(&clocks, cluster, &voters, hash, constants);
                 }
             }
         }
         true
     }
+}
+
+/// The constants of a new council, if the driver has given these.
+fn first_constants<const N: usize>(protocols: &Protocols<N>, given: Constants) -> Constants {
+    if needs_default_times(&given, &protocols.swim) { given.with_default_times() } else { given }
 }
 
 /// Whether this node could lead a council with these constants. The answer is `false` if the node requires a bounded

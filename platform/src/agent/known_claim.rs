@@ -106,7 +106,7 @@ impl KnownClaim {
         (self.first_read_for, self.first_founder) = (cluster, founder);
     }
 
-    /// Call this in each round of the loop. A node that has read no claim takes the first founder of its leader.
+    /// Call this in each round of the loop. A node that has read no claim takes the first founder of a voter.
     pub(super) fn exchange_first_founder<const N: usize>(&mut self, node: &mut Node<N>) {
         if let Some(told) = node.poll_first_founder()
             && self.first_founder(node.council()) == 0

@@ -32,8 +32,13 @@ impl ClockId {
         let offsets = checksum("/proc/self/timens_offsets").unwrap_or(0);
         Self {
             boot: checksum("/proc/sys/kernel/random/boot_id").map_or(0, |id| id ^ offsets),
-            origin: (os::unix_ms() / 1_000).wrapping_sub(os::now().as_micros() / 1_000_000) as u32,
+            origin: present_origin(),
         }
+    }
+
+    /// Whether the Unix time has moved against this clock, which is the present one.
+    pub(super) fn has_moved(self) -> bool {
+        self.origin.wrapping_sub(present_origin()).cast_signed().unsigned_abs() > ORIGIN_ERROR_SECS
     }
 
     /// Converts an instant of this clock to the `present` one; [`Instant::FAR_FUTURE`] if that is another clock.
@@ -50,4 +55,8 @@ impl ClockId {
             Instant::FAR_FUTURE
         }
     }
+}
+
+fn present_origin() -> u32 {
+    (os::unix_ms() / 1_000).wrapping_sub(os::now().as_micros() / 1_000_000) as u32
 }

@@ -39,6 +39,8 @@ pub(super) enum Place {
     NewFile,
     /// One slot of the present file.
     Slot(usize),
+    /// A write to this slot has failed. The record goes to a new file, or to this slot again if there is no room.
+    Failed(usize),
     /// The record is the one that the agent has found at its start, and stays where it is: see [`adopt`].
     Found,
 }
@@ -63,9 +65,14 @@ impl NextWrite {
     }
 
     /// Chooses the place of the next write. `free_slot` is the result of [`write()`]; `None` = it has failed. After a
-    /// failed write, the system's cache may show data that is not on the disk, so the next write creates a new file.
-    pub(super) fn finish(&mut self, free_slot: Option<usize>) {
-        self.place = free_slot.map_or(Place::NewFile, Place::Slot);
+    /// failed write, the system's cache may show data that is not on the disk, so the next write creates a new file if
+    /// it can.
+    pub(super) const fn finish(&mut self, free_slot: Option<usize>) {
+        self.place = match (free_slot, self.place) {
+            (Some(at), _) => Place::Slot(at),
+            (None, Place::Slot(at) | Place::Failed(at)) => Place::Failed(at),
+            (None, Place::NewFile | Place::Found) => Place::NewFile,
+        };
     }
 }
 
@@ -81,11 +88,13 @@ pub(super) trait Disk {
     /// Reads both slots. Bypasses the system's cache, except for data that the system still has to write.
     fn read(&mut self) -> Result<[Slot; 2], Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
-    /// Writes the mirrors of the slot at this offset. The disk may have no room for them, which must not prevent a
+    /// Writes the far mirror of the slot at this offset. The disk may have no room for it, which must not prevent a
     /// vote.
-    fn write_mirrors(&mut self, offset: u32, slot: &Slot);
+    fn write_far_mirror(&mut self, offset: u32, slot: &Slot);
+    /// The same for the near one.
+    fn write_near_mirror(&self, offset: u32, slot: &Slot);
     /// Whether there is room for a new file. Reserves it if necessary.
-    fn has_reserve(&self) -> bool;
+    fn has_reserve(&mut self) -> bool;
     /// Writes the [`LINE_ENDS`], if there is room for them.
     fn write_line_ends(&self);
     /// Waits until the written slots are on the disk.
@@ -100,7 +109,16 @@ pub(super) trait Disk {
 /// may overwrite.
 pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<usize, Errno> {
     match place {
-        Place::NewFile => {
+        Place::Failed(at) if !disk.has_reserve() => {
+            disk.open_alone()?;
+            write_slot(disk, at, slot)?;
+            if disk.read()?.get(at) != Some(slot) {
+                return Err(Errno::EIO);
+            }
+            // An earlier attempt may have got as far as renaming a new file.
+            disk.sync_directory().map(|()| 1 - at)
+        }
+        Place::NewFile | Place::Failed(_) => {
             disk.create()?;
             OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
             // Both slots have this record, but the next one needs the line ends.
@@ -111,13 +129,22 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
         }
         Place::Slot(at) => {
             disk.open()?;
-            let offset = *OFFSETS.get(at).ok_or(Errno::EINVAL)?;
-            disk.write(offset, slot)?;
-            disk.write_mirrors(offset, slot);
-            disk.sync().map(|()| 1 - at)
+            write_slot(disk, at, slot).map(|()| 1 - at)
         }
         Place::Found => adopt(disk, slot),
     }
+}
+
+fn write_slot(disk: &mut impl Disk, at: usize, slot: &Slot) -> Result<(), Errno> {
+    let offset = *OFFSETS.get(at).ok_or(Errno::EINVAL)?;
+    disk.write(offset, slot)?;
+    disk.write_far_mirror(offset, slot);
+    // A write of the first slot must not touch the sector of the second one.
+    if at == 1 {
+        disk.write_line_ends();
+    }
+    disk.write_near_mirror(offset, slot);
+    disk.sync()
 }
 
 /// Takes over the file of an earlier agent: makes sure that the record in the slot `found` is on the disk, and not only
@@ -143,7 +170,7 @@ fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
         // An agent writes to a slot only when the other one is on the disk. So the older slot is there.
         return Ok(newer);
     }
-    check_on_disk(disk, &slots).map(|()| 1 - newer)
+    adopt_slot(disk, &slots, newer)
 }
 
 /// Like [`adopt`], if only one of the `slots` is `valid`. A newer record from a mirror returns to the other one.
@@ -155,20 +182,23 @@ fn adopt_damaged(
 ) -> Result<usize, Errno> {
     let damaged = 1 - valid;
     if slots[valid] == *found {
-        return check_on_disk(disk, &slots).map(|()| damaged);
+        return adopt_slot(disk, &slots, valid);
     }
     if sequence(found) <= sequence(&slots[valid]) {
         return Err(Errno::ESTALE);
     }
     slots[damaged] = *found;
     disk.write(OFFSETS[damaged], found)?;
-    check_on_disk(disk, &slots).map(|()| valid)
+    adopt_slot(disk, &slots, damaged)
 }
 
-/// If an earlier sync has failed, the next one succeeds without a write. Only the disk itself shows what is there.
-fn check_on_disk(disk: &mut impl Disk, slots: &[Slot; 2]) -> Result<(), Errno> {
+/// Like [`adopt`], if only the slot `at` has the record.
+fn adopt_slot(disk: &mut impl Disk, slots: &[Slot; 2], at: usize) -> Result<usize, Errno> {
+    // The earlier agent may have had no room for this mirror, or may have run the first release.
+    disk.write_far_mirror(OFFSETS[at], &slots[at]);
     disk.sync()?;
-    if disk.read()? == *slots { Ok(()) } else { Err(Errno::ESTALE) }
+    // If an earlier sync has failed, this one succeeds without a write. Only the disk itself shows what is there.
+    if disk.read()? == *slots { Ok(1 - at) } else { Err(Errno::ESTALE) }
 }
 
 /// The present file and the new one, in the state directory.
@@ -269,20 +299,19 @@ impl Disk for Files<'_> {
         write_at(self.file()?, offset, slot)
     }
 
-    fn write_mirrors(&mut self, offset: u32, slot: &Slot) {
+    fn write_far_mirror(&mut self, offset: u32, slot: &Slot) {
         let Ok(file) = self.file() else { return };
         let has_line_ends = fstat(file).is_ok_and(|it| it.st_size > LINE_ENDS_AT.into());
-        // A write of the first slot must not touch the sector of the second one.
-        if offset == OFFSETS[1] {
-            self.write_line_ends();
-        }
-        let _ = write_at(file, offset + NEAR_MIRROR, slot);
         if !has_line_ends || write_at(file, offset + FAR_MIRROR, slot).is_err() {
             self.lacks_far_mirror = self.write_to_reserve(offset, slot).is_err();
         }
     }
 
-    fn has_reserve(&self) -> bool {
+    fn write_near_mirror(&self, offset: u32, slot: &Slot) {
+        let _ = self.file().and_then(|file| write_at(file, offset + NEAR_MIRROR, slot));
+    }
+
+    fn has_reserve(&mut self) -> bool {
         Self::new(self.directory, self.agent).reserve_space().is_ok()
     }
 

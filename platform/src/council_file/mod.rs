@@ -14,7 +14,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{Past, Record, Term};
+use midge::council::{NOBODY, Past, Record, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -76,9 +76,11 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// These numbers in [`Work::kind`] stand for [`Place::NewFile`] and [`Place::Found`]. Any other one is that of a slot.
+/// These numbers in [`Work::kind`] stand for [`Place::NewFile`] and [`Place::Found`]. Any other one is that of a slot,
+/// plus [`FAILED`] for [`Place::Failed`].
 const NEW_FILE: u8 = u8::MAX;
 const FOUND: u8 = u8::MAX - 1;
+const FAILED: u8 = 2;
 
 /// The work of a helper: writes a slot or a new file, and sends the error number (errno) to the agent, or 0 if there is
 /// no error. A second byte is 1 if the helper could not reserve the space for the next new file. A third one
@@ -88,7 +90,8 @@ fn write(socket: &Socket, work: &Work<'_>) {
     let place = match work.kind {
         NEW_FILE => Place::NewFile,
         FOUND => Place::Found,
-        at => Place::Slot(at.into()),
+        at @ ..FAILED => Place::Slot(at.into()),
+        at => Place::Failed((at - FAILED).into()),
     };
     let mut files = Files::new(directory, socket);
     let answer = match disk::write(&mut files, place, slot) {
@@ -216,6 +219,7 @@ impl CouncilFile {
         if (notes.predecessor, notes.offer, notes.past)
             != (predecessor, offer, Past { releases, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
+            || self.has_outdated_clock()
         {
             (self.copy_at, self.has_changed) = (now, true);
         } else if releases != past.releases {
@@ -223,6 +227,15 @@ impl CouncilFile {
             self.copy_at = self.copy_at.min(now + COPY_AFTER);
         }
         self.notes = notes;
+    }
+
+    /// Whether the last write has stored a time, and the Unix time has been set since.
+    fn has_outdated_clock(&self) -> bool {
+        if self.notes.past.other_founder == NOBODY {
+            return false;
+        }
+        let ClaimNotes { past, clock, .. } = ClaimNotes::decode(&self.last);
+        past.other_founder != NOBODY && clock.has_moved()
     }
 
     /// The addresses and the record that were read or written last, if they are those of a voter.
@@ -379,6 +392,7 @@ impl CouncilFile {
             Place::NewFile => NEW_FILE,
             Place::Found => FOUND,
             Place::Slot(at) => at as u8,
+            Place::Failed(at) => FAILED + at as u8,
         };
         let directory = Some(directory);
         let work = Work { run: write, kind, directory, input: &self.last };
@@ -390,8 +404,8 @@ impl CouncilFile {
                 self.due = now + SLOW;
                 self.copy_at = match place {
                     Place::NewFile => Instant::FAR_FUTURE,
-                    Place::Slot(_) if self.is_copying => Instant::FAR_FUTURE,
-                    Place::Slot(_) | Place::Found => now + COPY_AFTER,
+                    Place::Slot(_) | Place::Failed(_) if self.is_copying => Instant::FAR_FUTURE,
+                    Place::Slot(_) | Place::Failed(_) | Place::Found => now + COPY_AFTER,
                 };
             }
             Err(error) => self.fail(now, Trouble::Failed(error)),
@@ -455,7 +469,7 @@ impl CouncilFile {
         self.errors = self.errors.saturating_add(1);
         // After a failed copy to a slot, the node can still vote: the next record goes to a new file. If a copy to a
         // new file fails, the disk would not store the next record either.
-        if !self.is_copying || self.next_write.place == Place::NewFile {
+        if !self.is_copying || matches!(self.next_write.place, Place::NewFile | Place::Failed(_)) {
             self.trouble = Some(trouble);
         }
         self.next_write.finish(None);

@@ -429,3 +429,17 @@ fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
     let hidden = ClockId { boot: 0, origin: 60 };
     assert_eq!(ClockId::NONE.convert(known, hidden), unknown, "two hidden boot ids");
 }
+
+#[test]
+fn stored_reading_is_written_again_when_the_unix_time_was_set() {
+    let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
+    let ClockId { boot, origin } = ClockId::of(&past);
+    for (shift_secs, is_written) in [(0, false), (60, true), (-60, true)] {
+        let mut file = CouncilFile::new(OWNER);
+        let clock = ClockId { boot, origin: origin.wrapping_add_signed(shift_secs) };
+        file.notes = ClaimNotes { past, clock, ..ClaimNotes::NONE };
+        file.notes.encode(&mut file.last);
+        file.set_notes(Instant::ZERO, file.notes);
+        assert_eq!(file.has_changed, is_written);
+    }
+}

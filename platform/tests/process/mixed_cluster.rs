@@ -311,6 +311,7 @@ fn leader_raises_the_default_lease_beside_an_old_voter() {
     cluster.wait_for_lease(1_000);
     cluster.downgrade_follower();
     cluster.wait_for_lease(2_000);
+    cluster.agents[cluster.agree().0].wait_for_log(&["lease_ms=2000"]);
 }
 
 #[test]

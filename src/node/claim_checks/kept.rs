@@ -51,18 +51,29 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// The first founder that the leader has told this node of, once. A driver that has none for this council stores
+    /// The first founder that a voter has told this node of, once. A driver that has none for this council stores
     /// it, and [sets](Self::set_first_founder) it. The store may fail before this node can read the claim.
     pub fn poll_first_founder(&mut self) -> Option<u64> {
         Some(core::mem::take(&mut self.claim_checks.told_first_founder)).filter(|it| *it != NOBODY)
     }
 
-    /// What this leader sends with a version, if only the first founder tells which claim belongs to its council.
+    /// What this node asks the voters after its start, if only they can tell which claim belongs to its council.
+    pub(super) fn first_founder_question(&self) -> Option<ClaimCheck> {
+        let council = &self.protocols.council;
+        let cluster = council.record().cluster;
+        let is_needed = self.claim_checks.first_founder == NOBODY && !self.has_origin_of_claim();
+        let question = ClaimCheck { cluster, age_ms: 0, step: ClaimStep::HeldQuestion };
+        (cluster != 0 && council.checks_end() && is_needed).then_some(question)
+    }
+
+    /// What this voter answers to that, and sends with a version, if only the first founder tells which claim belongs
+    /// to its council.
     pub(super) fn first_founder_news(&self) -> Option<ClaimCheck> {
         let (cluster, founder) =
             (self.protocols.council.record().cluster, self.claim_checks.first_founder);
         let news = ClaimCheck { cluster, age_ms: 0, step: ClaimStep::FirstFounder { founder } };
-        (founder != NOBODY && !self.has_origin_of_claim()).then_some(news)
+        (founder != NOBODY && self.protocols.council.has_vote() && !self.has_origin_of_claim())
+            .then_some(news)
     }
 
     /// Another council may have been unable to mark its claim. If this `founder` seems to be that of such a council,

@@ -137,11 +137,12 @@ impl<const N: usize> Node<N> {
 
     /// Asks the next member or voter for such a reading, if this node lacks one, and that is due.
     pub(in crate::node) fn ask_for_held_claim(&mut self, now: Instant) {
-        let (Protocols { council, swim, clock, .. }, checks) =
-            (&self.protocols, &mut self.claim_checks);
-        if now < checks.asks_at {
+        if now < self.claim_checks.asks_at {
             return;
         }
+        let first_founder_question = self.first_founder_question();
+        let (Protocols { council, swim, clock, .. }, checks) =
+            (&self.protocols, &mut self.claim_checks);
         if let Some(question) = council.held_question(now)
             && let Some((slot, _)) = checks.next_member(swim)
         {
@@ -149,7 +150,7 @@ impl<const N: usize> Node<N> {
             // If the list is full, this member is asked in the next round.
             let _ = checks.answers.push((slot as u16, question));
         } else if now.since(clock.awake_since) < ASKING_TIME
-            && let Some(question) = council.first_held_question()
+            && let Some(question) = council.first_held_question().or(first_founder_question)
         {
             checks.asks_at = now + NEWS_INTERVAL;
             self.send_to_voters(question);

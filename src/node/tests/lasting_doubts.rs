@@ -435,3 +435,13 @@ fn new_member_tells_the_voters_of_a_founder_that_it_cannot_judge() {
         assert_eq!(cluster.leader().is_none(), is_doubted);
     }
 }
+
+#[test]
+fn new_member_asks_the_voters_for_the_first_founder() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(60_000);
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_first_founder(77));
+    let member = cluster.start_with_claim(4);
+    cluster.run(5_000);
+    assert_eq!(cluster.hosts[member].node.poll_first_founder(), Some(77));
+}

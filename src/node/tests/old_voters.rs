@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::council::mutation::assert_needed;
-use crate::council::{Now, Rule};
+use crate::council::{Changes, Now, Rule};
 
 /// Three voters, of which host 1 leads. The longest promise equals the lease.
 fn with_long_lease(first_release: &[u8]) -> Cluster {
@@ -165,9 +165,45 @@ fn beside_old_members(constants: Constants, others: u8) -> Cluster {
     let mut cluster = Cluster { first_release: (2..=others + 1).collect(), ..Cluster::new() };
     cluster.start(1, None);
     cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
+    cluster.run(100);
     (2..=others + 1).for_each(|host| _ = cluster.start(host, None));
     cluster.run(60_000);
     cluster
+}
+
+#[test]
+fn founder_that_knows_an_old_member_begins_with_its_lease() {
+    let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
+    (1..=2).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(3_000);
+    cluster.hosts[0].node.found_by_claim(cluster.now, Constants::UNCHOSEN).unwrap();
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert_eq!(times(&cluster.hosts[0]), (2_000, 3_000));
+}
+
+#[test]
+fn founder_raises_the_lease_before_old_members_get_votes() {
+    let mut cluster = beside_old_members(Constants::UNCHOSEN, 1);
+    cluster.first_release.push(3);
+    cluster.start(3, None);
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_millis(800));
+    cluster.run_until("more voters", |it| it.voters(0).len() > 1);
+    assert_eq!(times(&cluster.hosts[0]), (2_000, 3_000));
+}
+
+#[test]
+fn leader_that_leaves_does_not_wait_for_a_failed_disk_if_an_old_voter_can_lead_alone() {
+    let mut cluster =
+        Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let spare = cluster.start(8, None);
+    cluster.run(10_000);
+    cluster.hosts[spare].disk_hangs = true;
+    cluster.hosts[1..spare]
+        .iter_mut()
+        .for_each(|host| host.write_time = Duration::from_millis(700));
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(30_000);
+    assert!(cluster.leader().is_some_and(|at| at != 0));
 }
 
 fn times(host: &Host) -> (u32, u32) {
@@ -177,16 +213,16 @@ fn times(host: &Host) -> (u32, u32) {
 
 #[test]
 fn leader_raises_only_a_lease_that_nobody_has_chosen_beside_old_members() {
-    let halfway = Constants::UNCHOSEN.raised_for_first_release().unwrap();
+    let chosen = Changes { lease_ms: Some(1_000), ..Changes::default() };
     for (constants, expected) in [
         (Constants::UNCHOSEN, (2_000, 3_000)),
-        (halfway, (2_000, 3_000)),
+        (Constants { promise_ms: 3_500, ..Constants::UNCHOSEN }, (2_000, 3_500)),
         (Constants::of_lease(1_000), (1_000, 1_500)),
-        (Constants { lease_ms: 1_500, ..halfway }, (1_500, 3_000)),
+        (chosen.apply_to(&Constants::UNCHOSEN), (1_000, 1_500)),
     ] {
         assert_eq!(times(&beside_old_members(constants, 2).hosts[0]), expected);
     }
-    assert_eq!(times(&beside_old_members(Constants::UNCHOSEN, 0).hosts[0]), (1_000, 1_501));
+    assert_eq!(times(&beside_old_members(Constants::UNCHOSEN, 0).hosts[0]), (1_000, 1_500));
 }
 
 #[test]

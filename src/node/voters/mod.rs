@@ -119,13 +119,16 @@ pub(super) fn update_voters<const N: usize>(
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
     }
-    // A founder keeps its first version until it goes, because only then can it still join another council.
+    // A founder keeps its first version until it stops or adds voters, because only then can it still join another
+    // council.
     let keeps_version =
         council.is_only_voter() && council.may_be_given_up(council.record().state.id);
-    if (!keeps_version || gives_up_vote || council.is_stopping())
-        && let Some(raised) = raised_constants(council, swim)
-        && council.change_constants(&clocks, raised).is_ok()
-    {
+    let constants = council.record().state.constants;
+    let raised = needs_default_times(&constants, swim).then(|| constants.step_to_default_times());
+    let raise = |council: &mut Council| {
+        raised.is_some_and(|it| council.change_constants(&clocks, it).is_ok())
+    };
+    if (!keeps_version || council.is_stopping()) && raise(council) {
         return;
     }
     if watch.is_check_due(now) && council.is_only_voter() {
@@ -172,6 +175,7 @@ pub(super) fn update_voters<const N: usize>(
             waiting => waiting.map(drop),
         },
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
+        Step::Change(_) if raise(council) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::PassOver(learner) => {
             council.pass_over(&clocks, learner);
@@ -186,14 +190,15 @@ pub(super) fn update_voters<const N: usize>(
     };
 }
 
-/// The election timeout of a member of the first release runs while its disk writes. So the leader gives it the default
-/// lease of that release, unless an operator has chosen one.
-fn raised_constants<const N: usize>(council: &Council, swim: &Swim<N>) -> Option<Constants> {
+/// Whether the council needs the default lease of the first release: the election timeout of such a member runs while
+/// its disk writes. A lease that an operator has chosen stays.
+pub(super) fn needs_default_times<const N: usize>(constants: &Constants, swim: &Swim<N>) -> bool {
     let may_vote = |(_, it): (usize, Member<'_>)| {
         it.is_live() && swim.runs_first_release(it.address) && !must_not_vote(&it)
     };
-    let raised = council.record().state.constants.raised_for_first_release();
-    raised.filter(|_| swim.has_first_release_member() && swim.members(0).any(may_vote))
+    constants.is_lease_unchosen()
+        && swim.has_first_release_member()
+        && swim.members(0).any(may_vote)
 }
 
 /// What the leader does next about its voters.

@@ -111,7 +111,6 @@ impl<const N: usize> Review<'_, N> {
         let council = &self.protocols.council;
         council.is_stopping()
             && self.is_urgent
-            && !self.is_old_voter_leaving()
             && council.has_stale_pace(self.now - self.leaving_for)
     }
 
@@ -169,7 +168,8 @@ impl<const N: usize> Review<'_, N> {
             choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
         };
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
-        // one. So it is the last resort, while a member of a later release may still end its write.
+        // one. So one that has not shown that it can lead is the last resort, while a member of a later release may
+        // still end its write.
         let may_be_writing = |(_, it): (usize, Member<'_>)| {
             !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
         };
@@ -177,10 +177,13 @@ impl<const N: usize> Review<'_, N> {
             self.leaving_for < TIME_FOR_LATER_VOTER && swim.members(0).any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
+        let takes_fit = takes_old || self.is_leaving;
+        let can_lead = |it: &Voter| {
+            self.voters().contains(it) && council.can_lead_alone(self.now, it.id) == Some(true)
+        };
         choose(&|_| false)
-            .or_else(|| {
-                choose(&|it| (takes_old || self.is_leaving) && council.can_elect_alone(it.id))
-            })
+            .or_else(|| choose(&|it| takes_fit && council.can_elect_alone(it.id)))
+            .or_else(|| choose(&|it| takes_fit && can_lead(it)))
             .or_else(|| choose(&|_| takes_old))
     }
 }

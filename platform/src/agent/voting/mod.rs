@@ -54,6 +54,8 @@ pub(super) struct Voting {
     /// When to check next whether the founders have new addresses.
     next_check: Instant,
     constants: Constants,
+    /// See [`Constants::is_lease_unchosen`].
+    has_unchosen_lease: bool,
     pub(super) claim: FoundingClaim,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
@@ -90,6 +92,7 @@ impl Voting {
             founders: Addresses::new(),
             next_check: Instant::ZERO,
             constants: settings.council.constants,
+            has_unchosen_lease: false,
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
             was_founding: false,
@@ -242,6 +245,7 @@ impl Voting {
         former: Option<Address>,
         node: &mut Node<N>,
     ) {
+        self.log_raised_lease(node.council());
         self.has_had_clock = self.has_had_clock || !node.lacks_clock(now);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
@@ -296,8 +300,22 @@ impl Voting {
             node.handle_persist_error();
         }
         if file.lacks_reserve && !lacked_reserve {
-            let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a failed write, this node could not vote";
+            let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a bad sector, this node could not vote";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
+        }
+    }
+
+    /// The leader may change the default lease without an operator.
+    fn log_raised_lease(&mut self, council: &Council) {
+        let constants = council.record().state.constants;
+        let is_unchosen = council.has_council() && constants.is_lease_unchosen();
+        let was_unchosen = core::mem::replace(&mut self.has_unchosen_lease, is_unchosen);
+        if was_unchosen
+            && council.has_council()
+            && constants.lease_ms == Constants::DEFAULT.lease_ms
+        {
+            let note = "the lease has changed; the leader raises the default one beside members of the first release";
+            say(Level::Info, format_args!("lease_ms={} note=\"{note}\"", constants.lease_ms));
         }
     }
 

@@ -270,11 +270,12 @@ impl File {
 
 impl Disk for SimDisk<'_> {
     /// The records have to be safe on a disk that has no room for mirrors.
-    fn write_mirrors(&mut self, _: u32, _: &Slot) {}
+    fn write_far_mirror(&mut self, _: u32, _: &Slot) {}
 
-    /// A new file is still possible, so the walks have both ways to deal with a damaged slot.
-    fn has_reserve(&self) -> bool {
-        false
+    fn write_near_mirror(&self, _: u32, _: &Slot) {}
+
+    fn has_reserve(&mut self) -> bool {
+        self.choices.pick(2) == 0
     }
 
     fn write_line_ends(&self) {}

@@ -206,6 +206,15 @@ fn record_without_a_far_mirror_is_reported_when_both_slots_have_it() {
     }
 }
 
+#[test]
+fn adopted_record_gets_a_far_mirror() {
+    let folder = Folder::new();
+    folder.put(&slots());
+    assert_eq!(Loop::new(&folder).write((1, &record(2))), Some(1));
+    folder.put(&[slots()[0], [0; SLOT_BYTES]]);
+    assert_eq!(folder.read(), Ok((Some(record(2)), None)));
+}
+
 /// The agent was killed before it had copied its newest record to the other slot.
 #[test]
 fn damage_to_any_sector_takes_no_record_back() {
