@@ -192,9 +192,14 @@ impl Council {
         }
     }
 
-    /// Whether an old voter has nothing to write, and its [`Pace`] is that of a version from before `since`.
-    pub(crate) fn has_stale_pace(&self, since: Instant) -> bool {
-        self.leadership.proposed_at < since
+    /// Whether this leader stops, and an old voter has nothing to write, but its [`Pace`] is from before the stop. Its
+    /// disk may have become slow since, or the write may have seemed slow because the voter was away.
+    pub(crate) fn has_stale_pace(&self) -> bool {
+        let version = self.record.state.id;
+        // The first version of a term had to wait for the vote. A voter that leaves keeps the lease up meanwhile.
+        let is_first = version.seq == 1 && self.is_other_voter_leaving();
+        self.is_stopping()
+            && (version == self.participation.version_at_stop || is_first)
             && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
     }
 

@@ -366,7 +366,8 @@ impl Council {
     }
 
     /// This node is about to stop. A change of voters has to end before that.
-    pub(crate) const fn note_stop(&mut self) {
+    pub(crate) fn note_stop(&mut self) {
+        self.participation.version_at_stop = self.record.state.id;
         self.participation.is_stopping = true;
     }
 

@@ -1,7 +1,9 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
-use crate::council::{ClaimMark, EndedCouncil, FORMER_COUNCILS, FormerCouncil, Past, Term};
+use crate::council::{
+    ClaimMark, EndedCouncil, FORMER_COUNCILS, FormerCouncil, Past, Term, Version,
+};
 use crate::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -16,6 +18,8 @@ pub(crate) struct Participation {
     pub(crate) unsaved_for: Duration,
     /// The node is about to stop, and stays a voter.
     pub(crate) is_stopping: bool,
+    /// Its newest version when it began to stop.
+    pub(crate) version_at_stop: Version,
     /// `Council::stop_leading` was called, because the process is about to end. The node still votes, but does not
     /// become a candidate.
     pub(crate) has_stopped_leading: bool,
@@ -61,6 +65,7 @@ impl Participation {
         shares_id: false,
         unsaved_for: Duration::ZERO,
         is_stopping: false,
+        version_at_stop: Version::ZERO,
         has_stopped_leading: false,
         checks_end: false,
         has_removed_itself: false,

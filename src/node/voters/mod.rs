@@ -267,7 +267,7 @@ impl<const N: usize> Review<'_, N> {
         let are_well = self.voters().iter().all(|voter| self.is_well(voter));
         // Other nodes store a council that a voter remembers, but not a first version, which may be given up.
         let is_first = self.protocols.council.record().state.id.seq == 1 && !self.is_only_voter();
-        if is_first || are_well && self.watch.is_check_due(self.now) || self.needs_fresh_write() {
+        if is_first || are_well && self.watch.is_check_due(self.now) {
             return Some(Step::CheckDisks);
         }
         if are_well && self.voters().len() == target(self.protocols) {
@@ -289,6 +289,9 @@ impl<const N: usize> Review<'_, N> {
             self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
         match self.next_voters() {
             Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
+            Some(next) if next.len() == 1 && self.protocols.council.has_stale_pace() => {
+                Some(Step::CheckDisks)
+            }
             Some(next) => Some(Step::Change(next)),
             None => needs_successor.then_some(Step::RetryLearners),
         }

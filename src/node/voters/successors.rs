@@ -105,15 +105,6 @@ impl<const N: usize> Review<'_, N> {
             && useful.filter(|it| self.is_old(it)).count() < self.voters().len() / 2
     }
 
-    /// Whether this leader stops, and may soon [choose](Self::better_only_voter) an old voter as the only one. The last
-    /// write of that voter may be long ago, or may have seemed slow because the voter was away.
-    pub(super) fn needs_fresh_write(&self) -> bool {
-        let council = &self.protocols.council;
-        council.is_stopping()
-            && self.is_urgent
-            && council.has_stale_pace(self.now - self.leaving_for)
-    }
-
     /// Whether this leader tries members again that have failed as learners, because old voters cannot take over. A
     /// member with a slow disk has the state by now.
     pub(super) fn retries_later_member(&self) -> bool {
