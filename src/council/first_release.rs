@@ -28,9 +28,9 @@ const TIME_FOR_OTHERS: Duration = Duration::from_secs(3);
 /// What the time of a write means for a voter of the first release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Pace {
-    /// It gives each election up before it has stored its own vote. Or the time is not known.
+    /// It gives most elections up before it has stored its own vote. Or the time is not known.
     TooSlow,
-    /// It can elect itself as the only voter.
+    /// It can elect itself as the only voter. At least one of four election timeouts outlasts its write.
     Slow,
     /// It can take part in any election.
     Quick,
@@ -90,7 +90,7 @@ impl Council {
         self.peers.iter().any(|peer| peer.runs_first_release)
     }
 
-    /// A voter of the first release says only in an acknowledgement that it leaves, and exits 5 s later. So it needs
+    /// A voter of the first release says only in an acknowledgement that it leaves, and exits within 5 s. So it needs
     /// frequent heartbeats, however long the lease is.
     pub(super) fn pause_between_heartbeats(&self) -> Duration {
         let pause = self.record.state.constants.heartbeat();
@@ -206,7 +206,7 @@ impl Council {
     /// The pace of a voter that has stored this `version` now.
     pub(super) fn pace_of(&self, now: Instant, version: Version) -> Pace {
         let (state, time) = (&self.record.state, now.since(self.leadership.proposed_at));
-        if version != state.id || time >= state.constants.lease() {
+        if version != state.id || time >= state.constants.lease().scale(7, 8) {
             Pace::TooSlow
         } else if time >= state.constants.election_timeout().scale(1, 2) {
             Pace::Slow

@@ -30,9 +30,9 @@ impl Constants {
     /// may take 3/8 of the lease, which is enough for voters on distant continents. A shorter lease would also cost
     /// more traffic: the leader sends four heartbeats in each lease.
     ///
-    /// The missing millisecond between heartbeats shows that no operator has chosen the lease. Beside a member of the
-    /// first release, the leader raises it to that of [`DEFAULT`](Self::DEFAULT).
-    pub const UNCHOSEN: Self = Self { heartbeat_ms: 249, ..Self::of_lease(1_000) };
+    /// The odd millisecond shows that no operator has chosen the lease. Beside a member of the first release, the
+    /// leader raises it to that of [`DEFAULT`](Self::DEFAULT).
+    pub const UNCHOSEN: Self = Self::of_lease(1_001);
 
     /// The constants with which the first release founds a council.
     pub const DEFAULT: Self =
@@ -45,23 +45,26 @@ impl Constants {
         Self { lease_ms, promise_ms, heartbeat_ms: lease_ms / 4, ..Self::DEFAULT }
     }
 
-    /// Whether the lease and the heartbeats are those of [`UNCHOSEN`](Self::UNCHOSEN).
+    /// Whether the lease is that of [`UNCHOSEN`](Self::UNCHOSEN).
     #[must_use]
     pub const fn is_lease_unchosen(&self) -> bool {
-        self.heartbeat_ms == Self::UNCHOSEN.heartbeat_ms && self.lease_ms == Self::UNCHOSEN.lease_ms
+        self.lease_ms == Self::UNCHOSEN.lease_ms
     }
 
-    /// These constants with the lease and the heartbeats of [`DEFAULT`](Self::DEFAULT), and at least its promise.
-    pub(crate) fn with_default_times(self) -> Self {
-        let Self { lease_ms, promise_ms, heartbeat_ms, .. } = Self::DEFAULT;
-        Self { lease_ms, promise_ms: promise_ms.max(self.promise_ms), heartbeat_ms, ..self }
+    /// These constants with the lease of [`DEFAULT`](Self::DEFAULT), and at least its longest promise. A promise that
+    /// an operator or a recovery has raised stays longer than usual.
+    pub(crate) fn with_default_lease(self) -> Self {
+        let Self { lease_ms, promise_ms, .. } = Self::DEFAULT;
+        let promise_ms =
+            (promise_ms + self.promise_ms.saturating_sub(lease_ms)).min(PROMISE_MS_MAX);
+        let heartbeat_ms = self.heartbeat_ms.max(lease_ms / HEARTBEATS_A_LEASE);
+        Self { lease_ms, promise_ms, heartbeat_ms, ..self }
     }
 
-    /// The next step towards [the default times](Self::with_default_times). A lease can rise only up to the present
-    /// longest promise.
-    pub(crate) fn step_to_default_times(self) -> Self {
-        let to = self.with_default_times();
-        if to.lease_ms <= self.promise_ms { to } else { Self { promise_ms: to.promise_ms, ..self } }
+    /// The next step towards [that](Self::with_default_lease). A lease can rise only up to the present longest promise.
+    pub(crate) fn step_to_default_lease(self) -> Self {
+        let to = self.with_default_lease();
+        if to.lease_ms <= self.promise_ms { to } else { Self { promise_ms: to.lease_ms, ..self } }
     }
 
     /// Whether the constants are in their ranges and fit each other.

@@ -48,15 +48,11 @@ impl Changes {
     /// The constants with these changes. They may be invalid: [`Constants::are_valid`] checks them.
     #[must_use]
     pub fn apply_to(&self, constants: &Constants) -> Constants {
-        // Now an operator has chosen the lease, even if it stays the same.
-        let ends_default = self.lease_ms.is_some() && constants.is_lease_unchosen();
-        let heartbeat_ms =
-            if ends_default { constants.lease_ms / 4 } else { constants.heartbeat_ms };
         Constants {
             lease_ms: self.lease_ms.unwrap_or(constants.lease_ms),
             promise_ms: self.promise_ms.unwrap_or(constants.promise_ms),
             drift_ppm: self.drift_ppm.unwrap_or(constants.drift_ppm),
-            heartbeat_ms: self.heartbeat_ms.unwrap_or(heartbeat_ms),
+            heartbeat_ms: self.heartbeat_ms.unwrap_or(constants.heartbeat_ms),
             voters: self.voters.unwrap_or(constants.voters),
         }
     }

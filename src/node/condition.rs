@@ -8,6 +8,7 @@ use super::protocols::{Protocols, is_live};
 use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{Role, Rule};
+use crate::member::State;
 use crate::time::Instant;
 use crate::wire::Condition;
 
@@ -90,6 +91,17 @@ impl<const N: usize> Node<N> {
             live.map(|(_, member)| member.address).take(TOLD_MEMBERS).collect();
         voters.iter().for_each(|voter| swim.request_details(voter.address));
         members.iter().for_each(|address| swim.request_details(*address));
+    }
+
+    /// Call this after each datagram. A voter of the first release may leave without telling the leader, and exit right
+    /// after the members know. Then the next one may leave.
+    pub(super) fn handle_left_voter(&mut self, now: Instant) {
+        let Protocols { council, swim, .. } = &self.protocols;
+        let has_left = |at| swim.member(at).is_some_and(|it| it.state == State::Left);
+        let mut voters = council.record().state.configuration.voters();
+        if council.role() == Role::Leader && voters.any(|it| has_left(it.address)) {
+            self.tasks.schedule_soon(now);
+        }
     }
 
     /// Call this after each datagram, whose sender may have begun to stop.

@@ -6,7 +6,7 @@ use heapless::Vec;
 
 use super::announcements::Announcements;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
-use super::voters::needs_default_times;
+use super::voters::needs_default_lease;
 use crate::address::Address;
 use crate::council::{
     Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
@@ -186,7 +186,7 @@ impl Founders {
 
 /// The constants of a new council, if the driver has given these.
 fn first_constants<const N: usize>(protocols: &Protocols<N>, given: Constants) -> Constants {
-    if needs_default_times(&given, &protocols.swim) { given.with_default_times() } else { given }
+    if needs_default_lease(&given, &protocols.swim) { given.with_default_lease() } else { given }
 }
 
 /// Whether this node could lead a council with these constants. The answer is `false` if the node requires a bounded

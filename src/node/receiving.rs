@@ -39,6 +39,7 @@ impl<const N: usize> Node<N> {
         let received = self.protocols.swim.receive_datagram(now, from, received)?;
         self.handle_introduction(now);
         self.handle_stop(now);
+        self.handle_left_voter(now);
         self.link_check.note_ack(&mut self.protocols, now);
         let Some(received) = received else { return Ok(None) };
         for section in received.sections.of_part(codec::SECTION_TYPES) {

@@ -34,6 +34,10 @@ have no vote: midge recover --force, on one node only: the one with the greatest
 version at \"Accepted here\". That node is then the only voter. It leads as soon
 as earlier leases expire, and makes other members voters again.";
 
+const LACKS_SETTINGS: &str = "
+This node does not know the cluster's settings, and would use its own --lease,
+--max-drift-ppm and --voters. Check them afterwards: midge config get";
+
 const CAN_RESTORE: &str = "\
 This node is the only voter, but its disk seems to be from a backup: other nodes
 know of a later version. So nobody leads until you run midge recover --force here.";
@@ -158,7 +162,12 @@ impl<const N: usize> Api<'_, N> {
             _ if has_majority(&self.node.voter_counts(self.now)) => {
                 page.push(CAN_RESTORE.as_bytes());
             }
-            _ => page.push(CAN_RECOVER.as_bytes()),
+            _ => {
+                page.push(CAN_RECOVER.as_bytes());
+                if record.state.id == Version::ZERO {
+                    page.push(LACKS_SETTINGS.as_bytes());
+                }
+            }
         };
         fill_form(page, in_json, templates, &Values { numbers, texts, write: &write });
     }

@@ -35,12 +35,10 @@ const LINE_ENDS_AT: u32 = OFFSETS[1] + SLOT_BYTES as u32;
 /// Where a record is written. The last record stays on the disk until the new one is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
-    /// Both slots of a new file, which then replaces the old one.
+    /// Both slots of a new file, which then replaces the old one. Without room for it, see [`reuse`].
     NewFile,
     /// One slot of the present file.
     Slot(usize),
-    /// A write to this slot has failed. The record goes to a new file, or to this slot again if there is no room.
-    Failed(usize),
     /// The record is the one that the agent has found at its start, and stays where it is: see [`adopt`].
     Found,
 }
@@ -67,12 +65,8 @@ impl NextWrite {
     /// Chooses the place of the next write. `free_slot` is the result of [`write()`]; `None` = it has failed. After a
     /// failed write, the system's cache may show data that is not on the disk, so the next write creates a new file if
     /// it can.
-    pub(super) const fn finish(&mut self, free_slot: Option<usize>) {
-        self.place = match (free_slot, self.place) {
-            (Some(at), _) => Place::Slot(at),
-            (None, Place::Slot(at) | Place::Failed(at)) => Place::Failed(at),
-            (None, Place::NewFile | Place::Found) => Place::NewFile,
-        };
+    pub(super) fn finish(&mut self, free_slot: Option<usize>) {
+        self.place = free_slot.map_or(Place::NewFile, Place::Slot);
     }
 }
 
@@ -109,16 +103,9 @@ pub(super) trait Disk {
 /// may overwrite.
 pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<usize, Errno> {
     match place {
-        Place::Failed(at) if !disk.has_reserve() => {
-            disk.open_alone()?;
-            write_slot(disk, at, slot)?;
-            if disk.read()?.get(at) != Some(slot) {
-                return Err(Errno::EIO);
-            }
-            // An earlier attempt may have got as far as renaming a new file.
-            disk.sync_directory().map(|()| 1 - at)
-        }
-        Place::NewFile | Place::Failed(_) => {
+        // An attempt to create the new file has the better error, if the present file cannot serve.
+        Place::NewFile if !disk.has_reserve() && disk.open_alone().is_ok() => reuse(disk, slot),
+        Place::NewFile => {
             disk.create()?;
             OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
             // Both slots have this record, but the next one needs the line ends.
@@ -133,6 +120,22 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
         }
         Place::Found => adopt(disk, slot),
     }
+}
+
+/// Writes to the open file instead of a new one, for which there is no room. Only the disk itself shows which slot is
+/// free, because a sync may have failed.
+fn reuse(disk: &mut impl Disk, slot: &Slot) -> Result<usize, Errno> {
+    disk.sync()?;
+    let [first, second] = disk.read()?.each_ref().map(sequence);
+    if sequence(slot) <= first.max(second) {
+        return Err(Errno::ESTALE);
+    }
+    let free = usize::from(first > second);
+
+    // An earlier attempt may have got as far as renaming a new file.
+    disk.sync_directory()?;
+    write_slot(disk, free, slot)?;
+    if disk.read()?[free] == *slot { Ok(1 - free) } else { Err(Errno::EIO) }
 }
 
 fn write_slot(disk: &mut impl Disk, at: usize, slot: &Slot) -> Result<(), Errno> {
@@ -155,10 +158,7 @@ fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
     let slots = disk.read()?;
     let [first, second] = slots.each_ref().map(sequence);
     let newer = usize::from(second > first);
-    // A damaged slot may have a bad sector. A new file has another place on the disk, if there is room for it.
-    if (first == 0) != (second == 0) && !disk.has_reserve() {
-        return adopt_damaged(disk, slots, newer, found);
-    }
+    // A damaged slot may have a bad sector. A new file has another place on the disk.
     if first == 0 || second == 0 || slots[newer] != *found {
         return Err(Errno::ESTALE);
     }
@@ -170,35 +170,11 @@ fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
         // An agent writes to a slot only when the other one is on the disk. So the older slot is there.
         return Ok(newer);
     }
-    adopt_slot(disk, &slots, newer)
-}
-
-/// Like [`adopt`], if only one of the `slots` is `valid`. A newer record from a mirror returns to the other one.
-fn adopt_damaged(
-    disk: &mut impl Disk,
-    mut slots: [Slot; 2],
-    valid: usize,
-    found: &Slot,
-) -> Result<usize, Errno> {
-    let damaged = 1 - valid;
-    if slots[valid] == *found {
-        return adopt_slot(disk, &slots, valid);
-    }
-    if sequence(found) <= sequence(&slots[valid]) {
-        return Err(Errno::ESTALE);
-    }
-    slots[damaged] = *found;
-    disk.write(OFFSETS[damaged], found)?;
-    adopt_slot(disk, &slots, damaged)
-}
-
-/// Like [`adopt`], if only the slot `at` has the record.
-fn adopt_slot(disk: &mut impl Disk, slots: &[Slot; 2], at: usize) -> Result<usize, Errno> {
     // The earlier agent may have had no room for this mirror, or may have run the first release.
-    disk.write_far_mirror(OFFSETS[at], &slots[at]);
+    disk.write_far_mirror(OFFSETS[newer], found);
     disk.sync()?;
     // If an earlier sync has failed, this one succeeds without a write. Only the disk itself shows what is there.
-    if disk.read()? == *slots { Ok(1 - at) } else { Err(Errno::ESTALE) }
+    if disk.read()? == slots { Ok(1 - newer) } else { Err(Errno::ESTALE) }
 }
 
 /// The present file and the new one, in the state directory.

@@ -76,11 +76,9 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// These numbers in [`Work::kind`] stand for [`Place::NewFile`] and [`Place::Found`]. Any other one is that of a slot,
-/// plus [`FAILED`] for [`Place::Failed`].
+/// These numbers in [`Work::kind`] stand for [`Place::NewFile`] and [`Place::Found`]. Any other one is that of a slot.
 const NEW_FILE: u8 = u8::MAX;
 const FOUND: u8 = u8::MAX - 1;
-const FAILED: u8 = 2;
 
 /// The work of a helper: writes a slot or a new file, and sends the error number (errno) to the agent, or 0 if there is
 /// no error. A second byte is 1 if the helper could not reserve the space for the next new file. A third one
@@ -90,8 +88,7 @@ fn write(socket: &Socket, work: &Work<'_>) {
     let place = match work.kind {
         NEW_FILE => Place::NewFile,
         FOUND => Place::Found,
-        at @ ..FAILED => Place::Slot(at.into()),
-        at => Place::Failed((at - FAILED).into()),
+        at => Place::Slot(at.into()),
     };
     let mut files = Files::new(directory, socket);
     let answer = match disk::write(&mut files, place, slot) {
@@ -392,7 +389,6 @@ impl CouncilFile {
             Place::NewFile => NEW_FILE,
             Place::Found => FOUND,
             Place::Slot(at) => at as u8,
-            Place::Failed(at) => FAILED + at as u8,
         };
         let directory = Some(directory);
         let work = Work { run: write, kind, directory, input: &self.last };
@@ -404,8 +400,8 @@ impl CouncilFile {
                 self.due = now + SLOW;
                 self.copy_at = match place {
                     Place::NewFile => Instant::FAR_FUTURE,
-                    Place::Slot(_) | Place::Failed(_) if self.is_copying => Instant::FAR_FUTURE,
-                    Place::Slot(_) | Place::Failed(_) | Place::Found => now + COPY_AFTER,
+                    Place::Slot(_) if self.is_copying => Instant::FAR_FUTURE,
+                    Place::Slot(_) | Place::Found => now + COPY_AFTER,
                 };
             }
             Err(error) => self.fail(now, Trouble::Failed(error)),
@@ -469,7 +465,7 @@ impl CouncilFile {
         self.errors = self.errors.saturating_add(1);
         // After a failed copy to a slot, the node can still vote: the next record goes to a new file. If a copy to a
         // new file fails, the disk would not store the next record either.
-        if !self.is_copying || matches!(self.next_write.place, Place::NewFile | Place::Failed(_)) {
+        if !self.is_copying || self.next_write.place == Place::NewFile {
             self.trouble = Some(trouble);
         }
         self.next_write.finish(None);

@@ -308,7 +308,7 @@ fn restart_of_a_voter_of_the_last_release_does_not_end_the_leadership() {
 #[test]
 fn leader_raises_the_default_lease_beside_an_old_voter() {
     let mut cluster = Cluster::found(&binary());
-    cluster.wait_for_lease(1_000);
+    cluster.wait_for_lease(1_001);
     cluster.downgrade_follower();
     cluster.wait_for_lease(2_000);
     cluster.agents[cluster.agree().0].wait_for_log(&["lease_ms=2000"]);

@@ -57,7 +57,7 @@ impl<const N: usize> Node<N> {
         Some(core::mem::take(&mut self.claim_checks.told_first_founder)).filter(|it| *it != NOBODY)
     }
 
-    /// What this node asks the voters after its start, if only they can tell which claim belongs to its council.
+    /// What this node asks the voters, if only they can tell which claim belongs to its council.
     pub(super) fn first_founder_question(&self) -> Option<ClaimCheck> {
         let council = &self.protocols.council;
         let cluster = council.record().cluster;

@@ -16,6 +16,9 @@ pub(super) const NEWS_INTERVAL: Duration = Duration::from_secs(1);
 /// After its start, a node asks the voters for this long for a reading that has named the council.
 const ASKING_TIME: Duration = Duration::from_secs(30);
 
+/// After that time, it asks this often while it lacks the first founder.
+const LATE_ASKING_INTERVAL: Duration = Duration::from_secs(5);
+
 impl ClaimChecks {
     /// The last reading, unless a later one has named the council.
     pub(super) fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
@@ -153,6 +156,9 @@ impl<const N: usize> Node<N> {
             && let Some(question) = council.first_held_question().or(first_founder_question)
         {
             checks.asks_at = now + NEWS_INTERVAL;
+            self.send_to_voters(question);
+        } else if let Some(question) = first_founder_question {
+            checks.asks_at = now + LATE_ASKING_INTERVAL;
             self.send_to_voters(question);
         }
     }

@@ -437,11 +437,12 @@ fn new_member_tells_the_voters_of_a_founder_that_it_cannot_judge() {
 }
 
 #[test]
-fn new_member_asks_the_voters_for_the_first_founder() {
+fn member_asks_the_voters_for_the_first_founder_until_it_has_one() {
     let mut cluster = Cluster::founded(2);
     cluster.run(60_000);
-    cluster.hosts.iter_mut().for_each(|host| host.node.set_first_founder(77));
     let member = cluster.start_with_claim(4);
-    cluster.run(5_000);
+    cluster.run(60_000);
+    cluster.hosts[..member].iter_mut().for_each(|host| host.node.set_first_founder(77));
+    cluster.run(7_000);
     assert_eq!(cluster.hosts[member].node.poll_first_founder(), Some(77));
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::council::mutation::assert_needed;
-use crate::council::{Changes, Now, Rule};
+use crate::council::{Now, Rule};
 
 /// Three voters, of which host 1 leads. The longest promise equals the lease.
 fn with_long_lease(first_release: &[u8]) -> Cluster {
@@ -142,9 +142,14 @@ fn mutant_that_does_not_outlast_old_writes_is_found() {
 /// The leader stops while the other voter of a later release leaves.
 #[test]
 fn leader_that_stops_gives_the_only_vote_to_an_old_voter_only_if_that_can_elect_itself() {
-    for (write_ms, is_writing, only_voter) in
-        [(0, false, 2), (600, false, 2), (600, true, 2), (3_000, false, 1), (3_000, true, 1)]
-    {
+    for (write_ms, is_writing, only_voter) in [
+        (0, false, 2),
+        (600, false, 2),
+        (600, true, 2),
+        (950, false, 1),
+        (3_000, false, 1),
+        (3_000, true, 1),
+    ] {
         let mut cluster =
             Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
         cluster.hosts[1].write_time = Duration::from_millis(write_ms);
@@ -169,6 +174,30 @@ fn beside_old_members(constants: Constants, others: u8) -> Cluster {
     (2..=others + 1).for_each(|host| _ = cluster.start(host, None));
     cluster.run(60_000);
     cluster
+}
+
+/// An old voter without a successor does not wait, and tells only the members that it leaves. The next one may follow.
+#[test]
+fn leader_removes_a_voter_as_soon_as_gossip_says_that_it_has_left() {
+    for pause_ms in [0, 250, 500, 750] {
+        let mut cluster = beside_old_members(Constants::DEFAULT, 2);
+        cluster.run(pause_ms);
+        cluster.hosts[1].node.protocols.swim.leave(cluster.now);
+        cluster.run(200);
+        assert_eq!(cluster.voters(0), [1], "after {pause_ms} ms");
+    }
+}
+
+#[test]
+fn leader_that_leaves_prefers_an_old_member_to_old_voters_that_are_too_slow() {
+    let mut cluster =
+        Cluster { first_release: [2, 3, 8].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let spare = cluster.start(8, None);
+    cluster.run(10_000);
+    cluster.hosts[1..spare].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
+    assert_eq!(cluster.leader(), Some(spare));
 }
 
 #[test]
@@ -213,16 +242,15 @@ fn times(host: &Host) -> (u32, u32) {
 
 #[test]
 fn leader_raises_only_a_lease_that_nobody_has_chosen_beside_old_members() {
-    let chosen = Changes { lease_ms: Some(1_000), ..Changes::default() };
     for (constants, expected) in [
         (Constants::UNCHOSEN, (2_000, 3_000)),
-        (Constants { promise_ms: 3_500, ..Constants::UNCHOSEN }, (2_000, 3_500)),
+        (Constants { promise_ms: 2_001, ..Constants::UNCHOSEN }, (2_000, 3_001)),
         (Constants::of_lease(1_000), (1_000, 1_500)),
-        (chosen.apply_to(&Constants::UNCHOSEN), (1_000, 1_500)),
+        (Constants { heartbeat_ms: 40, ..Constants::UNCHOSEN }, (2_000, 3_000)),
     ] {
         assert_eq!(times(&beside_old_members(constants, 2).hosts[0]), expected);
     }
-    assert_eq!(times(&beside_old_members(Constants::UNCHOSEN, 0).hosts[0]), (1_000, 1_500));
+    assert_eq!(times(&beside_old_members(Constants::UNCHOSEN, 0).hosts[0]), (1_001, 1_501));
 }
 
 #[test]

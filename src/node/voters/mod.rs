@@ -124,7 +124,7 @@ pub(super) fn update_voters<const N: usize>(
     let keeps_version =
         council.is_only_voter() && council.may_be_given_up(council.record().state.id);
     let constants = council.record().state.constants;
-    let raised = needs_default_times(&constants, swim).then(|| constants.step_to_default_times());
+    let raised = needs_default_lease(&constants, swim).then(|| constants.step_to_default_lease());
     let raise = |council: &mut Council| {
         raised.is_some_and(|it| council.change_constants(&clocks, it).is_ok())
     };
@@ -192,7 +192,7 @@ pub(super) fn update_voters<const N: usize>(
 
 /// Whether the council needs the default lease of the first release: the election timeout of such a member runs while
 /// its disk writes. A lease that an operator has chosen stays.
-pub(super) fn needs_default_times<const N: usize>(constants: &Constants, swim: &Swim<N>) -> bool {
+pub(super) fn needs_default_lease<const N: usize>(constants: &Constants, swim: &Swim<N>) -> bool {
     let may_vote = |(_, it): (usize, Member<'_>)| {
         it.is_live() && swim.runs_first_release(it.address) && !must_not_vote(&it)
     };

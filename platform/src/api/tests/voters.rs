@@ -206,6 +206,9 @@ fn member_without_a_vote_asks_the_leader_for_the_constants() {
     assert_eq!((answer.status, &json(&answer)["code"]), (409, &"no_leader".into()));
     assert!(answer.text().contains("the leader did not answer"), "{}", answer.text());
     assert!((3_000..3_100).contains(&ms), "{ms} ms");
+    world.run_ms(60_000);
+    let plan = world.text("/v1/recover");
+    assert!(plan.ends_with("Check them afterwards: midge config get\n"), "{plan}");
 }
 
 #[test]

@@ -217,7 +217,7 @@ const COUNCIL: &[Opt] = &[
         store(&mut settings.council.eligible_after_ms, ms)
     }),
     Opt::new("lease MS",
-        text!("how long a leader leads without an answer from the voters; only founders use this option; default 1000"),
+        text!("how long a leader leads without an answer from the voters; only founders use this option; default 1001"),
     )
     .set(|settings, _, value| set_lease(&mut settings.council.constants, value)),
     Opt::new("require-clockbound", text!("vote and lead only while ClockBound gives the time")).set(

@@ -275,7 +275,7 @@ impl Disk for SimDisk<'_> {
     fn write_near_mirror(&self, _: u32, _: &Slot) {}
 
     fn has_reserve(&mut self) -> bool {
-        self.choices.pick(2) == 0
+        self.name.is_none() || self.choices.pick(2) == 0
     }
 
     fn write_line_ends(&self) {}
