@@ -26,10 +26,12 @@ const HEAD_START: Duration = Duration::from_millis(1_500);
 const TIME_FOR_OTHERS: Duration = Duration::from_secs(3);
 
 /// What the time of a write means for a voter of the first release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Pace {
-    /// It gives most elections up before it has stored its own vote. Or the time is not known.
+    /// It gives each election up before it has stored its own vote. Or the time is not known.
     TooSlow,
+    /// As the only voter, it may need many attempts to elect itself.
+    VerySlow,
     /// It can elect itself as the only voter. At least one of four election timeouts outlasts its write.
     Slow,
     /// It can take part in any election.
@@ -206,8 +208,10 @@ impl Council {
     /// The pace of a voter that has stored this `version` now.
     pub(super) fn pace_of(&self, now: Instant, version: Version) -> Pace {
         let (state, time) = (&self.record.state, now.since(self.leadership.proposed_at));
-        if version != state.id || time >= state.constants.lease().scale(7, 8) {
+        if version != state.id || time >= state.constants.lease() {
             Pace::TooSlow
+        } else if time >= state.constants.lease().scale(7, 8) {
+            Pace::VerySlow
         } else if time >= state.constants.election_timeout().scale(1, 2) {
             Pace::Slow
         } else {
@@ -221,10 +225,12 @@ impl Council {
         let Some(peer) = self.peers.get(id).filter(|peer| peer.runs_first_release) else {
             return Some(true);
         };
+        // A leader that only stops may return, and is the better choice then.
+        let least = if self.participation.is_leaving { Pace::VerySlow } else { Pace::Slow };
         if self.has_newest(id) {
-            return Some(peer.pace != Pace::TooSlow);
+            return Some(peer.pace >= least);
         }
-        (self.pace_of(now, self.record.state.id) == Pace::TooSlow).then_some(false)
+        (self.pace_of(now, self.record.state.id) < least).then_some(false)
     }
 
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).

@@ -53,6 +53,14 @@ impl Council {
         }
     }
 
+    /// Call this before a recovery if this node has missed versions. One of them may have raised the drift limit, so
+    /// the node takes at least that of the `given` constants.
+    pub(crate) fn allow_for_drift(&mut self, given: Constants) {
+        if given.are_valid() && given.drift_ppm > self.record.state.constants.drift_ppm {
+            self.record.change(|record| record.state.constants.drift_ppm = given.drift_ppm);
+        }
+    }
+
     /// Makes this node the only voter of the council. It leads when all promises of the old voters are over.
     ///
     /// Call this only if too few of the old voters are left for a quorum. A quorum could elect another leader.

@@ -329,7 +329,8 @@ impl<const N: usize> Node<N> {
 
     /// Starts the council over with this node as the only voter, after a majority of the voters was lost for good. Only
     /// an operator can know that: see `docs/operations.md`. This node leads once all earlier leases have ended.
-    /// `constants` are used only if this node lacks the replicated state.
+    /// `constants` are used only if this node lacks the replicated state. If its state is outdated, it takes the
+    /// greater drift limit.
     ///
     /// # Errors
     /// A [`RecoverError`]; nothing has changed.

@@ -129,6 +129,11 @@ impl Shutdown {
         Self::Checking(now + TIMEOUT, QuorumCheck::new(now))
     }
 
+    /// For how long this node has been leaving, in however many terms.
+    pub(super) fn leaving_for(&self, now: Instant) -> Duration {
+        if let Self::Leaving(until) = self { now.since(*until - TIMEOUT) } else { Duration::ZERO }
+    }
+
     /// Whether this node stops, and [should add voters](super::last_resort).
     pub(super) const fn takes_last_resort(&self) -> bool {
         matches!(self, Self::Checking(_, check) if check.last_resort.is_taken())

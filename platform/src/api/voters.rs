@@ -35,8 +35,8 @@ version at \"Accepted here\". That node is then the only voter. It leads as soon
 as earlier leases expire, and makes other members voters again.";
 
 const LACKS_SETTINGS: &str = "
-This node does not know the cluster's settings, and would use its own --lease,
---max-drift-ppm and --voters. Check them afterwards: midge config get";
+This node may not know the cluster's settings. It would use older ones, or its
+own --lease, --max-drift-ppm and --voters. Check them afterwards: midge config get";
 
 const CAN_RESTORE: &str = "\
 This node is the only voter, but its disk seems to be from a backup: other nodes
@@ -164,7 +164,7 @@ impl<const N: usize> Api<'_, N> {
             }
             _ => {
                 page.push(CAN_RECOVER.as_bytes());
-                if record.state.id == Version::ZERO {
+                if record.state.id == Version::ZERO || record.state.id < announcement.id {
                     page.push(LACKS_SETTINGS.as_bytes());
                 }
             }

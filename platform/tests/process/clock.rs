@@ -297,7 +297,7 @@ fn wrong_clock_options_are_refused() {
         (&["agent", "--clockbound", &long], "is not auto"),
         (&["agent", "--clockbound", "/a\nb"], "is not auto"),
         (&["agent", "--max-drift-ppm", "0"], "`0` is not a number of parts per million from 1 to"),
-        (&["agent", "--max-drift-ppm", "10001"], "--max-drift-ppm: `10001` is not"),
+        (&["agent", "--max-drift-ppm", "100001"], "--max-drift-ppm: `100001` is not"),
         (&["agent", "--max-drift-ppm", "1.5"], "`1.5` is not"),
         (&["clock", "--segment", ""], "--segment: `` is no path of a segment"),
         (&["clock", "--segment", &long], "is no path of a segment"),

@@ -63,7 +63,19 @@ fn restarted_voters_add_a_margin_only_if_they_have_known_an_old_voter() {
     }
 }
 
-/// The old voters give each of their elections up, as they do with slow disks.
+impl Cluster {
+    /// Runs for 1 ms. Hosts 2 and 3 give each of their elections up, as old voters do with slow disks.
+    fn run_while_old_voters_give_up(&mut self) {
+        for host in &mut self.hosts[1..=2] {
+            let council = &mut host.node.protocols.council;
+            if matches!(council.role(), Role::PreCandidate | Role::Candidate) {
+                council.postpone_election(&Now { mono: self.now, window: None });
+            }
+        }
+        self.run(1);
+    }
+}
+
 #[test]
 fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() {
     let mut cluster =
@@ -75,13 +87,7 @@ fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() 
         if has_one_voter(&cluster) {
             break;
         }
-        for host in &mut cluster.hosts[1..] {
-            let council = &mut host.node.protocols.council;
-            if matches!(council.role(), Role::PreCandidate | Role::Candidate) {
-                council.postpone_election(&Now { mono: cluster.now, window: None });
-            }
-        }
-        cluster.run(1);
+        cluster.run_while_old_voters_give_up();
     }
     assert!(has_one_voter(&cluster));
 }
@@ -200,6 +206,25 @@ fn leader_that_leaves_prefers_an_old_member_to_old_voters_that_are_too_slow() {
     assert_eq!(cluster.leader(), Some(spare));
 }
 
+/// The leader waits for a member whose disk has failed, and has to be elected again halfway.
+#[test]
+fn time_of_a_leave_counts_across_terms() {
+    let mut cluster =
+        Cluster { first_release: [2, 3, 9].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let [failed, healthy] = [8, 9].map(|host| cluster.start(host, None));
+    cluster.run(10_000);
+    cluster.hosts[failed].disk_hangs = true;
+    cluster.hosts[1..failed].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
+    cluster.hosts[0].node.leave(cluster.now);
+    for ms in 1..=170_000 {
+        if ms == 90_000 {
+            cluster.hosts[0].node.handle_disruption(cluster.now, None);
+        }
+        cluster.run_while_old_voters_give_up();
+    }
+    assert_eq!(cluster.leader(), Some(healthy));
+}
+
 #[test]
 fn founder_that_knows_an_old_member_begins_with_its_lease() {
     let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
@@ -229,7 +254,7 @@ fn leader_that_leaves_does_not_wait_for_a_failed_disk_if_an_old_voter_can_lead_a
     cluster.hosts[spare].disk_hangs = true;
     cluster.hosts[1..spare]
         .iter_mut()
-        .for_each(|host| host.write_time = Duration::from_millis(700));
+        .for_each(|host| host.write_time = Duration::from_millis(900));
     cluster.hosts[0].node.leave(cluster.now);
     cluster.run(30_000);
     assert!(cluster.leader().is_some_and(|at| at != 0));

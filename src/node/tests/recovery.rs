@@ -1,6 +1,7 @@
 //! Forced recoveries of councils that have lost most voters.
 
 use super::*;
+use crate::council::Changes;
 use crate::council::Configuration;
 use crate::node::VoterCounts;
 
@@ -537,4 +538,27 @@ fn recovery_is_refused_if_old_and_new_voters_count_together() {
         Rule::RecoveryCountsBothSets,
         new_voter_recovers_the_council_when_the_only_old_voter_is_lost,
     );
+}
+
+/// The drift limit may have risen since that node has lost its vote.
+#[test]
+fn recovery_on_a_former_voter_takes_the_greater_drift_limit() {
+    for (given_ppm, expected_ppm) in [(100_000, 100_000), (100, 500)] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        for changes in [
+            Changes { voters: Some(1), ..Changes::default() },
+            Changes { heartbeat_ms: Some(400), ..Changes::default() },
+        ] {
+            let constants = cluster.hosts[0].node.council().record().state.constants;
+            cluster.ask(0, LeaderRequest::Change(changes.apply_to(&constants)));
+            cluster.run(30_000);
+        }
+        cluster.hosts[0].cut = true;
+        cluster.run(60_000);
+        let node = &mut cluster.hosts[1].node;
+        node.recover_with(cluster.now, Constants { drift_ppm: given_ppm, ..Constants::DEFAULT })
+            .unwrap();
+        assert_eq!(node.council().record().state.constants.drift_ppm, expected_ppm);
+    }
 }

@@ -9,7 +9,7 @@ use heapless::Vec;
 
 use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
-use self::successors::choose_successors;
+use self::successors::{TIME_FOR_LATER_VOTER, choose_successors};
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
@@ -151,6 +151,7 @@ pub(super) fn update_voters<const N: usize>(
         is_urgent,
         has_slow_learners,
         leaving_for: now.since(leaving_since),
+        is_time_short: shutdown.leaving_for(now) >= TIME_FOR_LATER_VOTER,
         is_at_stop: false,
         takes_last_resort: shutdown.takes_last_resort(),
         stopping_voter: None,
@@ -235,6 +236,8 @@ struct Review<'a, const N: usize> {
     has_slow_learners: bool,
     /// For how long voters have been giving up their votes.
     leaving_for: Duration,
+    /// The leader has been leaving for [`TIME_FOR_LATER_VOTER`].
+    is_time_short: bool,
     /// Voters stop, and the others are no majority.
     is_at_stop: bool,
     /// See [`Shutdown::takes_last_resort`].

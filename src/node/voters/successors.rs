@@ -8,7 +8,7 @@ use crate::time::Duration;
 
 /// A leader that leaves waits this long for the disk of a member of a later release. The rest of its time is enough for
 /// a change of voters.
-const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
+pub(super) const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
 
 impl<const N: usize> Review<'_, N> {
     /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
@@ -164,8 +164,7 @@ impl<const N: usize> Review<'_, N> {
         let may_be_writing = |(_, it): (usize, Member<'_>)| {
             !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
         };
-        let can_wait =
-            self.leaving_for < TIME_FOR_LATER_VOTER && swim.members(0).any(may_be_writing);
+        let can_wait = !self.is_time_short && swim.members(0).any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving;

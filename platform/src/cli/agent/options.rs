@@ -251,11 +251,11 @@ const CLOCKBOUND: &[Opt] = &[
     )
     .set(|settings, _, value| store(&mut settings.clock.segments, clock_segments(value))),
     Opt::new("max-drift-ppm N",
-        text!("how much a clock may drift: 1 to 10000 parts per million; only founders use this option; default 500"),
+        text!("how much a clock may drift: 1 to 100000 parts per million; only founders use this option; default 500"),
     )
     .set(|settings, _, value| {
-        // A clock that drifts by more than 1% is broken.
-        let ppm = number(value, 1..=10_000, "parts per million from 1 to 10000")?;
+        // Under gVisor, a time service may slew each clock by 10%.
+        let ppm = number(value, 1..=100_000, "parts per million from 1 to 100000")?;
         settings.clock.max_drift_ppm = ppm;
         settings.council.constants.drift_ppm = ppm;
         Ok(())
