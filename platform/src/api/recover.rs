@@ -74,8 +74,8 @@ impl<const N: usize> Api<'_, N> {
             return reply.error(StatusCode::Conflict, content, &refusal);
         }
         let templates = "this node is the only voter, and leads when its disk has stored this and earlier leases have \
-                         expired. If it does not, midge status says why. It may have missed a change of the settings, so \
-                         check them: midge config get\n\
+                         expired. If it does not, midge status says why. It may have missed a change of the \
+                         settings, so check them: midge config get\n\
                          |{\"recovering\":true}\n";
         reply.answer(StatusCode::Accepted, content, templates, &Values::NONE);
     }

@@ -103,7 +103,7 @@ pub(super) trait Disk {
 /// may overwrite.
 pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<usize, Errno> {
     match place {
-        // An attempt to create the new file has the better error, if the present file cannot serve.
+        // If the present file cannot be opened either, the error of the new one tells an operator more.
         Place::NewFile if !disk.has_reserve() && disk.open_alone().is_ok() => reuse(disk, slot),
         Place::NewFile => {
             disk.create()?;
@@ -131,7 +131,6 @@ fn reuse(disk: &mut impl Disk, slot: &Slot) -> Result<usize, Errno> {
         return Err(Errno::ESTALE);
     }
     let free = usize::from(first > second);
-
     // An earlier attempt may have got as far as renaming a new file.
     disk.sync_directory()?;
     write_slot(disk, free, slot)?;
