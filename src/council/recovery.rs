@@ -53,10 +53,11 @@ impl Council {
         }
     }
 
-    /// Call this before a recovery if this node has missed versions. One of them may have raised the drift limit, so
-    /// the node takes at least that of the `given` constants.
+    /// Call this before a recovery. A version that this node has missed may have raised the drift limit. So the node
+    /// takes that of the `given` constants if it is greater than its own one, and than the default.
     pub(crate) fn allow_for_drift(&mut self, given: Constants) {
-        if given.are_valid() && given.drift_ppm > self.record.state.constants.drift_ppm {
+        let known_ppm = self.record.state.constants.drift_ppm.max(Constants::DEFAULT.drift_ppm);
+        if given.are_valid() && given.drift_ppm > known_ppm {
             self.record.change(|record| record.state.constants.drift_ppm = given.drift_ppm);
         }
     }

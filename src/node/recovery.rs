@@ -232,8 +232,6 @@ pub(super) fn recover<const N: usize>(
     lost.promise_ms = lost.promise_ms.max(told_ms);
     protocols.update_least_term(now);
     protocols.council.set_unknown_constants(constants);
-    if announced.id > own.id {
-        protocols.council.allow_for_drift(constants);
-    }
+    protocols.council.allow_for_drift(constants);
     protocols.council.recover(&clocks, &lost, random)
 }

@@ -59,9 +59,10 @@ fn member_without_a_vote_recovers_a_council_without_voters() {
     cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
 }
 
-/// A member with the replicated state keeps the constants of its council. Those given to `recover_with` may allow for
-/// too little clock drift, and two nodes could then lead at the same time. A member without the state takes the given
-/// constants, but does not shorten the longest promise. In both cases, the longest promise rises by 500 ms.
+/// A member with the replicated state keeps the constants of its council, except that the drift limit may rise. Those
+/// given to `recover_with` may allow for too little clock drift, and two nodes could then lead at the same time. A
+/// member without the state takes the given constants, but does not shorten the longest promise. In both cases, the
+/// longest promise rises by 500 ms.
 #[test]
 fn recovery_takes_the_given_constants_only_on_a_member_without_the_state() {
     let given = Constants { drift_ppm: 5_000, voters: 1, ..Constants::of_lease(1_000) };
@@ -78,7 +79,8 @@ fn recovery_takes_the_given_constants_only_on_a_member_without_the_state() {
         let now = cluster.now;
         cluster.hosts[survivor].node.recover_with(now, given).unwrap();
         let constants = cluster.hosts[survivor].node.council().record().state.constants;
-        let expected = if has_state { before } else { given };
+        let expected =
+            if has_state { Constants { drift_ppm: given.drift_ppm, ..before } } else { given };
         assert_eq!(constants, Constants { promise_ms: before.promise_ms + 500, ..expected });
         cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
     }
