@@ -233,6 +233,10 @@ impl Council {
         (self.pace_of(now, self.record.state.id) < least).then_some(false)
     }
 
+    pub(crate) fn is_very_slow(&self, id: u64) -> bool {
+        self.peers.get(id).is_some_and(|peer| peer.pace <= Pace::VerySlow)
+    }
+
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).
     pub(crate) fn has_slow_write(&self, id: u64) -> bool {
         self.has_newest(id) && !self.can_elect_alone(id)

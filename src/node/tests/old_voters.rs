@@ -226,6 +226,22 @@ fn time_of_a_leave_counts_across_terms() {
 }
 
 #[test]
+fn leader_that_leaves_prefers_a_slow_old_voter_to_a_very_slow_one() {
+    for (slow, very_slow) in [(1, 2), (2, 1)] {
+        let mut cluster =
+            Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.hosts[slow].write_time = Duration::from_millis(600);
+        cluster.hosts[very_slow].write_time = Duration::from_millis(950);
+        let now = Now { mono: cluster.now, window: None };
+        cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+        cluster.run(5_000);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_until("one voter", |it| it.voters(0).len() == 1);
+        assert_eq!(cluster.voters(0), [slow as u8 + 1]);
+    }
+}
+
+#[test]
 fn founder_that_knows_an_old_member_begins_with_its_lease() {
     let mut cluster = Cluster { first_release: [2].into(), ..Cluster::new() };
     (1..=2).for_each(|host| _ = cluster.start(host, None));

@@ -173,6 +173,7 @@ impl<const N: usize> Review<'_, N> {
         };
         choose(&|_| false)
             .or_else(|| choose(&|it| takes_fit && council.can_elect_alone(it.id)))
+            .or_else(|| choose(&|it| takes_fit && can_lead(it) && !council.is_very_slow(it.id)))
             .or_else(|| choose(&|it| takes_fit && can_lead(it)))
             .or_else(|| choose(&|it| takes_old && !self.voters().contains(it)))
             .or_else(|| choose(&|_| takes_old))
