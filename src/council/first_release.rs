@@ -233,6 +233,7 @@ impl Council {
         (self.pace_of(now, self.record.state.id) < least).then_some(false)
     }
 
+    /// Whether the last write of this old voter was [`Pace::VerySlow`], or worse.
     pub(crate) fn is_very_slow(&self, id: u64) -> bool {
         self.peers.get(id).is_some_and(|peer| peer.pace <= Pace::VerySlow)
     }

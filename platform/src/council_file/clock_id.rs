@@ -38,7 +38,13 @@ impl ClockId {
 
     /// Whether the Unix time has moved against this clock, which is the present one.
     pub(super) fn has_moved(self) -> bool {
-        self.origin.wrapping_sub(present_origin()).cast_signed().unsigned_abs() > ORIGIN_ERROR_SECS
+        self.shift_secs(present_origin()).is_some()
+    }
+
+    /// How much later the origin of this clock is than the `other` one; `None` if rounding explains the difference.
+    fn shift_secs(self, other: u32) -> Option<i32> {
+        let shift_secs = self.origin.wrapping_sub(other).cast_signed();
+        (shift_secs.unsigned_abs() > ORIGIN_ERROR_SECS).then_some(shift_secs)
     }
 
     /// Converts an instant of this clock to the `present` one; [`Instant::FAR_FUTURE`] if that is another clock.
@@ -46,10 +52,8 @@ impl ClockId {
     /// Machines that resume from one snapshot share a boot id, and their clocks differ like those before and after a
     /// step of the Unix time. So the result is the later one of the two instants that are possible then.
     pub(super) fn convert(self, at: Instant, present: Self) -> Instant {
-        let shift_secs = self.origin.wrapping_sub(present.origin).cast_signed();
-        if shift_secs.unsigned_abs() <= ORIGIN_ERROR_SECS {
-            at
-        } else if self.boot != 0 && self.boot == present.boot {
+        let Some(shift_secs) = self.shift_secs(present.origin) else { return at };
+        if self.boot != 0 && self.boot == present.boot {
             at + Duration::from_secs(shift_secs.try_into().unwrap_or(0))
         } else {
             Instant::FAR_FUTURE

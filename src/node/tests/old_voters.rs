@@ -17,6 +17,11 @@ fn with_long_lease(first_release: &[u8]) -> Cluster {
     cluster
 }
 
+/// The same with a lease of 1 s.
+fn with_short_lease(first_release: &[u8]) -> Cluster {
+    Cluster { first_release: first_release.into(), ..Cluster::new() }.found_with_the_claim(1_000)
+}
+
 /// Such a voter says only in an acknowledgement that it leaves, and waits for 5 s.
 #[test]
 fn old_voter_gets_a_heartbeat_each_second() {
@@ -78,8 +83,7 @@ impl Cluster {
 
 #[test]
 fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() {
-    let mut cluster =
-        Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let mut cluster = with_short_lease(&[2, 3]);
     cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_millis(50));
     cluster.hosts[0].node.leave(cluster.now);
     let has_one_voter = |it: &Cluster| it.voters(0).len() == 1;
@@ -92,10 +96,9 @@ fn leader_that_leaves_chooses_an_only_voter_when_old_voters_fail_to_take_over() 
     assert!(has_one_voter(&cluster));
 }
 
-#[test]
-fn leader_that_leaves_prefers_a_later_member_to_old_voters_with_slow_disks() {
-    let mut cluster =
-        Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+/// The leader leaves while the other voters take 2 s for a write. Host 8 has a fast disk, and no vote.
+fn assert_spare_takes_over_from_slow_voters(first_release: &[u8]) {
+    let mut cluster = with_short_lease(first_release);
     let spare = cluster.start(8, None);
     cluster.run(10_000);
     cluster.hosts[1..spare].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
@@ -105,10 +108,14 @@ fn leader_that_leaves_prefers_a_later_member_to_old_voters_with_slow_disks() {
 }
 
 #[test]
+fn leader_that_leaves_prefers_a_later_member_to_old_voters_with_slow_disks() {
+    assert_spare_takes_over_from_slow_voters(&[2, 3]);
+}
+
+#[test]
 fn leader_that_leaves_transfers_to_the_old_voter_with_the_fast_disk() {
     for (slow, fast) in [(1, 2), (2, 1)] {
-        let mut cluster =
-            Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        let mut cluster = with_short_lease(&[2, 3]);
         cluster.hosts[slow].write_time = Duration::from_secs(2);
         let now = Now { mono: cluster.now, window: None };
         cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
@@ -123,8 +130,7 @@ fn leader_that_leaves_transfers_to_the_old_voter_with_the_fast_disk() {
 #[test]
 fn leader_with_a_failed_disk_outlasts_the_writes_of_old_voters() {
     for (write_ms, leads_afterwards) in [(4_000, true), (12_000, false)] {
-        let mut cluster =
-            Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        let mut cluster = with_short_lease(&[2, 3]);
         let now = Now { mono: cluster.now, window: None };
         cluster.hosts[0].disk_hangs = true;
         cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
@@ -156,8 +162,7 @@ fn leader_that_stops_gives_the_only_vote_to_an_old_voter_only_if_that_can_elect_
         (3_000, false, 1),
         (3_000, true, 1),
     ] {
-        let mut cluster =
-            Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        let mut cluster = with_short_lease(&[2]);
         cluster.hosts[1].write_time = Duration::from_millis(write_ms);
         let now = Now { mono: cluster.now, window: None };
         if is_writing {
@@ -196,21 +201,13 @@ fn leader_removes_a_voter_as_soon_as_gossip_says_that_it_has_left() {
 
 #[test]
 fn leader_that_leaves_prefers_an_old_member_to_old_voters_that_are_too_slow() {
-    let mut cluster =
-        Cluster { first_release: [2, 3, 8].into(), ..Cluster::new() }.found_with_the_claim(1_000);
-    let spare = cluster.start(8, None);
-    cluster.run(10_000);
-    cluster.hosts[1..spare].iter_mut().for_each(|host| host.write_time = Duration::from_secs(2));
-    cluster.hosts[0].node.leave(cluster.now);
-    cluster.run_until("a successor", |it| it.leader().is_some_and(|at| at != 0));
-    assert_eq!(cluster.leader(), Some(spare));
+    assert_spare_takes_over_from_slow_voters(&[2, 3, 8]);
 }
 
 /// The leader waits for a member whose disk has failed, and has to be elected again halfway.
 #[test]
 fn time_of_a_leave_counts_across_terms() {
-    let mut cluster =
-        Cluster { first_release: [2, 3, 9].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let mut cluster = with_short_lease(&[2, 3, 9]);
     let [failed, healthy] = [8, 9].map(|host| cluster.start(host, None));
     cluster.run(10_000);
     cluster.hosts[failed].disk_hangs = true;
@@ -228,8 +225,7 @@ fn time_of_a_leave_counts_across_terms() {
 #[test]
 fn leader_that_leaves_prefers_a_slow_old_voter_to_a_very_slow_one() {
     for (slow, very_slow) in [(1, 2), (2, 1)] {
-        let mut cluster =
-            Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+        let mut cluster = with_short_lease(&[2, 3]);
         cluster.hosts[slow].write_time = Duration::from_millis(600);
         cluster.hosts[very_slow].write_time = Duration::from_millis(950);
         let now = Now { mono: cluster.now, window: None };
@@ -263,8 +259,7 @@ fn founder_raises_the_lease_before_old_members_get_votes() {
 
 #[test]
 fn leader_that_leaves_does_not_wait_for_a_failed_disk_if_an_old_voter_can_lead_alone() {
-    let mut cluster =
-        Cluster { first_release: [2, 3].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    let mut cluster = with_short_lease(&[2, 3]);
     let spare = cluster.start(8, None);
     cluster.run(10_000);
     cluster.hosts[spare].disk_hangs = true;
