@@ -32,6 +32,7 @@ pub const SECTIONS: [(u8, &str); 38] = [
     (kind::CLAIM_CHECK, "claim check"),
     (kind::SHORTEST_LEASE, "shortest-lease"),
     (kind::PREDECESSOR, "predecessor"),
+    (kind::CONSTANTS, "constants"),
     (kind::LOCK_REQUEST, "lock-request"),
     (kind::LOCK_ANSWER, "lock-answer"),
     (kind::LOCK_GRANT, "lock-grant"),
@@ -117,6 +118,7 @@ fn is_valid_council_section(section: &PartSection<'_>) -> bool {
         || section.claim_check().is_some()
         || section.shortest_lease_ms().is_some()
         || section.predecessor().is_some()
+        || section.announced_constants().is_some()
 }
 
 /// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list

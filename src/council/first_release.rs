@@ -25,19 +25,6 @@ const HEAD_START: Duration = Duration::from_millis(1_500);
 /// newer. By then, each other voter has asked for votes.
 const TIME_FOR_OTHERS: Duration = Duration::from_secs(3);
 
-/// What the time of a write means for a voter of the first release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Pace {
-    /// It gives each election up before it has stored its own vote. Or the time is not known.
-    TooSlow,
-    /// As the only voter, it may need many attempts to elect itself.
-    VerySlow,
-    /// It can elect itself as the only voter. At least one of four election timeouts outlasts its write.
-    Slow,
-    /// It can take part in any election.
-    Quick,
-}
-
 /// The terms that this node has entered beside a voter of the first release, since the last commit that it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LeaderlessTerms {
@@ -185,67 +172,14 @@ impl Council {
 
     /// Until when this leader stays in its term even without a lease. A voter of the first release acknowledges nothing
     /// while it writes. If the disk of the leader has failed, it could not be elected again, and nor could that voter.
+    /// An urgent change leaves no time for an election after each version.
     pub(super) fn outlasts_old_writes_until(&self) -> Instant {
-        let stays = !self.is_durable() && self.has_committed_in_term() && self.has_old_peer();
+        let must_stay = !self.is_durable() || self.is_change_urgent();
+        let stays = must_stay && self.has_committed_in_term() && self.has_old_peer();
         if stays && self.follows(Rule::OutlastOldWrites) {
             self.leadership.proposed_at + TIME_FOR_WRITE
         } else {
             Instant::ZERO
         }
-    }
-
-    /// Whether this leader stops, and an old voter has nothing to write, but its [`Pace`] is from before the stop. Its
-    /// disk may have become slow since, or the write may have seemed slow because the voter was away.
-    pub(crate) fn has_stale_pace(&self) -> bool {
-        let version = self.record.state.id;
-        // The first version of a term had to wait for the vote. A voter that leaves keeps the lease up meanwhile.
-        let is_first = version.seq == 1 && self.is_other_voter_leaving();
-        self.is_stopping()
-            && (version == self.participation.version_at_stop || is_first)
-            && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
-    }
-
-    /// The pace of a voter that has stored this `version` now.
-    pub(super) fn pace_of(&self, now: Instant, version: Version) -> Pace {
-        let (state, time) = (&self.record.state, now.since(self.leadership.proposed_at));
-        if version != state.id || time >= state.constants.lease() {
-            Pace::TooSlow
-        } else if time >= state.constants.lease().scale(7, 8) {
-            Pace::VerySlow
-        } else if time >= state.constants.election_timeout().scale(1, 2) {
-            Pace::Slow
-        } else {
-            Pace::Quick
-        }
-    }
-
-    /// Whether this node could lead as the only voter, as far as this leader knows. `None` = its present write will
-    /// show that.
-    pub(crate) fn can_lead_alone(&self, now: Instant, id: u64) -> Option<bool> {
-        let Some(peer) = self.peers.get(id).filter(|peer| peer.runs_first_release) else {
-            return Some(true);
-        };
-        // A leader that only stops may return, and is the better choice then.
-        let least = if self.participation.is_leaving { Pace::VerySlow } else { Pace::Slow };
-        if self.has_newest(id) {
-            return Some(peer.pace >= least);
-        }
-        (self.pace_of(now, self.record.state.id) < least).then_some(false)
-    }
-
-    /// Whether the last write of this old voter was [`Pace::VerySlow`], or worse.
-    pub(crate) fn is_very_slow(&self, id: u64) -> bool {
-        self.peers.get(id).is_some_and(|peer| peer.pace <= Pace::VerySlow)
-    }
-
-    /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).
-    pub(crate) fn has_slow_write(&self, id: u64) -> bool {
-        self.has_newest(id) && !self.can_elect_alone(id)
-    }
-
-    /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
-    /// last write was slow.
-    pub(crate) fn can_elect_alone(&self, id: u64) -> bool {
-        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.pace == Pace::Quick)
     }
 }

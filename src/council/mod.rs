@@ -27,6 +27,7 @@
 pub mod codec;
 pub mod configuration;
 pub mod message;
+mod pace;
 mod past;
 mod predecessor;
 pub mod promise;
@@ -91,6 +92,7 @@ pub(crate) use local::{Gossip, NEWS_TIME};
 pub use mark::ClaimMark;
 pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};
+pub(crate) use pace::Pace;
 pub use past::{Exit, FORMER_COUNCILS, FormerCouncil, Past};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
 pub(crate) use reconfigure::{DISK_STALL, LONG_DISK_STALL};
@@ -118,7 +120,7 @@ use doubt::Doubt;
 use first_release::LeaderlessTerms;
 use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
-    Participation, Peers, Removal, Replies, VoterChange,
+    Participation, Peers, Removal, Replies, SlowMembers, VoterChange,
 };
 use old_race::OldRace;
 use recovery::OtherPromise;
@@ -200,6 +202,7 @@ pub struct Council {
     leadership: Leadership,
     change: VoterChange,
     failed_learners: FailedLearners,
+    slow_members: SlowMembers,
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
     /// When this leader last proposed a joint configuration.
@@ -245,6 +248,7 @@ impl Council {
         leadership: Leadership::NONE,
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
+        slow_members: SlowMembers::NONE,
         expects_slow_learners_until: Instant::ZERO,
         joint_since: Instant::ZERO,
         has_other_successor: false,

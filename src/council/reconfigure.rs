@@ -51,6 +51,10 @@ impl Council {
             return Err(ChangeError::Busy);
         }
         if self.awaits_learners() && are_same_voters(self.change.target(), target) {
+            if self.awaits_second_choice() {
+                self.change.take_slow();
+                self.advance_change(now);
+            }
             return Ok(());
         }
         if !self.can_become_voters(target) {
@@ -71,6 +75,12 @@ impl Council {
         self.repeat_heartbeat(now);
         self.advance_change(now);
         Ok(())
+    }
+
+    /// Whether a learner has turned out to be [slow](Self::are_slow_successors). The change goes on only if the same
+    /// voters are chosen again.
+    fn awaits_second_choice(&self) -> bool {
+        !self.change.takes_slow() && self.are_slow_successors(self.change.target())
     }
 
     /// Learners have this long if the change is urgent, and no less otherwise.
@@ -332,7 +342,7 @@ impl Council {
     }
 
     /// Whether a voter is about to leave, or this leader to stop.
-    fn is_change_urgent(&self) -> bool {
+    pub(super) fn is_change_urgent(&self) -> bool {
         self.is_any_voter_leaving() || self.is_stopping()
     }
 
@@ -430,7 +440,12 @@ impl Council {
 
     /// A learner says that it could not vote now. If a voter is about to leave, there is no time to wait, so other
     /// members should be tried first. The change goes on until the leader chooses others.
+    ///
+    /// A voter says so only if it leaves, and cannot store the term for an acknowledgement.
     pub(super) fn receive_decline(&mut self, now: &Now, id: u64) {
+        if self.record.state.configuration.old_set().iter().any(|voter| voter.id == id) {
+            self.peers.note_leaving(id);
+        }
         if self.is_any_voter_leaving() && self.learners().any(|learner| learner.id == id) {
             let until = passed_over_until(now, Constants::SHORTEST_CHANGE_TIMEOUT);
             self.failed_learners.add(now.mono, core::iter::once(id), until);
@@ -526,7 +541,7 @@ impl Council {
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
         let new_agree = staying + joining > target.len() / 2;
-        learners().all(is_ready) && old_agree && new_agree
+        learners().all(is_ready) && old_agree && new_agree && !self.awaits_second_choice()
     }
 
     /// Rule 7, step 2.

@@ -42,7 +42,7 @@ impl OtherPromise {
 }
 
 impl Council {
-    /// Call this before a founding or a recovery. If this node has no replicated state, it takes these constants,
+    /// Call this before a founding. If this node has no replicated state, it takes these constants,
     /// unless they are invalid. If it already knows a greater `promise_ms`, it keeps that value.
     pub(crate) fn set_unknown_constants(&mut self, constants: Constants) {
         let known = self.record.state.constants;
@@ -53,12 +53,20 @@ impl Council {
         }
     }
 
-    /// Call this before a recovery. A version that this node has missed may have raised the drift limit. So the node
-    /// takes that of the `given` constants if it is greater than its own one, and than the default.
-    pub(crate) fn allow_for_drift(&mut self, given: Constants) {
-        let known_ppm = self.record.state.constants.drift_ppm.max(Constants::DEFAULT.drift_ppm);
-        if given.are_valid() && given.drift_ppm > known_ppm {
-            self.record.change(|record| record.state.constants.drift_ppm = given.drift_ppm);
+    /// Call this before a recovery. A version that this node has missed may have raised the lease or the drift limit.
+    /// So the node takes each from the `given` constants if it is greater there than its own one, and than the default.
+    pub(crate) fn raise_constants(&mut self, given: Constants) {
+        let known = self.record.state.constants;
+        let mut raised = known;
+        if given.lease_ms > known.lease_ms.max(Constants::DEFAULT.lease_ms) {
+            (raised.lease_ms, raised.heartbeat_ms) = (given.lease_ms, given.heartbeat_ms);
+            raised.promise_ms = known.promise_ms.max(given.promise_ms);
+        }
+        if given.drift_ppm > known.drift_ppm.max(Constants::DEFAULT.drift_ppm) {
+            raised.drift_ppm = given.drift_ppm;
+        }
+        if given.are_valid() && raised != known {
+            self.record.change(|record| record.state.constants = raised);
         }
     }
 

@@ -25,6 +25,7 @@ impl Council {
             record.state.id = next;
         });
         self.leadership.proposed_at = now.mono;
+        self.forget_slow_members();
         self.update_peers();
         self.send_heartbeat(now);
         self.advance_commit(now);
@@ -106,8 +107,13 @@ impl Council {
             self.inquiry.note_waiting(now.mono);
         }
         self.record_promise(now, message, append, is_new);
-        let is_unfit = self.participation.unsaved_for >= DISK_STALL || !self.may_vote(now);
-        if is_unfit && !self.record.state.configuration.contains(self.settings.me.id) {
+        let has_stalled = self.participation.unsaved_for >= DISK_STALL;
+        let declines = if self.record.state.configuration.contains(self.settings.me.id) {
+            has_stalled && self.participation.is_leaving && self.durable_version().is_none()
+        } else {
+            has_stalled || !self.may_vote(now)
+        };
+        if declines {
             self.reply(message, message.term, Answer::Decline);
         }
         let has_newest = self.record.state.id == append.id;
@@ -200,7 +206,7 @@ impl Council {
         let number =
             if self.follows(Rule::AckOfNumber) { ack.number } else { lease.last_heartbeat() };
         let promised = self.acknowledged_end(number);
-        self.peers.note_write(message.from.id, ack.id, self.pace_of(now.mono, ack.id));
+        self.measure_write(now.mono, message.from.id, ack.id);
         if self.peers.receive_ack(now.mono, message.from.id, ack, promised) {
             self.advance_commit(now);
             // The inquiry may have delayed this step.

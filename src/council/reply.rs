@@ -38,7 +38,7 @@ impl Council {
     }
 
     /// The stored version that this node can acknowledge; `None` if it has to wait for the disk.
-    fn durable_version(&self) -> Option<Version> {
+    pub(super) fn durable_version(&self) -> Option<Version> {
         if self.is_durable() {
             return Some(self.record.state.id);
         }

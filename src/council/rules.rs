@@ -193,6 +193,10 @@ pub enum Rule {
     TakeOverAtOnce,
     /// A leader that has not stored its newest version stays without a lease while old voters write it.
     OutlastOldWrites,
+    /// A leader chooses again before an old learner with a slow disk replaces it.
+    MeasureSuccessor,
+    /// A member without a vote stores the constants that come with an announcement.
+    RememberConstants,
     /// A voter stops helping an old candidate that never asks for votes, if a later release can win instead.
     PreferLaterCandidate,
     /// A voter that lacks the newest version leaves the first attempts to end a race to the others.

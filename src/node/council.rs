@@ -329,8 +329,8 @@ impl<const N: usize> Node<N> {
 
     /// Starts the council over with this node as the only voter, after a majority of the voters was lost for good. Only
     /// an operator can know that: see `docs/operations.md`. This node leads once all earlier leases have ended.
-    /// `constants` are used only if this node lacks the replicated state. But its state may be outdated, so it also
-    /// takes a drift limit that is greater than the stored one and the default.
+    /// The council keeps the constants that this node has heard of last. These may be outdated, so the node takes the
+    /// lease and the drift limit from `constants`, each if it is greater than the stored one and the default.
     ///
     /// # Errors
     /// A [`RecoverError`]; nothing has changed.

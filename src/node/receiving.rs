@@ -63,9 +63,20 @@ impl<const N: usize> Node<N> {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
                 self.end_news.note_announcement(&self.protocols.council, now, from, &announcement);
+                let version = (announcement.cluster, announcement.id);
                 self.handle_announcement(now, from, announcement);
+                let mut added = received.sections.of_part(kind::CONSTANTS..=kind::CONSTANTS);
+                if let Some(constants) = added.next().and_then(|it| it.announced_constants()) {
+                    self.announcements.handle_constants(
+                        &mut self.protocols.council,
+                        version,
+                        constants,
+                    );
+                }
                 true
             }
+            // The code for `BEACON` uses this section.
+            kind::CONSTANTS => section.announced_constants().is_some(),
             kind::ASK => {
                 let Some((token, kind)) = section.ask() else { return false };
                 let mut sections = received.sections.of_part(kind::CHANGE_FROM..=kind::CHANGE_FROM);
@@ -173,6 +184,7 @@ impl<const N: usize> Node<N> {
             && latest.leader() == Some(from);
         if leads && is_own_leader {
             council.note_confirmed_lease(announcements.asked_at());
+            announcements.handle_answered_constants(protocols, answer.constants);
         }
         // A leader that still needs the founding claim adds its announcement.
         if leads && !is_confirmed && self.needs_lease_as_sign(now) {

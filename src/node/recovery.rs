@@ -231,7 +231,6 @@ pub(super) fn recover<const N: usize>(
     let mut lost = if announced.id > own.id { announced } else { own };
     lost.promise_ms = lost.promise_ms.max(told_ms);
     protocols.update_least_term(now);
-    protocols.council.set_unknown_constants(constants);
-    protocols.council.allow_for_drift(constants);
+    protocols.council.raise_constants(constants);
     protocols.council.recover(&clocks, &lost, random)
 }

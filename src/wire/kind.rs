@@ -60,6 +60,8 @@ pub const SHORTEST_LEASE: u8 = 45;
 /// Council: sent after an [`APPEND`] with a replicated state, or after an [`INQUIRY`]. Names the last council that has
 /// given the founding claim back.
 pub const PREDECESSOR: u8 = 46;
+/// Council: sent after a [`BEACON`] that names a leader. Contains the constants of the announced version.
+pub const CONSTANTS: u8 = 47;
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -88,7 +90,7 @@ pub const MESSAGE_ACK: u8 = 59;
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=PREDECESSOR;
+pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=CONSTANTS;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

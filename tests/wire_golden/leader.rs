@@ -137,6 +137,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             "predecessor",
             OwnedSection::Predecessor(EndedCouncil { cluster: 7 << 32, term: term(7) }),
         ),
+        ("constants", OwnedSection::Constants(Constants::DEFAULT)),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -203,6 +204,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
+        constants().prop_map(OwnedSection::Constants),
         any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),

@@ -73,6 +73,7 @@ pub(crate) enum OwnedSection {
     ClaimCheck(council::ClaimCheck),
     ShortestLease(u32),
     Predecessor(council::EndedCouncil),
+    Constants(Constants),
     Unknown(u8, Vec<u8>),
 }
 
@@ -108,6 +109,7 @@ impl OwnedSection {
             Self::Ended(..) => kind::ENDED,
             Self::ClaimCheck(..) => kind::CLAIM_CHECK,
             Self::ShortestLease(_) => kind::SHORTEST_LEASE,
+            Self::Constants(_) => kind::CONSTANTS,
             Self::Predecessor(_) => kind::PREDECESSOR,
             Self::Unknown(kind, _) => *kind,
         }
@@ -151,8 +153,9 @@ impl OwnedSection {
         let check = section.claim_check().map(Self::ClaimCheck);
         let lease = section.shortest_lease_ms().map(Self::ShortestLease);
         let before = section.predecessor().map(Self::Predecessor);
+        let constants = section.announced_constants().map(Self::Constants);
         let mut results =
-            [message, beacon, ask, answer, from, inquiry, ended, check, lease, before]
+            [message, beacon, ask, answer, from, inquiry, ended, check, lease, before, constants]
                 .into_iter()
                 .flatten();
         let decoded = results.next();
@@ -200,6 +203,7 @@ impl OwnedSection {
             Self::Ended(told) => leader::encode_ended(told, builder),
             Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
             Self::ShortestLease(ms) => leader::encode_shortest_lease(*ms, builder),
+            Self::Constants(it) => leader::encode_announced_constants(it, builder),
             Self::Predecessor(ended) => leader::encode_predecessor(ended, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }

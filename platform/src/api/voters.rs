@@ -34,9 +34,9 @@ have no vote: midge recover --force, on one node only: the one with the greatest
 version at \"Accepted here\". That node is then the only voter. It leads as soon
 as earlier leases expire, and makes other members voters again.";
 
-const LACKS_SETTINGS: &str = "
-This node may not know the cluster's settings. It would use older ones, or its
-own --lease, --max-drift-ppm and --voters. Check them afterwards: midge config get";
+const KEEPS_SETTINGS: &str = "
+The council keeps the settings that this node has heard of last, or gets its own
+--lease and --max-drift-ppm if those are greater. Check them: midge config get";
 
 const CAN_RESTORE: &str = "\
 This node is the only voter, but its disk seems to be from a backup: other nodes
@@ -164,9 +164,7 @@ impl<const N: usize> Api<'_, N> {
             }
             _ => {
                 page.push(CAN_RECOVER.as_bytes());
-                if record.state.id == Version::ZERO || record.state.id < announcement.id {
-                    page.push(LACKS_SETTINGS.as_bytes());
-                }
+                page.push(KEEPS_SETTINGS.as_bytes());
             }
         };
         fill_form(page, in_json, templates, &Values { numbers, texts, write: &write });

@@ -103,6 +103,12 @@ impl PartSection<'_> {
     pub fn predecessor(&self) -> Option<EndedCouncil> {
         self.read_as(kind::PREDECESSOR, read_ended_council)
     }
+
+    /// The constants of the version that the same datagram announces; `None` if the section has no such constants.
+    #[must_use]
+    pub fn announced_constants(&self) -> Option<Constants> {
+        self.read_as(kind::CONSTANTS, read_constants)
+    }
 }
 
 /// Reads a section to check whether it is valid. If not, [`Reader::failure`] then says why.
@@ -290,6 +296,14 @@ pub fn encode_answer(Token(token): Token, answer: &Answered, builder: &mut Build
 pub fn encode_change_from(from: &Constants, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::CHANGE_FROM, |b| {
         put_constants(b, from);
+        true
+    })
+}
+
+/// Appends the constants of the announced version, or returns `false` if there is no room.
+pub fn encode_announced_constants(constants: &Constants, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::CONSTANTS, |b| {
+        put_constants(b, constants);
         true
     })
 }

@@ -11,6 +11,7 @@ mod peers;
 mod promises;
 mod removal;
 mod replies;
+mod slow_members;
 mod voter_change;
 
 pub(crate) use attendance::NEWS_TIME;
@@ -29,4 +30,5 @@ pub(super) use peers::{Peer, Peers};
 pub(super) use promises::KeptPromises;
 pub(super) use removal::{Removal, RemovalStage};
 pub(super) use replies::{Answer, Replies, Reply};
+pub(super) use slow_members::SlowMembers;
 pub(super) use voter_change::{FailedLearners, Stage, VoterChange};

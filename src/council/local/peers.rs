@@ -4,9 +4,9 @@ use heapless::Vec;
 
 use crate::address::Address;
 use crate::council::configuration::{Configuration, Voter};
-use crate::council::first_release::Pace;
 use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
+use crate::council::pace::Pace;
 use crate::council::promise::NO_TRUE_TIME;
 use crate::council::term::Version;
 use crate::council::{Constants, Reading};
@@ -213,6 +213,12 @@ impl Peers {
         }
     }
 
+    pub(crate) fn note_leaving(&mut self, id: u64) {
+        if let Some(peer) = self.get_mut(id) {
+            peer.is_leaving = true;
+        }
+    }
+
     pub(crate) fn note_touch(&mut self, id: u64) {
         if let Some(peer) = self.get_mut(id) {
             peer.is_in_touch = true;
@@ -327,9 +333,8 @@ impl Peers {
         self.get_mut(id).map(|peer| peer.has_voted = true).is_some()
     }
 
-    /// Call this before [`receive_ack`](Self::receive_ack).
-    pub(crate) fn note_write(&mut self, id: u64, stored: Version, pace: Pace) {
-        if let Some(peer) = self.get_mut(id).filter(|peer| stored > peer.accepted) {
+    pub(crate) fn note_pace(&mut self, id: u64, pace: Pace) {
+        if let Some(peer) = self.get_mut(id) {
             peer.pace = pace;
         }
     }

@@ -37,7 +37,8 @@ pub(crate) enum Answer {
     },
     /// Tells a leader that its term is over, because this node is in a higher term.
     Refusal,
-    /// Tells a leader that this node could not vote now, so that the leader can choose another learner.
+    /// Tells a leader that this node could not vote now, so that the leader can choose another learner, or
+    /// remove this voter that leaves.
     Decline,
 }
 

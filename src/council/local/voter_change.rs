@@ -16,6 +16,8 @@ pub(crate) struct VoterChange {
     until: Instant,
     /// When the leader has chosen `target`. Zero in [`Stage::Final`].
     chosen_at: Instant,
+    /// The leader has chosen `target` although it knew that a learner is slow.
+    takes_slow: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,10 +44,18 @@ impl VoterChange {
         stage: Stage::None,
         until: Instant::ZERO,
         chosen_at: Instant::ZERO,
+        takes_slow: false,
     };
 
     pub(crate) const fn learning(target: Voters, chosen_at: Instant, until: Instant) -> Self {
-        Self { target, departing: Voters::new(), stage: Stage::Learning, until, chosen_at }
+        Self {
+            target,
+            departing: Voters::new(),
+            stage: Stage::Learning,
+            until,
+            chosen_at,
+            takes_slow: false,
+        }
     }
 
     /// The change in [`Stage::Final`]. The leader cannot abandon it any more, so there is no deadline before the
@@ -57,6 +67,7 @@ impl VoterChange {
             stage: Stage::Final,
             until: Instant::FAR_FUTURE,
             chosen_at: Instant::ZERO,
+            takes_slow: false,
         }
     }
 
@@ -90,6 +101,14 @@ impl VoterChange {
         if let Stage::Joint { latest, is_extended, .. } = &mut self.stage {
             (self.until, *is_extended) = (until.min(*latest), true);
         }
+    }
+
+    pub(crate) const fn take_slow(&mut self) {
+        self.takes_slow = true;
+    }
+
+    pub(crate) const fn takes_slow(&self) -> bool {
+        self.takes_slow
     }
 
     pub(crate) const fn is_extended(&self) -> bool {

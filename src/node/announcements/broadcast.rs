@@ -92,7 +92,11 @@ impl Announcements {
             if founding.is_some() { protocols.swim.live_count() / FOUNDING_BATCHES } else { 0 };
         self.broadcast.advance(now, slot, BATCH.max(batch as u16));
         let announcement = founding.as_ref().unwrap_or(&self.latest);
-        protocols.swim.start_datagram(&to, out)
-            && leader::encode_beacon(announcement, &mut out.builder)
+        let is_encoded = protocols.swim.start_datagram(&to, out)
+            && leader::encode_beacon(announcement, &mut out.builder);
+        if is_encoded && founding.is_none() {
+            self.add_constants(protocols, out);
+        }
+        is_encoded
     }
 }

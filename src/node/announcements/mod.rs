@@ -4,6 +4,7 @@
 
 mod broadcast;
 mod confirmation;
+mod constants;
 mod intention;
 mod memory;
 mod old_voters;
@@ -53,6 +54,8 @@ pub(super) struct Announcements {
     ids: Vec<VoterId, BEACON_ADDRESSES>,
     /// When this node has got `latest`, in Unix milliseconds.
     received_unix_ms: u64,
+    /// The record of this node has the constants of `latest`, although it lacks that version.
+    has_constants: bool,
     confirmation: Confirmation,
     /// A [voter of the first release](old_voters) that has just refused a pre-vote; [`Voter::NONE`] = none.
     refuser: Voter,
@@ -112,6 +115,7 @@ impl Announcements {
         latest: Announcement::NONE,
         ids: Vec::new(),
         received_unix_ms: 0,
+        has_constants: false,
         confirmation: Confirmation::NONE,
         refuser: Voter::NONE,
         voters_to_tell: 0,
@@ -394,6 +398,7 @@ impl Announcements {
         self.ids.iter_mut().take(1).for_each(|it| it.id = Some(announcement.leader_id));
         self.received_unix_ms = protocols.clock.unix_ms(now);
         self.latest = announcement;
+        self.has_constants = false;
         self.is_leadership_over = false;
         self.sent = 0;
         self.broadcast.stop();
@@ -488,6 +493,9 @@ impl Announcements {
             Some(&of_record).filter(|it| is_known && it.is_some())
         };
         if announcement.is_some_and(|it| leader::encode_beacon(it, &mut out.builder)) {
+            if announcement == Some(&self.latest) {
+                self.add_constants(protocols, out);
+            }
             self.sent = self.sent.saturating_add(1);
             // A hello does not count as a reminder. Otherwise, a leader that sends a hello to a lost seed each second
             // might never remind its members.

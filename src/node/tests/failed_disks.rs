@@ -43,3 +43,15 @@ fn record_of_the_only_voter_is_stored_every_ten_minutes_even_without_a_new_versi
     }
     assert_eq!(version(&cluster), first);
 }
+
+/// The node cannot store the term of its successor, so it acknowledges no heartbeat.
+#[test]
+fn leader_with_a_failed_disk_tells_its_successor_that_it_leaves() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.hosts[0].disk_hangs = true;
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(20_000);
+    assert_eq!(cluster.voters(cluster.leader().unwrap()).len(), 1);
+    assert!(!cluster.hosts[0].node.council().has_vote());
+}

@@ -144,6 +144,18 @@ fn leader_with_a_failed_disk_outlasts_the_writes_of_old_voters() {
 }
 
 #[test]
+fn leader_that_leaves_outlasts_the_writes_of_old_voters() {
+    let mut cluster = with_short_lease(&[2, 3]);
+    let now = Now { mono: cluster.now, window: None };
+    cluster.walls = [[1, 2], [1, 3], [2, 3]].into();
+    cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(2_000);
+    cluster.run_without_leader(2_000);
+    assert_eq!(cluster.hosts[0].node.council().role(), Role::Leader);
+}
+
+#[test]
 fn mutant_that_does_not_outlast_old_writes_is_found() {
     assert_needed(
         Rule::OutlastOldWrites,
@@ -235,6 +247,73 @@ fn leader_that_leaves_prefers_a_slow_old_voter_to_a_very_slow_one() {
         cluster.run_until("one voter", |it| it.voters(0).len() == 1);
         assert_eq!(cluster.voters(0), [slow as u8 + 1]);
     }
+}
+
+/// The leader leaves beside two old voters with these writes, and old members with those; `None` = a failed disk.
+/// Returns the write time of the node that gets the only vote.
+fn pace_of_successor(voter_ms: u64, members_ms: &[Option<u64>]) -> Option<u64> {
+    let mut cluster = with_short_lease(&[2, 3, 8, 9]);
+    (8..).zip(members_ms).for_each(|(host, _)| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    let voters_ms = [Some(voter_ms); 2];
+    leave_beside(cluster, &[&voters_ms, members_ms].concat())
+}
+
+/// The other hosts get these disks, and host 1 leaves. Returns the disk of the next only voter.
+fn leave_beside(mut cluster: Cluster, disks_ms: &[Option<u64>]) -> Option<u64> {
+    for (host, ms) in cluster.hosts[1..].iter_mut().zip(disks_ms) {
+        host.write_time = Duration::from_millis(ms.unwrap_or(0));
+        host.disk_hangs = ms.is_none();
+    }
+    let now = Now { mono: cluster.now, window: None };
+    cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+    cluster.run(5_000);
+    cluster.hosts[0].node.leave(cluster.now);
+    for _ in 0..10_000 {
+        if let [host @ 2..=9] = cluster.voters(0)[..] {
+            return disks_ms[cluster.position(host) - 1];
+        }
+        cluster.run(1);
+    }
+    panic!("the voters are {:?}", cluster.voters(0));
+}
+
+#[test]
+fn leader_that_leaves_measures_old_members_and_takes_one_that_can_lead() {
+    assert_eq!(pace_of_successor(950, &[Some(0)]), Some(0));
+    assert_eq!(pace_of_successor(950, &[Some(1_500)]), Some(950));
+    assert_eq!(pace_of_successor(950, &[None]), Some(950));
+    for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(1_500), 950)] {
+        assert_eq!(pace_of_successor(1_300, &[worse, Some(better)]), Some(better));
+        assert_eq!(pace_of_successor(1_300, &[Some(better), worse]), Some(better));
+    }
+}
+
+#[test]
+fn only_voter_that_leaves_takes_the_old_member_that_can_lead() {
+    for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600)] {
+        for place in 0..3 {
+            let mut disks_ms = [worse; 3];
+            disks_ms[place] = Some(better);
+            let cluster =
+                beside_old_members(Constants { voters: 1, ..Constants::of_lease(1_000) }, 3);
+            assert_eq!(leave_beside(cluster, &disks_ms), Some(better));
+        }
+    }
+}
+
+#[test]
+fn only_voter_that_leaves_takes_a_slow_old_member_if_there_is_no_other() {
+    let cluster = beside_old_members(Constants::of_lease(1_000), 1);
+    assert_eq!(leave_beside(cluster, &[Some(1_500)]), Some(1_500));
+}
+
+#[test]
+fn mutant_that_does_not_measure_its_successor_is_found() {
+    assert_needed(
+        Rule::MeasureSuccessor,
+        only_voter_that_leaves_takes_the_old_member_that_can_lead,
+    );
 }
 
 #[test]

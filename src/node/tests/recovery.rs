@@ -59,30 +59,65 @@ fn member_without_a_vote_recovers_a_council_without_voters() {
     cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
 }
 
-/// A member with the replicated state keeps the constants of its council, except that the drift limit may rise. Those
-/// given to `recover_with` may allow for too little clock drift, and two nodes could then lead at the same time. A
-/// member without the state takes the given constants, but does not shorten the longest promise. In both cases, the
-/// longest promise rises by 500 ms.
+/// Hosts 1 to 3 have had votes, and hosts 4 and 5 never had one. Host 1 changes the constants as the only voter.
+fn with_changed_constants() -> (Cluster, Constants) {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let change = |cluster: &mut Cluster, changes: Changes| {
+        let constants = cluster.hosts[0].node.council().record().state.constants;
+        cluster.ask(0, LeaderRequest::Change(changes.apply_to(&constants)));
+        cluster.run(30_000);
+    };
+    change(&mut cluster, Changes { voters: Some(1), ..Changes::default() });
+    cluster.start(4, None);
+    let raised = Changes { lease_ms: Some(2_800), drift_ppm: Some(5_000), ..Changes::default() };
+    change(&mut cluster, raised);
+    cluster.start(5, None);
+    cluster.run(30_000);
+    let constants = cluster.hosts[0].node.council().record().state.constants;
+    assert_eq!((constants.lease_ms, constants.drift_ppm), (2_800, 5_000));
+    (cluster, constants)
+}
+
+/// Only this host returns after a power cut, and recovers the council. Returns the constants afterwards.
+fn recover_alone(mut cluster: Cluster, host: u8, given: Constants) -> Constants {
+    cluster.hosts.iter_mut().for_each(|it| it.cut = true);
+    cluster.restart_host(host);
+    cluster.run(60_000);
+    let survivor = cluster.position(host);
+    cluster.hosts[survivor].node.recover_with(cluster.now, given).unwrap();
+    cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
+    cluster.hosts[survivor].node.council().record().state.constants
+}
+
+/// Other constants may allow for too little clock drift, and two nodes could then lead at the same time. The longest
+/// promise rises by 500 ms.
 #[test]
-fn recovery_takes_the_given_constants_only_on_a_member_without_the_state() {
-    let given = Constants { drift_ppm: 5_000, voters: 1, ..Constants::of_lease(1_000) };
-    for has_state in [false, true] {
-        let mut cluster = Cluster::founded(4);
-        cluster.run(10_000);
-        let is_survivor = |host: &Host| host.node.council().has_council() == has_state;
-        let survivor = cluster.hosts.iter().position(is_survivor).unwrap();
-        let before = cluster.hosts[survivor].node.council().record().state.constants;
-        for (at, host) in cluster.hosts.iter_mut().enumerate() {
-            host.cut = at != survivor;
-        }
-        cluster.run(60_000);
-        let now = cluster.now;
-        cluster.hosts[survivor].node.recover_with(now, given).unwrap();
-        let constants = cluster.hosts[survivor].node.council().record().state.constants;
-        let expected =
-            if has_state { Constants { drift_ppm: given.drift_ppm, ..before } } else { given };
-        assert_eq!(constants, Constants { promise_ms: before.promise_ms + 500, ..expected });
-        cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
+fn recovery_on_any_member_keeps_the_constants_of_the_council() {
+    for host in 3..=5 {
+        let (cluster, before) = with_changed_constants();
+        let expected = Constants { promise_ms: before.promise_ms + 500, ..before };
+        assert_eq!(recover_alone(cluster, host, Constants::UNCHOSEN), expected, "host {host}");
+    }
+}
+
+#[test]
+fn mutant_whose_members_forget_the_constants_is_found() {
+    assert_needed(
+        Rule::RememberConstants,
+        recovery_on_any_member_keeps_the_constants_of_the_council,
+    );
+}
+
+/// The member may have been off while they rose.
+#[test]
+fn recovery_takes_a_longer_lease_and_a_greater_drift_limit_from_the_given_constants() {
+    for (lease_ms, drift_ppm, expected) in
+        [(5_000, 100, (5_000, 8_000, 5_000)), (2_500, 100_000, (2_800, 3_500, 100_000))]
+    {
+        let given = Constants { drift_ppm, ..Constants::of_lease(lease_ms) };
+        let after = recover_alone(with_changed_constants().0, 2, given);
+        assert_eq!((after.lease_ms, after.promise_ms, after.drift_ppm), expected);
     }
 }
 
@@ -540,27 +575,4 @@ fn recovery_is_refused_if_old_and_new_voters_count_together() {
         Rule::RecoveryCountsBothSets,
         new_voter_recovers_the_council_when_the_only_old_voter_is_lost,
     );
-}
-
-/// The drift limit may have risen since that node has lost its vote.
-#[test]
-fn recovery_on_a_former_voter_takes_the_greater_drift_limit() {
-    for (given_ppm, expected_ppm) in [(100_000, 100_000), (100, 500)] {
-        let mut cluster = Cluster::founded(2);
-        cluster.run(10_000);
-        for changes in [
-            Changes { voters: Some(1), ..Changes::default() },
-            Changes { heartbeat_ms: Some(400), ..Changes::default() },
-        ] {
-            let constants = cluster.hosts[0].node.council().record().state.constants;
-            cluster.ask(0, LeaderRequest::Change(changes.apply_to(&constants)));
-            cluster.run(30_000);
-        }
-        cluster.hosts[0].cut = true;
-        cluster.run(60_000);
-        let node = &mut cluster.hosts[1].node;
-        node.recover_with(cluster.now, Constants { drift_ppm: given_ppm, ..Constants::DEFAULT })
-            .unwrap();
-        assert_eq!(node.council().record().state.constants.drift_ppm, expected_ppm);
-    }
 }

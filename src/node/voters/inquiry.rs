@@ -1,7 +1,6 @@
 //! During its inquiry, an elected node does not hand over to nodes that would lead without one, but voters that leave
 //! may be unable to wait. The section "The inquiry" of `docs/council.md` has the rules.
 
-use super::successors::choose_successors;
 use super::{Review, Step};
 use crate::council::{PossibleVoter, Voter, Voters};
 
@@ -35,10 +34,9 @@ impl<const N: usize> Review<'_, N> {
     fn later_successor(&self) -> Option<Voters> {
         let members = |see: &mut dyn FnMut(&PossibleVoter)| {
             let rows = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
-            rows.filter(|it| !self.is_old(&it.voter)).for_each(|it| see(&it));
+            rows.for_each(|it| see(&it));
         };
-        choose_successors(self.me(), self.voters(), 1, self.eligible, &members)
-            .filter(|it| self.allows(it))
+        self.successors_among(1, &members, &|it| !self.is_old(it)).filter(|it| self.allows(it))
     }
 
     /// The largest allowed set of the present voters in which those that stay are a majority. It contains this node,

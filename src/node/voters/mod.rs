@@ -9,7 +9,7 @@ use heapless::Vec;
 
 use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
-use self::successors::{TIME_FOR_LATER_VOTER, choose_successors};
+use self::successors::TIME_FOR_LATER_VOTER;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
@@ -114,6 +114,7 @@ pub(super) fn update_voters<const N: usize>(
         };
         council.set_has_other_successor(swim.members(0).filter(is_successor).nth(1).is_some());
     }
+    council.measure_learners(now);
     watch.observe(council, &clocks, &|voter| swim.condition(voter.address));
     council.abandon_change_if(&clocks, &|voter| gone.contains(&voter.id));
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
@@ -329,10 +330,12 @@ impl<const N: usize> Review<'_, N> {
             let rows = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
             rows.filter(|c| !only_removes || voters.contains(&c.voter)).for_each(|c| see(&c));
         };
-        let successors = |target| choose_successors(me, voters, target, self.eligible, &members);
+        let successors = |target| self.successors(target, &members);
         if self.gives_up_vote && self.is_only_voter() {
             // If some members could not become voters together, one of them may still be able to lead alone.
-            let have_failed = self.has_slow_learners || self.watch.has_given_second_chance();
+            let have_failed = self.has_slow_learners
+                || self.protocols.council.has_slow_members()
+                || self.watch.has_given_second_chance();
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
         if let Some(only) = self.only_successor(&members) {

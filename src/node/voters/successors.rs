@@ -1,7 +1,9 @@
 //! Who takes over from a leader that leaves, must not vote, or has a failed disk.
 
 use super::{Review, must_not_vote};
-use crate::council::{Eligible, NOBODY, PossibleVoter, ShowMembers, Voter, Voters, choose_voters};
+use crate::council::{
+    Eligible, NOBODY, Pace, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
+};
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
 use crate::time::Duration;
@@ -128,6 +130,41 @@ impl<const N: usize> Review<'_, N> {
         Some(if can_lead { successor } else { me })
     }
 
+    /// Chooses `target` voters without this leader. Old nodes that could hardly elect themselves are the last choice.
+    pub(super) fn successors(&self, target: usize, members: &ShowMembers<'_>) -> Option<Voters> {
+        let council = &self.protocols.council;
+        // The leader needs up to a lease to measure each member.
+        let choices = [
+            Pace::Untried..=Pace::Quick,
+            Pace::VerySlow..=Pace::VerySlow,
+            Pace::TooSlow..=Pace::Quick,
+        ];
+        choices.into_iter().skip(usize::from(self.is_time_short)).find_map(|paces| {
+            let fits = |it: &Voter| {
+                !self.is_old(it)
+                    || self.voters().contains(it)
+                    || paces.contains(&council.pace(it.id))
+            };
+            self.successors_among(target, members, &fits)
+        })
+    }
+
+    pub(super) fn successors_among(
+        &self,
+        target: usize,
+        members: &ShowMembers<'_>,
+        fits: &dyn Fn(&Voter) -> bool,
+    ) -> Option<Voters> {
+        let fitting = |see: &mut dyn FnMut(&PossibleVoter)| {
+            members(&mut |c| {
+                if fits(&c.voter) {
+                    see(c);
+                }
+            });
+        };
+        choose_successors(self.me(), self.voters(), target, self.eligible, &fitting)
+    }
+
     /// If voters go, and the others could elect nobody, the leader makes another node the only voter. It does so if its
     /// own disk has failed, or [old successors](Self::have_old_successors_failed) have. Call this if there is no
     /// [next leader](Self::next_leader).
@@ -149,14 +186,7 @@ impl<const N: usize> Review<'_, N> {
                     || swim.condition(it.address).keeps_record();
                 !stops(it) && keeps_vote && (!self.is_old(it) || takes_old(it))
             };
-            let fitting = |see: &mut dyn FnMut(&PossibleVoter)| {
-                members(&mut |c| {
-                    if fits(&c.voter) {
-                        see(c);
-                    }
-                });
-            };
-            choose_successors(self.me(), self.voters(), 1, self.eligible, &fitting)
+            self.successors_among(1, members, &fits)
         };
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
         // one. So one that has not shown that it can lead is the last resort, while a member of a later release may
@@ -168,13 +198,12 @@ impl<const N: usize> Review<'_, N> {
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving;
-        let can_lead = |it: &Voter| {
-            self.voters().contains(it) && council.can_lead_alone(self.now, it.id) == Some(true)
-        };
+        // The leader needs up to a lease to measure each member.
+        let is_tried = |pace: &Pace| takes_fit && (*pace != Pace::Untried || !self.is_time_short);
+        let mut paces =
+            [Pace::Quick, Pace::Slow, Pace::Untried, Pace::VerySlow].into_iter().filter(is_tried);
         choose(&|_| false)
-            .or_else(|| choose(&|it| takes_fit && council.can_elect_alone(it.id)))
-            .or_else(|| choose(&|it| takes_fit && can_lead(it) && !council.is_very_slow(it.id)))
-            .or_else(|| choose(&|it| takes_fit && can_lead(it)))
+            .or_else(|| paces.find_map(|pace| choose(&|it| council.pace(it.id) == pace)))
             .or_else(|| choose(&|it| takes_old && !self.voters().contains(it)))
             .or_else(|| choose(&|_| takes_old))
     }
@@ -182,7 +211,7 @@ impl<const N: usize> Review<'_, N> {
 
 /// Chooses new voters without the leader `me`, which gives up its vote. A voter that stays is the first choice, because
 /// it has shown that it can vote.
-pub(super) fn choose_successors(
+fn choose_successors(
     me: u64,
     current: &Voters,
     target: usize,

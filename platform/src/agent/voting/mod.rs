@@ -56,6 +56,8 @@ pub(super) struct Voting {
     constants: Constants,
     /// See [`Constants::is_lease_unchosen`].
     has_unchosen_lease: bool,
+    /// The council allows for less drift than `constants`.
+    has_low_drift_limit: bool,
     pub(super) claim: FoundingClaim,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
@@ -93,6 +95,7 @@ impl Voting {
             next_check: Instant::ZERO,
             constants: settings.council.constants,
             has_unchosen_lease: false,
+            has_low_drift_limit: false,
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
             was_founding: false,
@@ -246,6 +249,7 @@ impl Voting {
         node: &mut Node<N>,
     ) {
         self.log_raised_lease(node.council());
+        self.warn_of_low_drift_limit(node.council());
         self.has_had_clock = self.has_had_clock || !node.lacks_clock(now);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
@@ -303,6 +307,21 @@ impl Voting {
             let note = "cannot write the file `council.new`, which reserves space. If the disk is full, free space now: after a bad sector, this node could not vote";
             say(Level::Warn, format_args!("state_dir={path} note=\"{note}\""));
         }
+    }
+
+    /// Only a founder or a recovery uses `--max-drift-ppm`. An operator who gives more than the council allows for may
+    /// know of a bad clock.
+    fn warn_of_low_drift_limit(&mut self, council: &Council) {
+        let (limit, own) = (council.record().state.constants.drift_ppm, self.constants.drift_ppm);
+        let is_low = council.has_vote() && own > limit.max(Constants::DEFAULT.drift_ppm);
+        if is_low && !self.has_low_drift_limit {
+            let note = "the cluster allows for less drift than --max-drift-ppm of this node. If its clock drifts that much, two nodes may lead. To raise the limit, run";
+            say(
+                Level::Warn,
+                format_args!("drift_ppm={limit} note=\"{note}: midge config set drift_ppm={own}\""),
+            );
+        }
+        self.has_low_drift_limit = is_low;
     }
 
     /// The leader may change the default lease without an operator.

@@ -21,7 +21,7 @@ fn every_golden_datagram_is_decoded() {
     seen.sort_unstable();
     seen.dedup();
     let kinds = "a number,ack,answer,append,append-ack,ask,beacon,buckets,challenge,\
-                 change-from,claim-check,details,ended,hello,inquiry,message-accept,message-ack,message-chunk,\
+                 change-from,claim-check,constants,details,ended,hello,inquiry,message-accept,message-ack,message-chunk,\
                  message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,\
                  predecessor,refused,rumours,shortest-lease,vote,voted";
     assert_eq!(seen.join(","), kinds);

@@ -1,0 +1,130 @@
+//! The election timeout of a node of the first release runs while its disk writes. So a leader measures the writes of
+//! such nodes before the council depends on them. The section "Leaving" of `docs/council.md` has the rules.
+
+use super::local::SlowMembers;
+use super::{Council, Rule, Version, Voter, Voters};
+use crate::time::Instant;
+
+/// What the time of a write means for a node of the first release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Pace {
+    /// It gives each election up before it has stored its own vote. Or the time is not known.
+    TooSlow,
+    /// As the only voter, it may need many attempts to elect itself.
+    VerySlow,
+    /// It has no vote, and has not been slower than [`Slow`](Self::Slow).
+    Untried,
+    /// It can elect itself as the only voter. At least one of four election timeouts outlasts its write.
+    Slow,
+    /// It can take part in any election.
+    Quick,
+}
+
+impl Council {
+    /// The pace of a write of the newest version that ends now. A learner's write has begun when it was chosen.
+    fn pace_until(&self, now: Instant, id: u64) -> Pace {
+        let is_learner = self.learners().any(|it| it.id == id);
+        let chosen_at = if is_learner { self.change.chosen_at() } else { Instant::ZERO };
+        let time = now.since(self.leadership.proposed_at.max(chosen_at));
+        let constants = &self.record.state.constants;
+        if time >= constants.lease() {
+            Pace::TooSlow
+        } else if time >= constants.lease().scale(7, 8) {
+            Pace::VerySlow
+        } else if time >= constants.election_timeout().scale(1, 2) {
+            Pace::Slow
+        } else {
+            Pace::Quick
+        }
+    }
+
+    /// Call this before an acknowledgement of the version `stored` counts.
+    pub(super) fn measure_write(&mut self, now: Instant, id: u64, stored: Version) {
+        let Some(peer) = self.peers.get(id).filter(|peer| stored > peer.accepted) else { return };
+        let state = &self.record.state;
+        let pace = if stored == state.id { self.pace_until(now, id) } else { Pace::TooSlow };
+        if peer.runs_first_release && stored == state.id && !state.configuration.contains(id) {
+            self.slow_members.note(id, pace);
+        }
+        self.peers.note_pace(id, pace);
+    }
+
+    /// Notes the old learners whose write is too slow already. They do not tell of a failed disk.
+    pub(crate) fn measure_learners(&mut self, now: Instant) {
+        let is_late = |it: &&Voter| {
+            self.is_old_candidate(it.id)
+                && !self.has_newest(it.id)
+                && self.pace_until(now, it.id) == Pace::TooSlow
+        };
+        let late: Voters = self.learners().filter(is_late).copied().collect();
+        late.iter().for_each(|it| self.slow_members.note(it.id, Pace::TooSlow));
+    }
+
+    /// Call this for each new version. Each member has to write that one, so it can be measured again. A leader that
+    /// leaves or stops has no time for that.
+    pub(super) const fn forget_slow_members(&mut self) {
+        if !self.participation.is_leaving && !self.participation.is_stopping {
+            self.slow_members = SlowMembers::NONE;
+        }
+    }
+
+    /// The pace of a node of the first release.
+    pub(crate) fn pace(&self, id: u64) -> Pace {
+        match self.peers.get(id).filter(|_| self.record.state.configuration.contains(id)) {
+            Some(peer) if self.has_newest(id) || peer.pace == Pace::Quick => peer.pace,
+            Some(_) => Pace::TooSlow,
+            None => self.slow_members.pace(id),
+        }
+    }
+
+    /// Whether an old member has been too slow to take part in an election among several voters.
+    pub(crate) const fn has_slow_members(&self) -> bool {
+        self.slow_members.has_any()
+    }
+
+    /// Whether these voters would replace this leader, and an old learner may keep them from electing another one.
+    pub(super) fn are_slow_successors(&self, target: &Voters) -> bool {
+        let is_slow = |it: &Voter| {
+            self.is_old_candidate(it.id)
+                && !self.record.state.configuration.contains(it.id)
+                && (self.pace(it.id) < Pace::Untried || target.len() > 1 && self.has_slow_members())
+        };
+        !target.contains(&self.settings.me)
+            && target.iter().any(is_slow)
+            && self.follows(Rule::MeasureSuccessor)
+    }
+
+    /// Whether this leader stops, and an old voter has nothing to write, but its [`Pace`] is from before the stop. Its
+    /// disk may have become slow since, or the write may have seemed slow because the voter was away.
+    pub(crate) fn has_stale_pace(&self) -> bool {
+        let version = self.record.state.id;
+        // The first version of a term had to wait for the vote. A voter that leaves keeps the lease up meanwhile.
+        let is_first = version.seq == 1 && self.is_other_voter_leaving();
+        self.is_stopping()
+            && (version == self.participation.version_at_stop || is_first)
+            && self.peers.iter().any(|it| it.runs_first_release && self.has_newest(it.voter.id))
+    }
+
+    /// Whether this node would be a better only voter than a leader that stops, and may return. `None` = its present
+    /// write will show that.
+    pub(crate) fn can_lead_alone(&self, now: Instant, id: u64) -> Option<bool> {
+        let Some(peer) = self.peers.get(id).filter(|peer| peer.runs_first_release) else {
+            return Some(true);
+        };
+        if self.has_newest(id) {
+            return Some(peer.pace >= Pace::Slow);
+        }
+        (self.pace_until(now, id) < Pace::Slow).then_some(false)
+    }
+
+    /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).
+    pub(crate) fn has_slow_write(&self, id: u64) -> bool {
+        self.has_newest(id) && !self.can_elect_alone(id)
+    }
+
+    /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
+    /// last write was slow.
+    pub(crate) fn can_elect_alone(&self, id: u64) -> bool {
+        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.pace == Pace::Quick)
+    }
+}
