@@ -118,7 +118,7 @@ fn is_valid_council_section(section: &PartSection<'_>) -> bool {
         || section.claim_check().is_some()
         || section.shortest_lease_ms().is_some()
         || section.predecessor().is_some()
-        || section.announced_constants().is_some()
+        || section.known_constants().is_some()
 }
 
 /// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list

@@ -11,6 +11,7 @@ use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
+use nix::libc::S_IFREG;
 
 use crate::files::{FileId, read_metadata};
 use crate::os;
@@ -69,13 +70,25 @@ pub(crate) fn find_journal(journal: Option<&str>) {
 /// Sends the log to stderr. From now on, writing to stderr never waits for a reader. Lines for the journal have no
 /// timestamp, because the journal adds one.
 pub(crate) fn init(level: LevelFilter) {
-    if let Ok(file) = read_metadata(os::stderr().as_raw_fd(), c"") {
-        stderr::never_wait(file.kind);
+    if stderr_kind() == Some(S_IFREG) {
+        stderr::append();
     }
+    never_wait();
     TIMESTAMPS.store(!PRIORITIES.load(Ordering::Relaxed), Ordering::Relaxed);
     // This fails only if there is a logger already.
     let _ = log::set_logger(&Stderr);
     log::set_max_level(level);
+}
+
+/// From now on, a message is dropped if stderr has no room for it. Other processes that share stderr notice nothing.
+pub(crate) fn never_wait() {
+    if let Some(kind) = stderr_kind().filter(|kind| *kind != S_IFREG) {
+        stderr::never_wait(kind);
+    }
+}
+
+fn stderr_kind() -> Option<u32> {
+    read_metadata(os::stderr().as_raw_fd(), c"").ok().map(|file| file.kind)
 }
 
 /// Whether a file has this id, which is `DEVICE:INODE` in decimal.

@@ -5,8 +5,8 @@ use super::local::{OpenInquiry, Removal};
 use super::recovery::OtherPromise;
 use super::slewed_clocks::MissedVersions;
 use super::{
-    Announcement, Constants, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, Rule,
-    State, Term, Version, relation,
+    Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
+    Version, relation,
 };
 use crate::time::Instant;
 
@@ -166,26 +166,6 @@ impl Council {
                 record.state.constants.promise_ms = longest_ms.max(promise_ms);
             });
         }
-    }
-
-    /// A member without a vote stores the constants of a version that it lacks, for a forced recovery. Its longest
-    /// promise does not fall. Returns whether the record has these constants now.
-    pub(crate) fn remember_constants(
-        &mut self,
-        cluster: u64,
-        id: Version,
-        told: Constants,
-    ) -> bool {
-        let known = self.record.state.constants;
-        let is_news = self.record.cluster == cluster
-            && self.record.state.id < id
-            && !self.has_vote()
-            && self.follows(Rule::RememberConstants);
-        let constants = Constants { promise_ms: told.promise_ms.max(known.promise_ms), ..told };
-        if is_news && constants != known {
-            self.record.change(|record| record.state.constants = constants);
-        }
-        is_news
     }
 
     /// A member without a vote stores an announced term whose number is ahead of `present`, the term of the present

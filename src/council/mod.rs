@@ -55,6 +55,7 @@ mod first_release;
 mod founding;
 mod identity;
 mod inquiry;
+mod known_constants;
 mod leader;
 mod mark;
 mod membership;
@@ -85,6 +86,7 @@ pub(crate) use ended::{
     OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant,
 };
 pub use inquiry::{Inquiry, Reading};
+pub use known_constants::KnownConstants;
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;
@@ -203,6 +205,8 @@ pub struct Council {
     change: VoterChange,
     failed_learners: FailedLearners,
     slow_members: SlowMembers,
+    /// The cluster id of a council, and its newest constants.
+    known_constants: (u64, KnownConstants),
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
     /// When this leader last proposed a joint configuration.
@@ -249,6 +253,7 @@ impl Council {
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
         slow_members: SlowMembers::NONE,
+        known_constants: (0, KnownConstants::NONE),
         expects_slow_learners_until: Instant::ZERO,
         joint_since: Instant::ZERO,
         has_other_successor: false,

@@ -5,19 +5,26 @@ use super::local::SlowMembers;
 use super::{Council, Rule, Version, Voter, Voters};
 use crate::time::Instant;
 
-/// What the time of a write means for a node of the first release.
+/// How long a write of a node of the first release takes, in whole eighths of a lease. Its election timeout is between
+/// half a lease and a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Pace {
+pub(crate) struct Pace(u8);
+
+impl Pace {
+    pub(crate) const INSTANT: Self = Self(0);
+    /// Up to this pace, the node can take part in any election.
+    pub(crate) const QUICK: Self = Self(1);
+    /// Up to this pace, it elects itself as the only voter in its first attempt.
+    pub(crate) const SURE: Self = Self(3);
+    /// Up to this pace, at least one of four attempts succeeds.
+    const FAIR: Self = Self(6);
     /// It gives each election up before it has stored its own vote. Or the time is not known.
-    TooSlow,
-    /// As the only voter, it may need many attempts to elect itself.
-    VerySlow,
-    /// It has no vote, and has not been slower than [`Slow`](Self::Slow).
-    Untried,
-    /// It can elect itself as the only voter. At least one of four election timeouts outlasts its write.
-    Slow,
-    /// It can take part in any election.
-    Quick,
+    pub(crate) const TOO_SLOW: Self = Self(8);
+
+    /// This pace and all slower ones at which a node can elect itself.
+    pub(crate) fn and_slower(self) -> impl Iterator<Item = Self> {
+        (self.0..Self::TOO_SLOW.0).map(Self)
+    }
 }
 
 impl Council {
@@ -26,23 +33,16 @@ impl Council {
         let is_learner = self.learners().any(|it| it.id == id);
         let chosen_at = if is_learner { self.change.chosen_at() } else { Instant::ZERO };
         let time = now.since(self.leadership.proposed_at.max(chosen_at));
-        let constants = &self.record.state.constants;
-        if time >= constants.lease() {
-            Pace::TooSlow
-        } else if time >= constants.lease().scale(7, 8) {
-            Pace::VerySlow
-        } else if time >= constants.election_timeout().scale(1, 2) {
-            Pace::Slow
-        } else {
-            Pace::Quick
-        }
+        let eighths =
+            time.as_micros() / self.record.state.constants.lease().scale(1, 8).as_micros().max(1);
+        Pace(eighths.min(Pace::TOO_SLOW.0.into()) as u8)
     }
 
     /// Call this before an acknowledgement of the version `stored` counts.
     pub(super) fn measure_write(&mut self, now: Instant, id: u64, stored: Version) {
         let Some(peer) = self.peers.get(id).filter(|peer| stored > peer.accepted) else { return };
         let state = &self.record.state;
-        let pace = if stored == state.id { self.pace_until(now, id) } else { Pace::TooSlow };
+        let pace = if stored == state.id { self.pace_until(now, id) } else { Pace::TOO_SLOW };
         if peer.runs_first_release && stored == state.id && !state.configuration.contains(id) {
             self.slow_members.note(id, pace);
         }
@@ -54,10 +54,10 @@ impl Council {
         let is_late = |it: &&Voter| {
             self.is_old_candidate(it.id)
                 && !self.has_newest(it.id)
-                && self.pace_until(now, it.id) == Pace::TooSlow
+                && self.pace_until(now, it.id) == Pace::TOO_SLOW
         };
         let late: Voters = self.learners().filter(is_late).copied().collect();
-        late.iter().for_each(|it| self.slow_members.note(it.id, Pace::TooSlow));
+        late.iter().for_each(|it| self.slow_members.note(it.id, Pace::TOO_SLOW));
     }
 
     /// Call this for each new version. Each member has to write that one, so it can be measured again. A leader that
@@ -68,11 +68,11 @@ impl Council {
         }
     }
 
-    /// The pace of a node of the first release.
-    pub(crate) fn pace(&self, id: u64) -> Pace {
+    /// The pace of a node of the first release. `None` = it has no vote, and has not been slower than [`Pace::SURE`].
+    pub(crate) fn pace(&self, id: u64) -> Option<Pace> {
         match self.peers.get(id).filter(|_| self.record.state.configuration.contains(id)) {
-            Some(peer) if self.has_newest(id) || peer.pace == Pace::Quick => peer.pace,
-            Some(_) => Pace::TooSlow,
+            Some(peer) if self.has_newest(id) || peer.pace <= Pace::QUICK => Some(peer.pace),
+            Some(_) => Some(Pace::TOO_SLOW),
             None => self.slow_members.pace(id),
         }
     }
@@ -87,7 +87,7 @@ impl Council {
         let is_slow = |it: &Voter| {
             self.is_old_candidate(it.id)
                 && !self.record.state.configuration.contains(it.id)
-                && (self.pace(it.id) < Pace::Untried || target.len() > 1 && self.has_slow_members())
+                && (self.pace(it.id).is_some() || target.len() > 1 && self.has_slow_members())
         };
         !target.contains(&self.settings.me)
             && target.iter().any(is_slow)
@@ -112,9 +112,9 @@ impl Council {
             return Some(true);
         };
         if self.has_newest(id) {
-            return Some(peer.pace >= Pace::Slow);
+            return Some(peer.pace <= Pace::FAIR);
         }
-        (self.pace_until(now, id) < Pace::Slow).then_some(false)
+        (self.pace_until(now, id) > Pace::FAIR).then_some(false)
     }
 
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).
@@ -125,6 +125,6 @@ impl Council {
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
     /// last write was slow.
     pub(crate) fn can_elect_alone(&self, id: u64) -> bool {
-        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.pace == Pace::Quick)
+        self.peers.get(id).is_some_and(|peer| !peer.runs_first_release || peer.pace <= Pace::QUICK)
     }
 }

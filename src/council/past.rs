@@ -1,7 +1,9 @@
 //! What a node remembers of its former councils. Their voters may have been lost, and may return. The section "Ending"
 //! of `docs/council.md` has the rules.
 
-use super::{Council, EndedCouncil, NOBODY, Releases, ToldClaim, has_origin_of_claim};
+use super::{
+    Council, EndedCouncil, KnownConstants, NOBODY, Releases, ToldClaim, has_origin_of_claim,
+};
 use crate::time::Instant;
 
 /// How many former councils a node remembers.
@@ -32,7 +34,7 @@ impl FormerCouncil {
     pub const NONE: Self = Self { ended: EndedCouncil::NONE, exit: Exit::Inferred };
 }
 
-/// What a node needs after a restart to deal with ended councils and old voters. Store it whenever it changes, and pass
+/// What a node needs after a restart to deal with ended councils, old voters and a recovery. Store it whenever it changes, and pass
 /// it to [`Node::restore_past`](crate::Node::restore_past).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Past {
@@ -51,6 +53,8 @@ pub struct Past {
     pub other_read_at: Instant,
     /// Which releases the other voters run.
     pub releases: Releases,
+    /// The newest constants of the council in the record. If only their version changes, a write can wait.
+    pub constants: KnownConstants,
 }
 
 impl Past {
@@ -62,6 +66,7 @@ impl Past {
         other_founder: NOBODY,
         other_read_at: Instant::ZERO,
         releases: Releases::Unknown,
+        constants: KnownConstants::NONE,
     };
 }
 
@@ -74,6 +79,7 @@ impl Council {
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,
             releases: self.releases(),
+            constants: self.known_constants(),
         }
     }
 
@@ -86,6 +92,10 @@ impl Council {
             self.participation.former = past.councils;
         }
         self.restore_releases(now, past.releases);
+        if self.has_vote() {
+            self.note_own_constants();
+        }
+        self.keep_constants(past.constants);
         if self.has_council() {
             self.doubt.news = past.news;
             if past.doubts_end {

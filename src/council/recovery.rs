@@ -53,21 +53,9 @@ impl Council {
         }
     }
 
-    /// Call this before a recovery. A version that this node has missed may have raised the lease or the drift limit.
-    /// So the node takes each from the `given` constants if it is greater there than its own one, and than the default.
-    pub(crate) fn raise_constants(&mut self, given: Constants) {
-        let known = self.record.state.constants;
-        let mut raised = known;
-        if given.lease_ms > known.lease_ms.max(Constants::DEFAULT.lease_ms) {
-            (raised.lease_ms, raised.heartbeat_ms) = (given.lease_ms, given.heartbeat_ms);
-            raised.promise_ms = known.promise_ms.max(given.promise_ms);
-        }
-        if given.drift_ppm > known.drift_ppm.max(Constants::DEFAULT.drift_ppm) {
-            raised.drift_ppm = given.drift_ppm;
-        }
-        if given.are_valid() && raised != known {
-            self.record.change(|record| record.state.constants = raised);
-        }
+    /// Call this right before a recovery, with [its constants](Self::constants_for_recovery).
+    pub(crate) fn take_constants(&mut self, constants: Constants) {
+        self.record.change(|record| record.state.constants = constants);
     }
 
     /// Makes this node the only voter of the council. It leads when all promises of the old voters are over.

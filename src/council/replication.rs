@@ -25,6 +25,7 @@ impl Council {
             record.state.id = next;
         });
         self.leadership.proposed_at = now.mono;
+        self.note_own_constants();
         self.forget_slow_members();
         self.update_peers();
         self.send_heartbeat(now);
@@ -137,6 +138,7 @@ impl Council {
             record.cluster = cluster;
             record.state = state.clone();
         });
+        self.note_own_constants();
         self.founds_alone = false;
         self.recovers_from = None;
         self.participation.is_replaced = false;

@@ -195,7 +195,7 @@ pub enum Rule {
     OutlastOldWrites,
     /// A leader chooses again before an old learner with a slow disk replaces it.
     MeasureSuccessor,
-    /// A member without a vote stores the constants that come with an announcement.
+    /// A member keeps the constants that come with an announcement.
     RememberConstants,
     /// A voter stops helping an old candidate that never asks for votes, if a later release can win instead.
     PreferLaterCandidate,

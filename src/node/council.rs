@@ -319,6 +319,13 @@ impl<const N: usize> Node<N> {
         recovery::check(&self.protocols, &self.announcements, now)
     }
 
+    /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The longest promise
+    /// may still rise.
+    #[must_use]
+    pub fn constants_for_recovery(&self, given: Constants) -> Constants {
+        self.protocols.council.constants_for_recovery(given)
+    }
+
     /// Calls [`recover_with`](Self::recover_with) with the default constants.
     ///
     /// # Errors

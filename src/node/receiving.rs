@@ -3,7 +3,8 @@
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, Refused, SentRequest,
+    Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, KnownConstants, Refused,
+    SentRequest,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -63,20 +64,13 @@ impl<const N: usize> Node<N> {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
                 self.end_news.note_announcement(&self.protocols.council, now, from, &announcement);
-                let version = (announcement.cluster, announcement.id);
-                self.handle_announcement(now, from, announcement);
                 let mut added = received.sections.of_part(kind::CONSTANTS..=kind::CONSTANTS);
-                if let Some(constants) = added.next().and_then(|it| it.announced_constants()) {
-                    self.announcements.handle_constants(
-                        &mut self.protocols.council,
-                        version,
-                        constants,
-                    );
-                }
+                let added = added.next().and_then(|it| it.known_constants());
+                self.handle_announcement(now, from, announcement, added);
                 true
             }
             // The code for `BEACON` uses this section.
-            kind::CONSTANTS => section.announced_constants().is_some(),
+            kind::CONSTANTS => section.known_constants().is_some(),
             kind::ASK => {
                 let Some((token, kind)) = section.ask() else { return false };
                 let mut sections = received.sections.of_part(kind::CHANGE_FROM..=kind::CHANGE_FROM);
@@ -142,15 +136,18 @@ impl<const N: usize> Node<N> {
         is_accepted
     }
 
+    /// `added` = the constants in the same datagram.
     pub(super) fn handle_announcement(
         &mut self,
         now: Instant,
         from: Address,
         announcement: Announcement,
+        added: Option<KnownConstants>,
     ) {
+        let cluster = announcement.cluster;
         let Self { protocols, announcements, reports, .. } = self;
         let before = protocols.council.as_inferred_end();
-        announcements.handle_announcement(protocols, reports, now, from, announcement);
+        announcements.handle_announcement(protocols, reports, now, from, announcement, added);
         let council = &mut protocols.council;
         if before.cluster != 0
             && !council.has_claimant(before.cluster)
@@ -163,6 +160,9 @@ impl<const N: usize> Node<N> {
             && protocols.council.record().cluster == 0;
         if is_bystander && !protocols.council.checks_end() && !announcements.remembers_claimant() {
             announcements.adopt_memory(protocols, now);
+        }
+        if let Some(told) = added {
+            announcements.handle_constants(protocols, cluster, told);
         }
     }
 

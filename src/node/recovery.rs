@@ -231,6 +231,7 @@ pub(super) fn recover<const N: usize>(
     let mut lost = if announced.id > own.id { announced } else { own };
     lost.promise_ms = lost.promise_ms.max(told_ms);
     protocols.update_least_term(now);
-    protocols.council.raise_constants(constants);
+    let constants = protocols.council.constants_for_recovery(constants);
+    protocols.council.take_constants(constants);
     protocols.council.recover(&clocks, &lost, random)
 }

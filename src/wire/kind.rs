@@ -60,7 +60,7 @@ pub const SHORTEST_LEASE: u8 = 45;
 /// Council: sent after an [`APPEND`] with a replicated state, or after an [`INQUIRY`]. Names the last council that has
 /// given the founding claim back.
 pub const PREDECESSOR: u8 = 46;
-/// Council: sent after a [`BEACON`] that names a leader. Contains the constants of the announced version.
+/// Council: sent after a [`BEACON`]. Contains the newest constants of that council that the sender knows.
 pub const CONSTANTS: u8 = 47;
 
 /// Locks: requests of a node to the leader.

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use midge::council::{Ack, Body, Council, Message, NOBODY, Record, Role, State, Term, Version};
+use midge::council::{
+    Ack, Body, Constants, Council, Message, NOBODY, Record, Role, State, Term, Version,
+};
 
 /// How often each kind of change has happened. If a kind has never happened, the test fails, because it has not checked
 /// that kind.
@@ -64,14 +66,17 @@ impl Chronicle {
         if id == Version::ZERO {
             return Ok(());
         }
-        let known = self.versions.entry(id).or_insert_with(|| record.state.clone());
-        // Two nodes with the same version may differ in `promise_ms`, the longest promise. If the council raises it, a
-        // replaced voter gets no new version. But it learns the new value, and stores it in the version that it has.
-        let (known_ms, promise_ms) =
-            (known.constants.promise_ms, record.state.constants.promise_ms);
-        let mut own = record.state.clone();
-        own.constants.promise_ms = known_ms;
-        if *known != own || promise_ms < known_ms {
+        let known = self.versions.entry(id).or_insert_with(|| record.state.clone()).clone();
+        // A replaced voter gets no new version. But it learns a longer promise, or the constants of a later version
+        // with a shorter one, and stores that in the version that it has.
+        let own = record.state.constants;
+        let has_constants = |(_, it): (_, &State)| {
+            let promise_ms = it.constants.promise_ms;
+            it.constants == Constants { promise_ms, ..own } && own.promise_ms >= promise_ms
+        };
+        if known != (State { constants: known.constants, ..record.state.clone() })
+            || !self.versions.range(id..).any(has_constants)
+        {
             return Err(format!("two contents of {id:?}"));
         }
         // After a forced recovery, the last version that the node knows to be committed is still one of the earlier

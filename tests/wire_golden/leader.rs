@@ -3,8 +3,8 @@
 
 use midge::Address;
 use midge::council::{
-    ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, NOBODY, PROMISE_MS_MAX, Reading,
-    ToldEnd,
+    ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, KnownConstants, NOBODY,
+    PROMISE_MS_MAX, Reading, ToldEnd, Version,
 };
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
@@ -137,7 +137,13 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
             "predecessor",
             OwnedSection::Predecessor(EndedCouncil { cluster: 7 << 32, term: term(7) }),
         ),
-        ("constants", OwnedSection::Constants(Constants::DEFAULT)),
+        (
+            "constants",
+            OwnedSection::Constants(KnownConstants {
+                id: Version { term: term(7), seq: 3 },
+                constants: Constants::DEFAULT,
+            }),
+        ),
         ("answer", answer(Outcome::Done, 7, Constants::DEFAULT)),
         ("answer_too_soon", answer(Outcome::TooSoon, 1 << 40 | 9, constants)),
     ]
@@ -153,7 +159,7 @@ fn largest() -> Announcement {
     Announcement {
         cluster: u64::MAX,
         leader_id: u64::MAX,
-        id: midge::council::Version { term: last_term(), seq: u64::MAX },
+        id: Version { term: last_term(), seq: u64::MAX },
         promise_ms: 600_000,
         addresses: (1..=BEACON_ADDRESSES as u8).map(address).collect(),
     }
@@ -204,7 +210,9 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
             }
         ),
         constants().prop_map(OwnedSection::ChangeFrom),
-        constants().prop_map(OwnedSection::Constants),
+        (any_announcement(), constants()).prop_map(|(Announcement { id, .. }, constants)| {
+            OwnedSection::Constants(KnownConstants { id, constants })
+        }),
         any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),

@@ -73,7 +73,7 @@ pub(crate) enum OwnedSection {
     ClaimCheck(council::ClaimCheck),
     ShortestLease(u32),
     Predecessor(council::EndedCouncil),
-    Constants(Constants),
+    Constants(council::KnownConstants),
     Unknown(u8, Vec<u8>),
 }
 
@@ -153,7 +153,7 @@ impl OwnedSection {
         let check = section.claim_check().map(Self::ClaimCheck);
         let lease = section.shortest_lease_ms().map(Self::ShortestLease);
         let before = section.predecessor().map(Self::Predecessor);
-        let constants = section.announced_constants().map(Self::Constants);
+        let constants = section.known_constants().map(Self::Constants);
         let mut results =
             [message, beacon, ask, answer, from, inquiry, ended, check, lease, before, constants]
                 .into_iter()
@@ -203,7 +203,7 @@ impl OwnedSection {
             Self::Ended(told) => leader::encode_ended(told, builder),
             Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
             Self::ShortestLease(ms) => leader::encode_shortest_lease(*ms, builder),
-            Self::Constants(it) => leader::encode_announced_constants(it, builder),
+            Self::Constants(it) => leader::encode_known_constants(it, builder),
             Self::Predecessor(ended) => leader::encode_predecessor(ended, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }

@@ -1,6 +1,8 @@
 //! `GET /v1/voters` and `GET /v1/recover`: the voters, and whether a forced recovery is possible.
 
-use midge::council::Version;
+use core::fmt::Write as _;
+
+use midge::council::{Constants, Version};
 use midge::node::VoterStatus;
 
 use super::summary::{has_majority, is_fault_tolerant};
@@ -33,10 +35,6 @@ addresses, join it: midge join HOST. If the other voters are lost for good, or
 have no vote: midge recover --force, on one node only: the one with the greatest
 version at \"Accepted here\". That node is then the only voter. It leads as soon
 as earlier leases expire, and makes other members voters again.";
-
-const KEEPS_SETTINGS: &str = "
-The council keeps the settings that this node has heard of last, or gets its own
---lease and --max-drift-ppm if those are greater. Check them: midge config get";
 
 const CAN_RESTORE: &str = "\
 This node is the only voter, but its disk seems to be from a backup: other nodes
@@ -164,7 +162,12 @@ impl<const N: usize> Api<'_, N> {
             }
             _ => {
                 page.push(CAN_RECOVER.as_bytes());
-                page.push(KEEPS_SETTINGS.as_bytes());
+                let Constants { lease_ms, drift_ppm, .. } =
+                    self.node.constants_for_recovery(self.voting.constants);
+                let _ = write!(
+                    page,
+                    "\nThe council would have lease_ms={lease_ms} and drift_ppm={drift_ppm}. This node may have\nmissed a change, so check all settings afterwards: midge config get"
+                );
             }
         };
         fill_form(page, in_json, templates, &Values { numbers, texts, write: &write });

@@ -17,7 +17,7 @@ use crate::job::{
     Answer, Certificate, Command, Lease, Outcome, Wrapper, default_start_delay, throttled_periods,
     wait,
 };
-use crate::logger::complain;
+use crate::logger::{self, complain};
 use crate::os::{self, Reason};
 use crate::socket::{PATH_BYTES, SocketPath};
 use crate::text::parse_decimal;
@@ -91,6 +91,8 @@ impl LeasedCommand {
             os::exit(status.into());
         }
         let (_, path) = connection::connect_to_agent(options)?;
+        // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
+        logger::never_wait();
         let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
         Ok(Self { command, wrapper, path, timeout, delay, is_quiet: true })
     }

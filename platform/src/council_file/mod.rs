@@ -14,7 +14,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{NOBODY, Past, Record, Term};
+use midge::council::{KnownConstants, NOBODY, Past, Record, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -213,8 +213,10 @@ impl CouncilFile {
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
         let releases = notes.past.releases;
+        // A new version alone is not worth a write on each member.
+        let constants = KnownConstants { id: notes.past.constants.id, ..past.constants };
         if (notes.predecessor, notes.offer, notes.past)
-            != (predecessor, offer, Past { releases, ..past })
+            != (predecessor, offer, Past { releases, constants, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
             || self.has_outdated_clock()
         {

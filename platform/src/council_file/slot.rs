@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 651 | 33 | the [newest constants](Past::constants): term, `seq`, 4 numbers of 4 bytes, voters; or zeroes |
 //! | 684 | 8 | with the time at 692: the [id](ClockId) of that clock, as a boot and an origin of 4 bytes each; or 0 |
 //! | 692 | 8 | when the node has read the founder at 700, in microseconds of its monotonic clock; or 0 |
 //! | 700 | 8 | the [founder of another council](Past::other_founder) that the node has read last; or 0 |
@@ -35,7 +36,8 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::council::{
-    EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, Past, Record, Releases, Term, Voter,
+    Constants, EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, KnownConstants, Past, Record,
+    Releases, Term, Version, Voter,
 };
 use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
@@ -64,6 +66,8 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const VERSION_AT: usize = CONSTANTS_AT - 16;
+const CONSTANTS_AT: usize = BOOT_AT - 17;
 const BOOT_AT: usize = CLOCK_ORIGIN_AT - 4;
 const CLOCK_ORIGIN_AT: usize = OTHER_READ_AT - 4;
 const OTHER_READ_AT: usize = OTHER_FOUNDER_AT - 8;
@@ -158,7 +162,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..BOOT_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..VERSION_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -253,6 +257,7 @@ impl ClaimNotes {
         slot[BOOT_AT..CLOCK_ORIGIN_AT].copy_from_slice(&self.clock.boot.to_le_bytes());
         slot[CLOCK_ORIGIN_AT..OTHER_READ_AT].copy_from_slice(&self.clock.origin.to_le_bytes());
         slot[DOUBT_AT] = self.past.doubts_end.into();
+        encode_constants(&self.past.constants, slot);
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
@@ -280,6 +285,7 @@ impl ClaimNotes {
             predecessor: council(PREDECESSOR_AT),
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
+                constants: decode_constants(slot),
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),
@@ -301,6 +307,28 @@ impl ClaimNotes {
             },
             former_voters: StoredVoters::decode(&slot[VOTERS_AT..OFFER_AT]),
         }
+    }
+}
+
+fn encode_constants(known: &KnownConstants, slot: &mut Slot) {
+    let Constants { lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters } = known.constants;
+    let version = [known.id.term.token(), known.id.seq].map(u64::to_le_bytes);
+    let numbers = [lease_ms, promise_ms, drift_ppm, heartbeat_ms].map(u32::to_le_bytes);
+    slot[VERSION_AT..CONSTANTS_AT].copy_from_slice(version.as_flattened());
+    slot[CONSTANTS_AT..BOOT_AT - 1].copy_from_slice(numbers.as_flattened());
+    slot[BOOT_AT - 1] = voters;
+}
+
+fn decode_constants(slot: &Slot) -> KnownConstants {
+    let (term, seq) = slot[VERSION_AT..CONSTANTS_AT].split_at(8);
+    let id =
+        Version { term: Term::from_token(number(term)).unwrap_or(Term::ZERO), seq: number(seq) };
+    let [lease_ms, promise_ms, drift_ppm, heartbeat_ms] =
+        core::array::from_fn(|index| number(&slot[CONSTANTS_AT + 4 * index..][..4]) as u32);
+    let voters = slot[BOOT_AT - 1];
+    KnownConstants {
+        id,
+        constants: Constants { lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters },
     }
 }
 

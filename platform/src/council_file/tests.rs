@@ -1,7 +1,7 @@
 mod power;
 mod writes;
 
-use midge::council::{Exit, FormerCouncil, Past, Releases};
+use midge::council::{Exit, FormerCouncil, KnownConstants, Past, Releases};
 use std::fs;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -186,6 +186,10 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
                     exit,
                 }
             }),
+            constants: KnownConstants {
+                id: largest().state.id,
+                constants: largest().state.constants,
+            },
             doubts_end: true,
             news: 0x7654_3210,
             other_founder: u64::MAX - 2,

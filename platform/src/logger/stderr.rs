@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
-use nix::libc::{self, S_IFIFO, S_IFREG, S_IFSOCK};
+use nix::libc::{self, S_IFIFO, S_IFSOCK};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{MsgFlags, send};
 use nix::sys::stat::Mode;
@@ -28,8 +28,8 @@ use crate::os;
 /// 256 bytes, and a line feed takes two bytes (CR LF).
 const TERMINAL_BYTES: usize = 128;
 
-/// Writes go to stderr, and may block. The agent uses this mode for a regular file. Other commands always use it,
-/// because their user waits for the text.
+/// Writes go to stderr, and may block. The agent uses this mode for a regular file. Commands that guard no lease always
+/// use it, because their user waits for the text.
 const WAIT: usize = 0;
 /// Writes go to `OWN`, which does not block.
 const OPENED: usize = 1;
@@ -42,18 +42,19 @@ static HOW: AtomicUsize = AtomicUsize::new(WAIT);
 /// The descriptor that the agent has opened for the file behind stderr.
 static OWN: AtomicI32 = AtomicI32::new(-1);
 
-/// From now on, `write` waits for no reader. `kind` is the type of the file behind stderr.
+/// From now on, each write goes to the end of the regular file behind stderr.
+pub(super) fn append() {
+    // SAFETY: all arguments of these system calls are numbers.
+    unsafe {
+        let flags = libc::syscall(libc::SYS_fcntl, libc::STDERR_FILENO, libc::F_GETFL);
+        let flags = flags | libc::c_long::from(libc::O_APPEND);
+        libc::syscall(libc::SYS_fcntl, libc::STDERR_FILENO, libc::F_SETFL, flags);
+    }
+}
+
+/// From now on, `write` waits for no reader. `kind` is the type of the file behind stderr, which is no regular file.
 pub(super) fn never_wait(kind: u32) {
     let how = match kind {
-        S_IFREG => {
-            // SAFETY: all arguments of these system calls are numbers.
-            unsafe {
-                let flags = libc::syscall(libc::SYS_fcntl, libc::STDERR_FILENO, libc::F_GETFL);
-                let flags = flags | libc::c_long::from(libc::O_APPEND);
-                libc::syscall(libc::SYS_fcntl, libc::STDERR_FILENO, libc::F_SETFL, flags);
-            }
-            WAIT
-        }
         S_IFSOCK => SEND,
         kind => {
             let flags = OFlag::O_WRONLY | OFlag::O_NONBLOCK | OFlag::O_NOCTTY | OFlag::O_CLOEXEC;

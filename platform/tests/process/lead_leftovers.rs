@@ -1,7 +1,7 @@
 //! `midge lead` ends the processes that its command leaves behind, and no others.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::ExitStatusExt;
@@ -96,13 +96,12 @@ fn stopped_wrapper_ends_the_processes_of_the_command_when_the_guard_is_killed() 
     assert!(stderr(&output).contains("signal 9 has killed the process lease-guard"), "{output:?}");
 }
 
-/// stderr is a full pipe, so midge has to wait for a reader before it can write the message about leftover processes.
-/// It must end these processes first. If it waited first, it could not renew the lease, and the processes would get
-/// SIGKILL without a SIGTERM, because they must not outlive the lease.
+/// stderr is a full pipe, so midge drops its message about leftover processes. It must not wait for a reader: it could
+/// neither renew the lease, nor start a command again, nor handle signals.
 #[test]
-fn processes_left_behind_are_ended_even_if_stderr_is_full() {
+fn midge_ends_leftover_processes_and_itself_even_if_stderr_is_full() {
     let council = council_of_one();
-    let (mut messages, writer) = io::pipe().unwrap();
+    let (_unread, writer) = io::pipe().unwrap();
     let mut filler = OpenOptions::new();
     filler.write(true).custom_flags(libc::O_NONBLOCK);
     let mut filler = filler.open(format!("/proc/self/fd/{}", writer.as_raw_fd())).unwrap();
@@ -124,14 +123,7 @@ fn processes_left_behind_are_ended_even_if_stderr_is_full() {
     let mut line = String::new();
     BufReader::new(lead.stdout.take().unwrap()).read_line(&mut line).unwrap();
     assert_eq!(line, "told\n");
-    let reader = std::thread::spawn(move || {
-        let mut text = String::new();
-        messages.read_to_string(&mut text).map(|_| text)
-    });
     assert_eq!(lead.wait().unwrap().code(), Some(5));
-    drop(lead);
-    let text = reader.join().unwrap().unwrap();
-    assert!(text.contains("has to stay in the foreground"), "{text}");
 }
 
 /// The shell starts `sleep`, and then becomes midge by `exec`. So `sleep` is a child of midge, but not of its command.

@@ -5,8 +5,8 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, LeaderRequest,
-    NOBODY, Outcome, PROMISE_MS_MAX, Reading, Term, ToldEnd,
+    Announcement, Answered, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry,
+    KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading, Term, ToldEnd,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -104,10 +104,10 @@ impl PartSection<'_> {
         self.read_as(kind::PREDECESSOR, read_ended_council)
     }
 
-    /// The constants of the version that the same datagram announces; `None` if the section has no such constants.
+    /// The newest constants of the council that the same datagram announces; `None` if the section has none.
     #[must_use]
-    pub fn announced_constants(&self) -> Option<Constants> {
-        self.read_as(kind::CONSTANTS, read_constants)
+    pub fn known_constants(&self) -> Option<KnownConstants> {
+        self.read_as(kind::CONSTANTS, read_known_constants)
     }
 }
 
@@ -122,8 +122,15 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
         kind::SHORTEST_LEASE => drop(r.varint()),
         kind::PREDECESSOR => drop(read_ended_council(r)),
+        kind::CONSTANTS => drop(read_known_constants(r)),
         _ => drop(read_constants(r)),
     }
+}
+
+fn read_known_constants(r: &mut Reader<'_>) -> KnownConstants {
+    let known = KnownConstants { id: read_version(r), constants: read_constants(r) };
+    r.check(known.is_valid());
+    known
 }
 
 #[inline(never)]
@@ -300,10 +307,11 @@ pub fn encode_change_from(from: &Constants, builder: &mut Builder<'_>) -> bool {
     })
 }
 
-/// Appends the constants of the announced version, or returns `false` if there is no room.
-pub fn encode_announced_constants(constants: &Constants, builder: &mut Builder<'_>) -> bool {
+/// Appends the newest constants of the announced council, or returns `false` if there is no room.
+pub fn encode_known_constants(known: &KnownConstants, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::CONSTANTS, |b| {
-        put_constants(b, constants);
+        put_version(b, known.id);
+        put_constants(b, &known.constants);
         true
     })
 }

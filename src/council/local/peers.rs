@@ -110,7 +110,7 @@ impl Peer {
             runs_first_release: false,
             runs_later_release: false,
             may_be_slewed: false,
-            pace: Pace::TooSlow,
+            pace: Pace::TOO_SLOW,
             is_silent: false,
             is_elsewhere: false,
             is_in_touch: false,

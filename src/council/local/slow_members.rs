@@ -9,41 +9,40 @@ use crate::rng::mix;
 /// A hash of each id chooses one of 256 bits. So a member may also count as slow although it was never measured.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SlowMembers {
+    /// The members that were slower than [`Pace::SURE`].
     bits: [u64; 4],
-    /// The last member that was only [`Pace::VerySlow`]; [`NOBODY`] = none.
-    very_slow: u64,
+    /// The id of the fastest among them. The others count as [`Pace::TOO_SLOW`].
+    fastest: u64,
+    fastest_pace: Pace,
     has_any: bool,
 }
 
 impl SlowMembers {
-    pub(crate) const NONE: Self = Self { bits: [0; _], very_slow: NOBODY, has_any: false };
+    pub(crate) const NONE: Self =
+        Self { bits: [0; _], fastest: NOBODY, fastest_pace: Pace::INSTANT, has_any: false };
 
     /// A member that has been slow stays so. Its next answer may need no write.
     pub(crate) fn note(&mut self, id: u64, pace: Pace) {
-        self.has_any |= pace < Pace::Quick;
-        if pace == Pace::VerySlow {
-            self.very_slow = id;
-        }
-        if pace <= Pace::VerySlow {
+        self.has_any |= pace > Pace::QUICK;
+        if pace > Pace::SURE {
+            if self.fastest == NOBODY || pace < self.fastest_pace {
+                (self.fastest, self.fastest_pace) = (id, pace);
+            }
             let (at, bit) = self.place(id);
             self.bits[at] |= bit;
         }
     }
 
-    /// Whether any member was not [`Pace::Quick`].
+    /// Whether any member was slower than [`Pace::QUICK`].
     pub(crate) const fn has_any(&self) -> bool {
         self.has_any
     }
 
-    pub(crate) fn pace(&self, id: u64) -> Pace {
+    /// `None` = the member is untried, or was not slow.
+    pub(crate) fn pace(&self, id: u64) -> Option<Pace> {
         let (at, bit) = self.place(id);
-        if self.bits[at] & bit == 0 {
-            Pace::Untried
-        } else if id == self.very_slow {
-            Pace::VerySlow
-        } else {
-            Pace::TooSlow
-        }
+        let pace = if id == self.fastest { self.fastest_pace } else { Pace::TOO_SLOW };
+        (self.bits[at] & bit != 0).then_some(pace)
     }
 
     fn place(&self, id: u64) -> (usize, u64) {

@@ -2,11 +2,12 @@
 //! announces its intention to found a council.
 
 use super::Announcements;
+use super::constants::encode_with_constants;
 use crate::council::Role;
 use crate::member::Member;
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
-use crate::wire::{Outgoing, leader};
+use crate::wire::Outgoing;
 
 /// A new leader announces itself to this many members at a time, so that it sends no burst in a large cluster.
 const BATCH: u16 = 4;
@@ -68,7 +69,7 @@ impl Announcements {
         }
         if let Some((member, announcement)) = direct.or_else(|| self.passed_on.take()) {
             return protocols.swim.start_datagram(&member, out)
-                && leader::encode_beacon(&announcement, &mut out.builder);
+                && encode_with_constants(protocols, &announcement, out);
         }
         if now < self.broadcast.poll_timeout() {
             return false;
@@ -92,11 +93,7 @@ impl Announcements {
             if founding.is_some() { protocols.swim.live_count() / FOUNDING_BATCHES } else { 0 };
         self.broadcast.advance(now, slot, BATCH.max(batch as u16));
         let announcement = founding.as_ref().unwrap_or(&self.latest);
-        let is_encoded = protocols.swim.start_datagram(&to, out)
-            && leader::encode_beacon(announcement, &mut out.builder);
-        if is_encoded && founding.is_none() {
-            self.add_constants(protocols, out);
-        }
-        is_encoded
+        protocols.swim.start_datagram(&to, out)
+            && encode_with_constants(protocols, announcement, out)
     }
 }

@@ -1,20 +1,22 @@
-//! The constants of the council travel with its announcement, because any member may have to recover the council.
+//! The constants of the council travel with its announcements.
 
 use super::Announcements;
-use crate::council::{Constants, Council, Version};
+use crate::council::{Announcement, Constants, KnownConstants};
 use crate::node::protocols::Protocols;
 use crate::wire::{Outgoing, leader};
 
 impl Announcements {
-    /// Handles the constants of a cluster in a version. Only the first ones for the latest announcement count.
-    pub(in crate::node) fn handle_constants(
+    /// Handles the constants that have come with an announcement of this `cluster`.
+    pub(in crate::node) fn handle_constants<const N: usize>(
         &mut self,
-        council: &mut Council,
-        (cluster, id): (u64, Version),
-        constants: Constants,
+        protocols: &mut Protocols<N>,
+        cluster: u64,
+        told: KnownConstants,
     ) {
-        if (cluster, id) == (self.latest.cluster, self.latest.id) && !self.has_constants {
-            self.has_constants = council.remember_constants(cluster, id, constants);
+        let is_current = (cluster, told.id) == (self.latest.cluster, self.latest.id)
+            && self.names_live_leader(protocols);
+        if protocols.council.handle_constants(cluster, told, is_current) && is_current {
+            self.told.promise_ms = told.constants.promise_ms;
         }
     }
 
@@ -25,33 +27,27 @@ impl Announcements {
         constants: Constants,
     ) {
         if self.has_old_leader(protocols) {
-            self.has_constants = protocols.council.remember_constants(
-                self.latest.cluster,
-                self.latest.id,
-                constants,
-            );
+            let Announcement { cluster, id, .. } = self.latest;
+            self.handle_constants(protocols, cluster, KnownConstants { id, constants });
         }
     }
+}
 
-    /// Call this after the latest announcement was encoded. Adds its constants if this node knows them.
-    pub(super) fn add_constants<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        out: &mut Outgoing<'_>,
-    ) {
-        let record = protocols.council.record();
-        let are_known = record.cluster == self.latest.cluster
-            && (record.state.id == self.latest.id
-                || record.state.id < self.latest.id && self.has_constants);
-        if are_known && !protocols.swim.runs_first_release(out.to) {
-            // The record may have the longer promise of an earlier version.
-            let stored = record.state.constants;
-            let promise_ms = self.latest.promise_ms.max(stored.lease_ms);
-            // Without room, the member gets them with another announcement.
-            leader::encode_announced_constants(
-                &Constants { promise_ms, ..stored },
-                &mut out.builder,
-            );
-        }
+/// Encodes an announcement, and the newest constants of its council. Returns `false` if the announcement has no room.
+pub(super) fn encode_with_constants<const N: usize>(
+    protocols: &Protocols<N>,
+    announcement: &Announcement,
+    out: &mut Outgoing<'_>,
+) -> bool {
+    let known = protocols.council.known_constants();
+    let is_encoded = leader::encode_beacon(announcement, &mut out.builder);
+    if is_encoded
+        && announcement.cluster == protocols.council.record().cluster
+        && known != KnownConstants::NONE
+        && !protocols.swim.runs_first_release(out.to)
+    {
+        // Without room, the member gets them with another announcement.
+        leader::encode_known_constants(&known, &mut out.builder);
     }
+    is_encoded
 }

@@ -6,8 +6,8 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
-    has_origin_of_claim, is_of_other_claimant, is_recovered,
+    Announcement, Council, EndedCouncil, KnownConstants, NOBODY, OF_CLAIMANT, Relation, Role, Rule,
+    Term, Version, has_origin_of_claim, is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -121,17 +121,27 @@ pub(super) struct Told {
 impl Told {
     pub(super) const NONE: Self = Self { cluster: 0, term: Term::ZERO, promise_ms: 0 };
 
-    /// Notes the announcement if it is of the council `own_cluster`.
-    pub(super) fn note(&mut self, own_cluster: u64, announcement: &Announcement) {
+    /// Notes the announcement if it is of this `council`. The constants that were `added` may show how old its promise is.
+    pub(super) fn note(
+        &mut self,
+        council: &Council,
+        announcement: &Announcement,
+        added: Option<KnownConstants>,
+    ) {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
-        if cluster != own_cluster || announcement.is_intention() {
+        if cluster != council.record().cluster || announcement.is_intention() {
             return;
         }
         if cluster != self.cluster {
             *self = Self { cluster, ..Self::NONE };
         }
         self.term = self.term.max(id.term);
-        self.promise_ms = self.promise_ms.max(promise_ms);
+        // A member without a vote raises the promise in the version that it has.
+        let explained = added.filter(|it| it.constants.promise_ms >= promise_ms).map(|it| it.id);
+        let of = if announcement.leader().is_some() { Some(id) } else { explained };
+        if of.is_none_or(|of| of > council.known_constants().id) {
+            self.promise_ms = self.promise_ms.max(promise_ms);
+        }
     }
 }
 

@@ -20,15 +20,16 @@ use super::protocols::{Protocols, may_be_live};
 use super::reports::Reports;
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, Now, Record, Relation, Role, Rule, Term, Voter,
-    relation,
+    Announcement, Council, EndedCouncil, KnownConstants, NOBODY, Now, Record, Relation, Role, Rule,
+    Term, Voter, relation,
 };
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
-use crate::wire::{Outgoing, kind, leader};
+use crate::wire::{Outgoing, kind};
 use broadcast::Broadcast;
 use confirmation::Confirmation;
+use constants::encode_with_constants;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
@@ -54,8 +55,6 @@ pub(super) struct Announcements {
     ids: Vec<VoterId, BEACON_ADDRESSES>,
     /// When this node has got `latest`, in Unix milliseconds.
     received_unix_ms: u64,
-    /// The record of this node has the constants of `latest`, although it lacks that version.
-    has_constants: bool,
     confirmation: Confirmation,
     /// A [voter of the first release](old_voters) that has just refused a pre-vote; [`Voter::NONE`] = none.
     refuser: Voter,
@@ -115,7 +114,6 @@ impl Announcements {
         latest: Announcement::NONE,
         ids: Vec::new(),
         received_unix_ms: 0,
-        has_constants: false,
         confirmation: Confirmation::NONE,
         refuser: Voter::NONE,
         voters_to_tell: 0,
@@ -159,6 +157,7 @@ impl Announcements {
         now: Instant,
         from: Address,
         announcement: Announcement,
+        added: Option<KnownConstants>,
     ) {
         let Announcement { cluster, id, leader_id, .. } = announcement;
         if !announcement.is_intention() && !protocols.council.leaves_to_claim(cluster, id.term) {
@@ -177,7 +176,7 @@ impl Announcements {
         if has_ended && !is_led && !is_retraction {
             return;
         }
-        self.told.note(protocols.council.record().cluster, &announcement);
+        self.told.note(&protocols.council, &announcement, added);
         self.note_rival(protocols, now, from, &announcement);
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
@@ -398,7 +397,6 @@ impl Announcements {
         self.ids.iter_mut().take(1).for_each(|it| it.id = Some(announcement.leader_id));
         self.received_unix_ms = protocols.clock.unix_ms(now);
         self.latest = announcement;
-        self.has_constants = false;
         self.is_leadership_over = false;
         self.sent = 0;
         self.broadcast.stop();
@@ -492,10 +490,7 @@ impl Announcements {
             of_record = own_memory(protocols);
             Some(&of_record).filter(|it| is_known && it.is_some())
         };
-        if announcement.is_some_and(|it| leader::encode_beacon(it, &mut out.builder)) {
-            if announcement == Some(&self.latest) {
-                self.add_constants(protocols, out);
-            }
+        if announcement.is_some_and(|it| encode_with_constants(protocols, it, out)) {
             self.sent = self.sent.saturating_add(1);
             // A hello does not count as a reminder. Otherwise, a leader that sends a hello to a lost seed each second
             // might never remind its members.

@@ -33,7 +33,7 @@ fn member_asks_a_leader_of_the_first_release_whether_it_still_leads() {
     assert_eq!(cluster.named_by(3), Some(address(1)));
     cluster.walls = [[1, 2], [1, 3], [2, 3]].into();
     cluster.run(15_000);
-    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), announcement);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), announcement, None);
     assert_eq!(cluster.named_by(3), None);
 }
 

@@ -316,7 +316,7 @@ fn node_that_has_forgotten_its_council_learns_when_the_leadership_there_is_over(
     cluster.hosts[1].disk_hangs = true;
     cluster.forget_alone(1);
     let announcement = cluster.hosts[0].node.council().announcement().unwrap();
-    cluster.hosts[1].node.handle_announcement(cluster.now, address(1), announcement);
+    cluster.hosts[1].node.handle_announcement(cluster.now, address(1), announcement, None);
     assert_eq!(cluster.known_leaders()[1], Some(address(1)));
     cluster.remove(2);
     cluster.run(30_000);

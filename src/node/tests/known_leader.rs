@@ -167,7 +167,7 @@ fn leader_is_still_named_after_a_voter_of_the_first_release_restarts() {
     let node = &mut cluster.hosts[listener].node;
     let addresses = core::iter::once(address(1)).collect();
     let remembered = Announcement { leader_id: 0, addresses, ..node.announcement().clone() };
-    node.handle_announcement(now, address(2), remembered);
+    node.handle_announcement(now, address(2), remembered, None);
     assert_eq!(cluster.named_by(listener), Some(address(1)));
     cluster.run(100);
     let is_about_leader = |event: &Event| matches!(event, Event::Leader { .. });
@@ -328,13 +328,18 @@ fn leader_of_the_first_release_is_not_named_while_most_voters_are_gone() {
         cluster.hosts[lost].cut = true;
         cluster.run(30_000);
         let node = &mut cluster.hosts[member].node;
-        node.handle_announcement(cluster.now, address(1), announcement.clone());
+        node.handle_announcement(cluster.now, address(1), announcement.clone(), None);
         assert_eq!(node.leader(cluster.now, None).leader, leader);
     }
     let late = cluster.start(5, None);
     for ms in [1_000, 25_000] {
         cluster.run(ms);
-        cluster.hosts[late].node.handle_announcement(cluster.now, address(1), announcement.clone());
+        cluster.hosts[late].node.handle_announcement(
+            cluster.now,
+            address(1),
+            announcement.clone(),
+            None,
+        );
     }
     assert_eq!(cluster.hosts[late].node.leader(cluster.now, None).leader, None);
 }
@@ -365,7 +370,7 @@ fn member_with_an_old_table_does_not_take_a_new_voter_for_a_lost_one() {
     cluster.start(follower, None);
     cluster.run(60_000);
     let announcement = cluster.hosts[cluster.position(leader)].node.announcement().clone();
-    listener.node.handle_announcement(cluster.now, address(leader), announcement);
+    listener.node.handle_announcement(cluster.now, address(leader), announcement, None);
     cluster.hosts.push(listener);
     cluster.run(20_000);
     let voters = cluster.hosts[3].node.voters(cluster.now);
@@ -377,7 +382,7 @@ fn member_with_an_old_table_does_not_take_a_new_voter_for_a_lost_one() {
 fn late_announcement_of_an_elected_node_does_not_end_its_leadership() {
     let mut cluster = Cluster::with_a_listener();
     let late = announcements::own_memory(&cluster.hosts[0].node.protocols);
-    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), late);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), late, None);
     assert_eq!(cluster.named_by(3), Some(address(1)));
 }
 
@@ -387,7 +392,7 @@ fn wrong_news_that_a_leadership_is_over_dies_out() {
     (5..=9).for_each(|host| _ = cluster.start(host, None));
     cluster.run(20_000);
     let wrong = Announcement::of_record(cluster.hosts[0].node.council().record(), address(1));
-    cluster.hosts[3].node.handle_announcement(cluster.now, address(2), wrong);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(2), wrong, None);
     assert_eq!(cluster.named_by(3), None);
     cluster.run(120_000);
     assert!((0..9).all(|at| cluster.named_by(at) == Some(address(1))));
@@ -455,7 +460,7 @@ fn late_announcement_does_not_hide_the_end_of_a_leadership() {
     let late = cluster.hosts[0].node.announcement().clone();
     cluster.walls = [[1, 2], [1, 3], [2, 3], [1, 4]].into();
     cluster.run_until("the end", |it| it.named_by(3).is_none());
-    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), late);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(1), late, None);
     assert_eq!(cluster.named_by(3), Some(address(1)));
     cluster.run(20_000);
     assert_eq!(cluster.named_by(3), None);

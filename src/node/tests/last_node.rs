@@ -518,7 +518,7 @@ fn node_that_was_cut_off_while_two_councils_ended_forgets_their_leaders() {
     assert!(node.note_ended_council(cluster.now, later, 0));
     assert!(!node.announcement().is_some());
     // A member that has missed both ends repeats the old announcement.
-    node.handle_announcement(now, address(7), founded);
+    node.handle_announcement(now, address(7), founded, None);
     assert!(!node.announcement().is_some());
 }
 

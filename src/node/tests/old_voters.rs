@@ -280,10 +280,12 @@ fn leave_beside(mut cluster: Cluster, disks_ms: &[Option<u64>]) -> Option<u64> {
 
 #[test]
 fn leader_that_leaves_measures_old_members_and_takes_one_that_can_lead() {
-    assert_eq!(pace_of_successor(950, &[Some(0)]), Some(0));
+    assert_eq!(pace_of_successor(600, &[Some(0)]), Some(0));
     assert_eq!(pace_of_successor(950, &[Some(1_500)]), Some(950));
     assert_eq!(pace_of_successor(950, &[None]), Some(950));
-    for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(1_500), 950)] {
+    for (worse, better) in
+        [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(1_500), 950), (Some(850), 0)]
+    {
         assert_eq!(pace_of_successor(1_300, &[worse, Some(better)]), Some(better));
         assert_eq!(pace_of_successor(1_300, &[Some(better), worse]), Some(better));
     }
@@ -291,7 +293,9 @@ fn leader_that_leaves_measures_old_members_and_takes_one_that_can_lead() {
 
 #[test]
 fn only_voter_that_leaves_takes_the_old_member_that_can_lead() {
-    for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600)] {
+    for (worse, better) in
+        [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(850), 0), (Some(850), 550)]
+    {
         for place in 0..3 {
             let mut disks_ms = [worse; 3];
             disks_ms[place] = Some(better);

@@ -452,7 +452,7 @@ fn leader_overtakes_two_lost_successor_councils() {
                 addresses: [address(host)].into_iter().collect(),
             };
             let now = cluster.now;
-            cluster.hosts[0].node.handle_announcement(now, address(host), successor);
+            cluster.hosts[0].node.handle_announcement(now, address(host), successor, None);
             cluster.run(50);
         }
     }

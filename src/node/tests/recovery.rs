@@ -109,6 +109,45 @@ fn mutant_whose_members_forget_the_constants_is_found() {
     );
 }
 
+/// Host 4 misses a change of the drift limit. Then the voter is lost, and both members restart.
+#[test]
+fn member_with_older_constants_learns_the_newer_ones_before_a_recovery() {
+    for host in [4, 5] {
+        let (mut cluster, before) = with_changed_constants();
+        let missing = cluster.position(4);
+        cluster.hosts[missing].cut = true;
+        cluster.ask(0, LeaderRequest::Change(Constants { drift_ppm: 9_000, ..before }));
+        cluster.run(10_000);
+        (0..3).for_each(|_| _ = cluster.remove(0));
+        [4, 5].into_iter().for_each(|host| cluster.restart_host(host));
+        cluster.run(60_000);
+        let node = &cluster.hosts[cluster.position(host)].node;
+        assert_eq!(node.constants_for_recovery(Constants::DEFAULT).drift_ppm, 9_000);
+    }
+}
+
+#[test]
+fn recovery_does_not_wait_for_a_promise_that_was_lowered() {
+    for host in [1, 3, 5] {
+        let (mut cluster, before) = with_changed_constants();
+        for promise_ms in [20_000, before.promise_ms] {
+            cluster.ask(0, LeaderRequest::Change(Constants { promise_ms, ..before }));
+            cluster.run(30_000);
+        }
+        let survivor = cluster.position(host);
+        (0..5).for_each(|at| cluster.hosts[at].cut = at != survivor);
+        cluster.run(60_000);
+        let node = &mut cluster.hosts[survivor].node;
+        crate::node::recovery::recover(
+            &mut node.protocols,
+            &node.announcements,
+            cluster.now,
+            before,
+        );
+        assert_eq!(node.council().record().state.constants.promise_ms, before.promise_ms + 500);
+    }
+}
+
 /// The member may have been off while they rose.
 #[test]
 fn recovery_takes_a_longer_lease_and_a_greater_drift_limit_from_the_given_constants() {
@@ -417,7 +456,7 @@ fn announcement_of_an_old_council_is_answered_with_the_new_one() {
     assert_eq!(follower.announcement().id.term.generation(), 1);
     assert!(!cluster.next_ping_has_announcement(2), "the announcement is still news");
     let now = cluster.now;
-    cluster.hosts[2].node.handle_announcement(now, address(9), old);
+    cluster.hosts[2].node.handle_announcement(now, address(9), old, None);
     assert!(cluster.next_ping_has_announcement(2));
 }
 
@@ -470,7 +509,7 @@ fn leader_overtakes_an_old_rival_that_has_the_greater_cluster_id() {
         addresses: [address(5)].into_iter().collect(),
         ..own
     };
-    cluster.hosts[3].node.handle_announcement(cluster.now, address(5), rival);
+    cluster.hosts[3].node.handle_announcement(cluster.now, address(5), rival, None);
     cluster.run_until("the next leader", |it| it.leader() == Some(3));
     let term = cluster.hosts[3].node.council().record().term;
     assert!(term.generation() > own.id.term.generation());

@@ -137,7 +137,7 @@ fn founder_at_the_address_of_the_first_voter_waits_for_a_voter_of_the_first_rele
     let node = &mut cluster.hosts[founder].node;
     let remembered = Announcement::of_record(&record, first);
     node.found(now, Constants::DEFAULT).unwrap();
-    node.handle_announcement(now, address(3), remembered);
+    node.handle_announcement(now, address(3), remembered, None);
     cluster.run(60_000);
     assert_eq!(cluster.leader(), None);
     assert_eq!(cluster.hosts[founder].node.remembering_member(), Some(address(3)));

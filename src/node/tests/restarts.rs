@@ -71,7 +71,7 @@ fn leader_announces_a_version_that_a_voter_has_announced_before() {
         cluster.run(1);
     }
     let (now, from) = (cluster.now, cluster.hosts[follower].address);
-    cluster.hosts[leader].node.handle_announcement(now, from, announcement);
+    cluster.hosts[leader].node.handle_announcement(now, from, announcement, None);
     cluster.run(20_000);
     let address = cluster.hosts[leader].address;
     assert_eq!(cluster.known_leaders(), [Some(address); 4]);

@@ -364,7 +364,7 @@ fn tokens_of_locks_rise_if_a_council_is_lost_soon_after_it_has_overtaken_another
         addresses: [address(9)].into_iter().collect(),
         ..known
     };
-    cluster.hosts[leader].node.handle_announcement(now, address(9), rival);
+    cluster.hosts[leader].node.handle_announcement(now, address(9), rival, None);
     assert_eq!(cluster.leader(), None, "it overtakes the rival");
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     let last = cluster.lock_block();

@@ -324,7 +324,7 @@ fn founder_from_a_snapshot_does_not_rise_into_the_generation_of_the_mark() {
     let later = Version { term: term.next_generation().unwrap().next(), seq: 0 };
     let addresses = [address(2)].into_iter().collect();
     let told = Announcement { cluster: id, leader_id: 0, id: later, promise_ms: 1_500, addresses };
-    node.handle_announcement(cluster.now, address(2), told);
+    node.handle_announcement(cluster.now, address(2), told, None);
     cluster.run_until("an election", |it| it.hosts[1].node.council().role() == Role::Leader);
     assert_eq!(cluster.hosts[1].node.council().record().term.generation(), term.generation());
 }

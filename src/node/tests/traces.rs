@@ -166,6 +166,6 @@ fn former_voter_believes_no_old_announcement_of_its_council() {
     let node = &mut cluster.hosts[0].node;
     let announcement = node.announcement().clone();
     assert!(node.note_ended_council(cluster.now, ended, NOBODY));
-    node.handle_announcement(cluster.now, address(2), announcement);
+    node.handle_announcement(cluster.now, address(2), announcement, None);
     assert!(!node.knows_council());
 }

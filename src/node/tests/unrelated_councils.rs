@@ -266,7 +266,7 @@ fn unrelated_council_is_forgotten_after_a_minute() {
     let unrelated =
         Announcement { cluster: 7 << 32, ..cluster.hosts[0].node.announcement().clone() };
     let now = cluster.now;
-    cluster.hosts[0].node.handle_announcement(now, address(2), unrelated);
+    cluster.hosts[0].node.handle_announcement(now, address(2), unrelated, None);
     assert_eq!(cluster.hosts[0].node.other_council(), Some(address(2)));
     cluster.run(61_000);
     assert_eq!(cluster.hosts[0].node.other_council(), None);
@@ -390,7 +390,7 @@ fn new_voter_forgets_the_announcement_of_an_unrelated_council() {
         addresses: [address(9)].into_iter().collect(),
     };
     let now = cluster.now;
-    cluster.hosts[1].node.handle_announcement(now, address(9), unrelated);
+    cluster.hosts[1].node.handle_announcement(now, address(9), unrelated, None);
     cluster.run(20_000);
     assert_eq!(cluster.voters(0), [1, 2, 3]);
     let cluster_id = cluster.hosts[0].node.announcement().cluster;

@@ -130,23 +130,20 @@ impl<const N: usize> Review<'_, N> {
         Some(if can_lead { successor } else { me })
     }
 
-    /// Chooses `target` voters without this leader. Old nodes that could hardly elect themselves are the last choice.
+    /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
     pub(super) fn successors(&self, target: usize, members: &ShowMembers<'_>) -> Option<Voters> {
-        let council = &self.protocols.council;
-        // The leader needs up to a lease to measure each member.
-        let choices = [
-            Pace::Untried..=Pace::Quick,
-            Pace::VerySlow..=Pace::VerySlow,
-            Pace::TooSlow..=Pace::Quick,
-        ];
-        choices.into_iter().skip(usize::from(self.is_time_short)).find_map(|paces| {
+        Pace::SURE.and_slower().chain([Pace::TOO_SLOW]).find_map(|most| {
             let fits = |it: &Voter| {
-                !self.is_old(it)
-                    || self.voters().contains(it)
-                    || paces.contains(&council.pace(it.id))
+                !self.is_old(it) || self.voters().contains(it) || self.pace(it) <= most
             };
             self.successors_among(target, members, &fits)
         })
+    }
+
+    /// The pace of an old node. An untried one is worth a try while there is time: each takes up to a lease.
+    fn pace(&self, node: &Voter) -> Pace {
+        let untried = if self.is_time_short { Pace::TOO_SLOW } else { Pace::SURE };
+        self.protocols.council.pace(node.id).unwrap_or(untried)
     }
 
     pub(super) fn successors_among(
@@ -198,12 +195,9 @@ impl<const N: usize> Review<'_, N> {
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving;
-        // The leader needs up to a lease to measure each member.
-        let is_tried = |pace: &Pace| takes_fit && (*pace != Pace::Untried || !self.is_time_short);
-        let mut paces =
-            [Pace::Quick, Pace::Slow, Pace::Untried, Pace::VerySlow].into_iter().filter(is_tried);
+        let mut paces = Pace::QUICK.and_slower().filter(|_| takes_fit);
         choose(&|_| false)
-            .or_else(|| paces.find_map(|pace| choose(&|it| council.pace(it.id) == pace)))
+            .or_else(|| paces.find_map(|most| choose(&|it| self.pace(it) <= most)))
             .or_else(|| choose(&|it| takes_old && !self.voters().contains(it)))
             .or_else(|| choose(&|_| takes_old))
     }

@@ -28,8 +28,11 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.display("outcome", &answer.outcome);
         output.number("term", answer.term.token());
         constants(output, &answer.constants);
-    } else if let Some(it) = section.change_from().or_else(|| section.announced_constants()) {
-        constants(output, &it);
+    } else if let Some(from) = section.change_from() {
+        constants(output, &from);
+    } else if let Some(known) = section.known_constants() {
+        numbers(output, "id_term id_seq", &[known.id.term.token(), known.id.seq]);
+        constants(output, &known.constants);
     } else if let Some(inquiry) = section.inquiry() {
         output.hex("cluster", inquiry.cluster, 16);
         output.hex("from", inquiry.from, 16);
