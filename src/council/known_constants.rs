@@ -1,6 +1,6 @@
 //! Each member keeps the newest constants that it has heard of, because any member may have to recover the council.
 
-use super::{Constants, Council, Rule, Term, Version};
+use super::{Constants, Council, LostCouncil, Rule, Term, Version};
 
 /// The constants of a council in one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -57,31 +57,50 @@ impl Council {
         self.keep_constants(told);
         // Rule 9: the longer promises are over before a version lowers the longest one. But the record may have a
         // promise from an announcement without constants, whose version is not known any more.
-        let stored_ms = self.record.state.constants.promise_ms;
-        let is_superseded = is_current || stored_ms <= known.constants.promise_ms;
-        let is_lower = told.id > self.record.state.id && told.constants.promise_ms < stored_ms;
-        if is_superseded && is_lower && !self.has_vote() {
-            self.record.change(|record| record.state.constants = told.constants);
+        let stored = self.record.state.constants;
+        let mut constants = told.constants;
+        if !is_current && stored.promise_ms > known.constants.promise_ms {
+            constants.promise_ms = constants.promise_ms.max(stored.promise_ms);
+        }
+        // The first release keeps only the record. Without their version, its constants may be the newer ones.
+        let is_newer = told.id > self.record.state.id && (is_current || known.is_valid());
+        if is_newer && !self.has_vote() && constants != stored {
+            self.record.change(|record| record.state.constants = constants);
         }
         true
     }
 
-    /// The constants with which this node would recover its council. It may have missed a change, so it takes the lease
-    /// and the drift limit from the `given` ones, each if it is greater than the known one and the default.
+    /// The promise of this version, or 0 if the known constants are newer.
+    pub(crate) fn current_promise_ms(&self, of: &LostCouncil) -> u32 {
+        let is_outdated = of.cluster == self.record.cluster && of.id < self.known_constants().id;
+        if is_outdated { 0 } else { of.promise_ms }
+    }
+
+    /// The constants with which this node would recover its council. It may have missed a change, so the `given` ones
+    /// may raise the lease and the drift limit.
     pub(crate) fn constants_for_recovery(&self, given: Constants) -> Constants {
         let (state, known) = (&self.record.state, self.known_constants());
         let mut chosen = if known.id > state.id { known.constants } else { state.constants };
-        chosen.promise_ms = chosen.promise_ms.max(state.constants.promise_ms);
-        if !given.are_valid() {
-            return chosen;
+        if !self.has_vote() {
+            chosen = raised(chosen, state.constants);
+            chosen.promise_ms = chosen.promise_ms.max(state.constants.promise_ms);
         }
-        if given.lease_ms > chosen.lease_ms.max(Constants::DEFAULT.lease_ms) {
-            (chosen.lease_ms, chosen.heartbeat_ms) = (given.lease_ms, given.heartbeat_ms);
-            chosen.promise_ms = chosen.promise_ms.max(given.promise_ms);
-        }
-        if given.drift_ppm > chosen.drift_ppm.max(Constants::DEFAULT.drift_ppm) {
-            chosen.drift_ppm = given.drift_ppm;
-        }
-        chosen
+        raised(chosen, given)
     }
+}
+
+/// Takes the lease and the drift limit from the `other` constants, each if it is greater than the own one and the
+/// default.
+fn raised(mut own: Constants, other: Constants) -> Constants {
+    if !other.are_valid() {
+        return own;
+    }
+    if other.lease_ms > own.lease_ms.max(Constants::DEFAULT.lease_ms) {
+        (own.lease_ms, own.heartbeat_ms) = (other.lease_ms, other.heartbeat_ms);
+        own.promise_ms = own.promise_ms.max(other.promise_ms);
+    }
+    if other.drift_ppm > own.drift_ppm.max(Constants::DEFAULT.drift_ppm) {
+        own.drift_ppm = other.drift_ppm;
+    }
+    own
 }

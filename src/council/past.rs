@@ -34,8 +34,8 @@ impl FormerCouncil {
     pub const NONE: Self = Self { ended: EndedCouncil::NONE, exit: Exit::Inferred };
 }
 
-/// What a node needs after a restart to deal with ended councils, old voters and a recovery. Store it whenever it changes, and pass
-/// it to [`Node::restore_past`](crate::Node::restore_past).
+/// What a node needs after a restart to deal with ended councils, old voters and a recovery. Store it whenever it
+/// changes, and pass it to [`Node::restore_past`](crate::Node::restore_past).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Past {
     /// The former councils, the latest one first. But one whose trace is in the node's id stays the first.
@@ -53,7 +53,7 @@ pub struct Past {
     pub other_read_at: Instant,
     /// Which releases the other voters run.
     pub releases: Releases,
-    /// The newest constants of the council in the record. If only their version changes, a write can wait.
+    /// The newest constants of the council in the record. The next version alone needs no write.
     pub constants: KnownConstants,
 }
 

@@ -319,11 +319,11 @@ impl<const N: usize> Node<N> {
         recovery::check(&self.protocols, &self.announcements, now)
     }
 
-    /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The longest promise
-    /// may still rise.
+    /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The recovery
+    /// adds 500 ms to the longest promise, and waits that long.
     #[must_use]
     pub fn constants_for_recovery(&self, given: Constants) -> Constants {
-        self.protocols.council.constants_for_recovery(given)
+        recovery::planned_constants(&self.protocols, &self.announcements, given)
     }
 
     /// Calls [`recover_with`](Self::recover_with) with the default constants.

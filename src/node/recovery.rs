@@ -9,7 +9,7 @@ use super::founding::DISCOVERY_TIME;
 use super::leadership::{VoterStatus, find_voters};
 use super::protocols::{Protocols, may_be_live};
 use crate::address::Address;
-use crate::council::{Constants, LostCouncil, Rule, Voter, Voters};
+use crate::council::{Constants, LostCouncil, Rule, Term, Voter, Voters};
 use crate::member::State;
 use crate::time::Instant;
 
@@ -204,34 +204,49 @@ pub(super) fn check<const N: usize>(
     }
 }
 
+/// The latest term and the longest promise that other members know of.
+fn told<const N: usize>(protocols: &Protocols<N>, announcements: &Announcements) -> (Term, u32) {
+    let (term, told_ms) = announcements.told_of(protocols.council.record().cluster);
+    // The council may have been recovered before, without this node. The new recovery has to replace that one.
+    let (later_term, later_ms) =
+        announcements.told_of_successor(&protocols.council).unwrap_or_default();
+    (term.max(later_term), told_ms.max(later_ms))
+}
+
+/// See [`Node::constants_for_recovery`](crate::Node::constants_for_recovery).
+pub(super) fn planned_constants<const N: usize>(
+    protocols: &Protocols<N>,
+    announcements: &Announcements,
+    given: Constants,
+) -> Constants {
+    let council = &protocols.council;
+    let chosen = council.constants_for_recovery(given);
+    let announced_ms = council.current_promise_ms(&announcements.latest().lost_council());
+    let (_, told_ms) = told(protocols, announcements);
+    Constants { promise_ms: chosen.promise_ms.max(announced_ms).max(told_ms), ..chosen }
+}
+
 /// Starts the council over with this node as the only voter. Returns `false` in the last generation.
 pub(super) fn recover<const N: usize>(
     protocols: &mut Protocols<N>,
     announcements: &Announcements,
     now: Instant,
-    constants: Constants,
+    given: Constants,
 ) -> bool {
     let clocks = protocols.clocks(now);
     let random = protocols.draw_random();
-    // Other members may know of a longer promise, or of a term in a later generation.
     let cluster = protocols.council.record().cluster;
-    let (term, told_ms) = announcements.told_of(cluster);
-    // The council may have been recovered before, without this node. The new recovery has to replace that one.
-    let (later_term, later_ms) =
-        announcements.told_of_successor(&protocols.council).unwrap_or_default();
-    let (term, told_ms) = (term.max(later_term), told_ms.max(later_ms));
+    let (term, told_ms) = told(protocols, announcements);
     protocols.council.remember_council(&clocks, cluster, term, told_ms);
+    let constants = planned_constants(protocols, announcements, given);
     let record = protocols.council.record();
-    let own = LostCouncil {
-        cluster: record.cluster,
-        id: record.state.id,
-        promise_ms: record.state.constants.promise_ms,
-    };
+    let own = LostCouncil { cluster: record.cluster, id: record.state.id, promise_ms: 0 };
     let announced = announcements.latest().lost_council();
-    let mut lost = if announced.id > own.id { announced } else { own };
-    lost.promise_ms = lost.promise_ms.max(told_ms);
+    let lost = LostCouncil {
+        promise_ms: constants.promise_ms,
+        ..if announced.id > own.id { announced } else { own }
+    };
     protocols.update_least_term(now);
-    let constants = protocols.council.constants_for_recovery(constants);
     protocols.council.take_constants(constants);
     protocols.council.recover(&clocks, &lost, random)
 }

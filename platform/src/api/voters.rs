@@ -162,11 +162,12 @@ impl<const N: usize> Api<'_, N> {
             }
             _ => {
                 page.push(CAN_RECOVER.as_bytes());
-                let Constants { lease_ms, drift_ppm, .. } =
+                let Constants { lease_ms, promise_ms, drift_ppm, .. } =
                     self.node.constants_for_recovery(self.voting.constants);
                 let _ = write!(
                     page,
-                    "\nThe council would have lease_ms={lease_ms} and drift_ppm={drift_ppm}. This node may have\nmissed a change, so check all settings afterwards: midge config get"
+                    "\nIt would take lease_ms={lease_ms}, promise_ms={promise_ms} and drift_ppm={drift_ppm}. It may have\n\
+                     missed a change, so check all settings afterwards: midge config get"
                 );
             }
         };

@@ -14,7 +14,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{KnownConstants, NOBODY, Past, Record, Term};
+use midge::council::{NOBODY, Past, Record, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -212,16 +212,21 @@ impl CouncilFile {
     /// write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
-        let releases = notes.past.releases;
-        // A new version alone is not worth a write on each member.
-        let constants = KnownConstants { id: notes.past.constants.id, ..past.constants };
+        let Past { releases, constants, .. } = notes.past;
+        // The next version alone is not worth a write on each member. A missed one may have had other constants.
+        let (before, id) = (past.constants.id, constants.id);
+        let has_missed = id.term == before.term && id.seq > before.seq.saturating_add(1);
         if (notes.predecessor, notes.offer, notes.past)
             != (predecessor, offer, Past { releases, constants, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
+            || has_missed
             || self.has_outdated_clock()
         {
             (self.copy_at, self.has_changed) = (now, true);
-        } else if releases != past.releases {
+        } else if releases != past.releases
+            || id.term != before.term
+            || constants.constants != past.constants.constants
+        {
             // An election may need the disk now. The next record stores the releases before any lease rests on them.
             self.copy_at = self.copy_at.min(now + COPY_AFTER);
         }

@@ -16,7 +16,7 @@ impl Announcements {
         let is_current = (cluster, told.id) == (self.latest.cluster, self.latest.id)
             && self.names_live_leader(protocols);
         if protocols.council.handle_constants(cluster, told, is_current) && is_current {
-            self.told.promise_ms = told.constants.promise_ms;
+            self.told.promise_ms = 0;
         }
     }
 

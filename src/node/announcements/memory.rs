@@ -121,25 +121,26 @@ pub(super) struct Told {
 impl Told {
     pub(super) const NONE: Self = Self { cluster: 0, term: Term::ZERO, promise_ms: 0 };
 
-    /// Notes the announcement if it is of this `council`. The constants that were `added` may show how old its promise is.
+    /// Notes the announcement if it is of the council `own_cluster`. The constants that were `added` may show how old
+    /// its promise is.
     pub(super) fn note(
         &mut self,
-        council: &Council,
+        own_cluster: u64,
         announcement: &Announcement,
         added: Option<KnownConstants>,
     ) {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
-        if cluster != council.record().cluster || announcement.is_intention() {
+        if cluster != own_cluster || announcement.is_intention() {
             return;
         }
         if cluster != self.cluster {
             *self = Self { cluster, ..Self::NONE };
         }
         self.term = self.term.max(id.term);
-        // A member without a vote raises the promise in the version that it has.
-        let explained = added.filter(|it| it.constants.promise_ms >= promise_ms).map(|it| it.id);
-        let of = if announcement.leader().is_some() { Some(id) } else { explained };
-        if of.is_none_or(|of| of > council.known_constants().id) {
+        // The constants or the announcement of a leader are kept with their version, so a later one can replace them.
+        let is_dated = announcement.leader().is_some()
+            || added.is_some_and(|it| it.constants.promise_ms >= promise_ms);
+        if !is_dated {
             self.promise_ms = self.promise_ms.max(promise_ms);
         }
     }

@@ -176,7 +176,7 @@ impl Announcements {
         if has_ended && !is_led && !is_retraction {
             return;
         }
-        self.told.note(&protocols.council, &announcement, added);
+        self.told.note(protocols.council.record().cluster, &announcement, added);
         self.note_rival(protocols, now, from, &announcement);
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
@@ -242,7 +242,7 @@ impl Announcements {
                 }
             }
             Relation::Same | Relation::Successor => {
-                let Announcement { cluster, id, promise_ms, .. } = announcement;
+                let promise_ms = protocols.council.current_promise_ms(&announcement.lost_council());
                 let is_listed = announcement.addresses.contains(&protocols.own_address());
                 // If the only voter has the id of this node, but another address, it is a copy of this node. When the
                 // copy is gone, this node has to lead again.

@@ -148,6 +148,41 @@ fn recovery_does_not_wait_for_a_promise_that_was_lowered() {
     }
 }
 
+/// Host 1 leads, and lowers the promise while the voter 2 or the member 4 is cut off. That node then meets host 5
+/// again, which has restarted.
+#[test]
+fn node_that_has_missed_a_lowered_promise_does_not_bring_it_back() {
+    for missing in [2, 4] {
+        let mut cluster = Cluster::founded_with(
+            Constants { promise_ms: 20_000, voters: 3, ..Constants::DEFAULT },
+            2,
+        );
+        cluster.run(30_000);
+        (4..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(30_000);
+        cluster.hosts[usize::from(missing) - 1].cut = true;
+        cluster.ask(0, LeaderRequest::Change(Constants { voters: 3, ..Constants::DEFAULT }));
+        cluster.run(5_000);
+        cluster.hosts.retain(|it| [address(missing), address(5)].contains(&it.address));
+        cluster.restart_host(5);
+        cluster.hosts[0].cut = false;
+        cluster.run(60_000);
+        for host in &cluster.hosts {
+            assert_eq!(host.node.constants_for_recovery(Constants::DEFAULT).promise_ms, 3_000);
+        }
+    }
+}
+
+/// The first release keeps the record, but not the past.
+#[test]
+fn member_keeps_its_constants_through_a_return_to_the_first_release() {
+    let (mut cluster, before) = with_changed_constants();
+    let disk = cluster.remove(cluster.position(5)).disk;
+    cluster.hosts.clear();
+    cluster.start(5, disk.as_ref());
+    assert_eq!(cluster.hosts[0].node.constants_for_recovery(Constants::DEFAULT), before);
+}
+
 /// The member may have been off while they rose.
 #[test]
 fn recovery_takes_a_longer_lease_and_a_greater_drift_limit_from_the_given_constants() {

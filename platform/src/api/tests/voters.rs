@@ -208,7 +208,10 @@ fn member_without_a_vote_asks_the_leader_for_the_constants() {
     assert!((3_000..3_100).contains(&ms), "{ms} ms");
     world.run_ms(60_000);
     let plan = world.text("/v1/recover");
-    assert!(plan.ends_with("Check them afterwards: midge config get\n"), "{plan}");
+    assert!(
+        plan.contains("\nIt would take lease_ms=2000, promise_ms=3000 and drift_ppm=500."),
+        "{plan}"
+    );
 }
 
 #[test]
@@ -244,6 +247,8 @@ addresses, join it: midge join HOST. If the other voters are lost for good, or
 have no vote: midge recover --force, on one node only: the one with the greatest
 version at \"Accepted here\". That node is then the only voter. It leads as soon
 as earlier leases expire, and makes other members voters again.
+It would take lease_ms=2000, promise_ms=3000 and drift_ppm=500. It may have
+missed a change, so check all settings afterwards: midge config get
 ";
     assert!(text.contains("\nAccepted here: 1."), "{text}");
     assert_eq!(text.match_indices('\n').nth(4).map(|(end, _)| &text[end..]), Some(advice));

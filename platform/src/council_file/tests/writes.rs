@@ -105,6 +105,24 @@ fn releases_are_stored_without_a_new_record_but_leave_time_for_an_election() {
 }
 
 #[test]
+fn version_of_the_constants_is_stored_unless_it_is_just_the_next_one() {
+    let folder = Folder::new();
+    let mut agent = Loop::new(&folder);
+    assert_eq!(agent.write((1, &record(1))), Some(1));
+    for (seq, stored_seq) in [(1, 1), (2, 1), (4, 4)] {
+        let id = Version { term: Term::ZERO.next(), seq };
+        let constants = KnownConstants { id, constants: Constants::DEFAULT };
+        let notes = ClaimNotes { past: Past { constants, ..Past::NONE }, ..ClaimNotes::NONE };
+        agent.file.set_notes(agent.now, notes);
+        while agent.file.copy_at != Instant::FAR_FUTURE {
+            agent.now += COPY_AFTER;
+            agent.copy();
+        }
+        assert_eq!(Loop::new(&folder).file.notes().past.constants.id.seq, stored_seq);
+    }
+}
+
+#[test]
 fn stored_record_is_read_at_the_next_start() {
     let folder = Folder::new();
     let mut agent = Loop::new(&folder);

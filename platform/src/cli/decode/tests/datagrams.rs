@@ -251,11 +251,11 @@ fn unknown_flags_and_sections_are_shown() {
     let mut datagram = ping();
     // This byte has the flags of the header.
     datagram[5] = 0x60;
-    datagram.extend_from_slice(&[47, 3, 1, 2, 3]);
+    datagram.extend_from_slice(&[63, 3, 1, 2, 3]);
     let text: String = datagram.iter().map(|byte| format!("{byte:02x}")).collect();
     let shown = lines(&text);
     assert!(shown[0].ends_with("digest 04030201, later_flags 60"), "{shown:?}");
-    assert_eq!(shown[2], "  section 47, bytes 3");
+    assert_eq!(shown[2], "  section 63, bytes 3");
     assert!(!lines(PING)[0].contains("later"), "this ping has no unknown flags");
 }
 
