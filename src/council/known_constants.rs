@@ -24,6 +24,14 @@ impl KnownConstants {
 impl Council {
     /// The newest constants of this node's council.
     pub(crate) fn known_constants(&self) -> KnownConstants {
+        let (state, kept) = (&self.record.state, self.kept_constants());
+        let own = KnownConstants { id: state.id, constants: state.constants };
+        if self.has_vote() && own.id > kept.id && own.is_valid() { own } else { kept }
+    }
+
+    /// The same without the record. After an upgrade, this stays empty for a while, so the first election needs no
+    /// further write.
+    pub(super) fn kept_constants(&self) -> KnownConstants {
         let (cluster, known) = self.known_constants;
         if cluster == self.record.cluster { known } else { KnownConstants::NONE }
     }

@@ -2,7 +2,7 @@
 //! such nodes before the council depends on them. The section "Leaving" of `docs/council.md` has the rules.
 
 use super::local::SlowMembers;
-use super::{Council, Rule, Version, Voter, Voters};
+use super::{Constants, Council, Role, Rule, Version, Voter, Voters};
 use crate::time::Instant;
 
 /// How long a write of a node of the first release takes, in whole eighths of a lease. Its election timeout is between
@@ -11,23 +11,36 @@ use crate::time::Instant;
 pub(crate) struct Pace(u8);
 
 impl Pace {
-    pub(crate) const INSTANT: Self = Self(0);
     /// Up to this pace, the node can take part in any election.
     pub(crate) const QUICK: Self = Self(1);
-    /// Up to this pace, it elects itself as the only voter in its first attempt.
-    pub(crate) const SURE: Self = Self(3);
-    /// Up to this pace, at least one of four attempts succeeds.
-    const FAIR: Self = Self(6);
+    /// The rank of an untried member behind all nodes that can elect themselves. No write has this pace.
+    pub(crate) const UNTRIED: Self = Self(8);
     /// It gives each election up before it has stored its own vote. Or the time is not known.
-    pub(crate) const TOO_SLOW: Self = Self(8);
+    pub(crate) const TOO_SLOW: Self = Self(9);
 
-    /// This pace and all slower ones at which a node can elect itself.
+    /// Up to this pace, the node elects itself as the only voter within 30 s and two leases, in 99 of 100 cases. An
+    /// attempt takes up to a lease. Below half a lease, it never fails. Each further eighth adds a quarter to its risk.
+    pub(crate) const fn enough(constants: &Constants) -> Self {
+        match constants.lease_ms {
+            ..=2_000 => Self(6),
+            2_001..=6_000 => Self(5),
+            6_001..=15_000 => Self(4),
+            _ => Self(3),
+        }
+    }
+
+    /// This pace and all slower ones at which a node may elect itself.
     pub(crate) fn and_slower(self) -> impl Iterator<Item = Self> {
         (self.0..Self::TOO_SLOW.0).map(Self)
     }
 }
 
 impl Council {
+    /// See [`Pace::enough`].
+    pub(crate) const fn enough_pace(&self) -> Pace {
+        Pace::enough(&self.record.get().state.constants)
+    }
+
     /// The pace of a write of the newest version that ends now. A learner's write has begun when it was chosen.
     fn pace_until(&self, now: Instant, id: u64) -> Pace {
         let is_learner = self.learners().any(|it| it.id == id);
@@ -35,7 +48,7 @@ impl Council {
         let time = now.since(self.leadership.proposed_at.max(chosen_at));
         let eighths =
             time.as_micros() / self.record.state.constants.lease().scale(1, 8).as_micros().max(1);
-        Pace(eighths.min(Pace::TOO_SLOW.0.into()) as u8)
+        if eighths < 8 { Pace(eighths as u8) } else { Pace::TOO_SLOW }
     }
 
     /// Call this before an acknowledgement of the version `stored` counts.
@@ -44,7 +57,7 @@ impl Council {
         let state = &self.record.state;
         let pace = if stored == state.id { self.pace_until(now, id) } else { Pace::TOO_SLOW };
         if peer.runs_first_release && stored == state.id && !state.configuration.contains(id) {
-            self.slow_members.note(id, pace);
+            self.slow_members.note(id, pace, Pace::enough(&state.constants));
         }
         self.peers.note_pace(id, pace);
     }
@@ -57,18 +70,19 @@ impl Council {
                 && self.pace_until(now, it.id) == Pace::TOO_SLOW
         };
         let late: Voters = self.learners().filter(is_late).copied().collect();
-        late.iter().for_each(|it| self.slow_members.note(it.id, Pace::TOO_SLOW));
+        let enough = self.enough_pace();
+        late.iter().for_each(|it| self.slow_members.note(it.id, Pace::TOO_SLOW, enough));
     }
 
     /// Call this for each new version. Each member has to write that one, so it can be measured again. A leader that
     /// leaves or stops has no time for that.
-    pub(super) const fn forget_slow_members(&mut self) {
+    pub(super) fn forget_slow_members(&mut self) {
         if !self.participation.is_leaving && !self.participation.is_stopping {
             self.slow_members = SlowMembers::NONE;
         }
     }
 
-    /// The pace of a node of the first release. `None` = it has no vote, and has not been slower than [`Pace::SURE`].
+    /// The pace of a node of the first release. `None` = it has no vote, and has not been slower than [`Pace::enough`].
     pub(crate) fn pace(&self, id: u64) -> Option<Pace> {
         match self.peers.get(id).filter(|_| self.record.state.configuration.contains(id)) {
             Some(peer) if self.has_newest(id) || peer.pace <= Pace::QUICK => Some(peer.pace),
@@ -112,9 +126,20 @@ impl Council {
             return Some(true);
         };
         if self.has_newest(id) {
-            return Some(peer.pace <= Pace::FAIR);
+            return Some(peer.pace <= self.enough_pace());
         }
-        (self.pace_until(now, id) > Pace::FAIR).then_some(false)
+        (self.pace_until(now, id) > self.enough_pace()).then_some(false)
+    }
+
+    /// Whether only this leader could win an election, because the other voters are old and too slow, and it is writing.
+    /// Its disk may have failed.
+    pub(crate) fn may_strand_old_voters(&self) -> bool {
+        let (me, configuration) = (self.settings.me.id, &self.record.state.configuration);
+        self.role == Role::Leader
+            && !self.is_durable()
+            && configuration.voters().all(|it| it.id == me || self.is_old_candidate(it.id))
+            && configuration.voters().any(|it| it.id != me && !self.can_elect_alone(it.id))
+            && !self.has_quorum(&|id| self.can_elect_alone(id))
     }
 
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).

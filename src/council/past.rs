@@ -79,7 +79,7 @@ impl Council {
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,
             releases: self.releases(),
-            constants: self.known_constants(),
+            constants: self.kept_constants(),
         }
     }
 
@@ -92,9 +92,6 @@ impl Council {
             self.participation.former = past.councils;
         }
         self.restore_releases(now, past.releases);
-        if self.has_vote() {
-            self.note_own_constants();
-        }
         self.keep_constants(past.constants);
         if self.has_council() {
             self.doubt.news = past.news;

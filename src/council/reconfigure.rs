@@ -19,6 +19,10 @@ const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
 /// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
 const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 
+/// The successor of an only voter that leaves has at most this long for the joint configuration. The leader stays for 3
+/// minutes, and the successor needs three writes.
+const LONGEST_JOINT_AT_LEAVE: Duration = Duration::from_secs(60);
+
 /// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
 pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 
@@ -70,6 +74,9 @@ impl Council {
         } else {
             now.mono + self.record.state.constants.change_timeout().max(self.least_learning_time())
         };
+        if self.participation.is_leaving {
+            self.participation.handover_since.get_or_insert(now.mono);
+        }
         self.change = VoterChange::learning(target.clone(), now.mono, until);
         self.update_peers();
         self.repeat_heartbeat(now);
@@ -107,6 +114,11 @@ impl Council {
             Constants::SHORTEST_CHANGE_TIMEOUT
         } else if may_be_faster && self.has_stalled_successor() {
             Duration::ZERO
+        } else if self.participation.is_leaving {
+            // The write of the learner has taken no longer than the whole handover so far.
+            let slowest_write =
+                now.mono.since(self.participation.handover_since.unwrap_or(now.mono));
+            slowest_write.scale(3, 2).clamp(LEARNER_TIMEOUT_AT_STOP, LONGEST_JOINT_AT_LEAVE)
         } else {
             LEARNER_TIMEOUT_AT_STOP
         }

@@ -71,6 +71,9 @@ impl QuorumCheck {
         id_conflicts: &IdConflicts,
         now: Instant,
     ) -> bool {
+        if protocols.council.may_strand_old_voters() {
+            return true;
+        }
         let others = Others { protocols, id_conflicts, now };
         self.has_seen_write |= others.is_any_voter_writing();
         let helps_election =

@@ -10,6 +10,8 @@ use crate::time::{Duration, Instant};
 pub(crate) struct Participation {
     /// The node is about to leave, and asks the leader to replace it as a voter.
     pub(crate) is_leaving: bool,
+    /// When it has first chosen other voters since then.
+    pub(crate) handover_since: Option<Instant>,
     /// The node has learned that it was replaced as a voter. So it starts no elections.
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
@@ -61,6 +63,7 @@ pub(crate) struct Participation {
 impl Participation {
     pub(crate) const FULL: Self = Self {
         is_leaving: false,
+        handover_since: None,
         is_replaced: false,
         shares_id: false,
         unsaved_for: Duration::ZERO,

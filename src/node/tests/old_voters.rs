@@ -259,8 +259,8 @@ fn pace_of_successor(voter_ms: u64, members_ms: &[Option<u64>]) -> Option<u64> {
     leave_beside(cluster, &[&voters_ms, members_ms].concat())
 }
 
-/// The other hosts get these disks, and host 1 leaves. Returns the disk of the next only voter.
-fn leave_beside(mut cluster: Cluster, disks_ms: &[Option<u64>]) -> Option<u64> {
+/// The other hosts get these disks, and the leader measures its voters.
+fn with_disks(mut cluster: Cluster, disks_ms: &[Option<u64>]) -> Cluster {
     for (host, ms) in cluster.hosts[1..].iter_mut().zip(disks_ms) {
         host.write_time = Duration::from_millis(ms.unwrap_or(0));
         host.disk_hangs = ms.is_none();
@@ -268,8 +268,14 @@ fn leave_beside(mut cluster: Cluster, disks_ms: &[Option<u64>]) -> Option<u64> {
     let now = Now { mono: cluster.now, window: None };
     cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
     cluster.run(5_000);
+    cluster
+}
+
+/// Host 1 leaves beside hosts with these disks. Returns the disk of the next only voter.
+fn leave_beside(cluster: Cluster, disks_ms: &[Option<u64>]) -> Option<u64> {
+    let mut cluster = with_disks(cluster, disks_ms);
     cluster.hosts[0].node.leave(cluster.now);
-    for _ in 0..10_000 {
+    for _ in 0..100_000 {
         if let [host @ 2..=9] = cluster.voters(0)[..] {
             return disks_ms[cluster.position(host) - 1];
         }
@@ -280,12 +286,11 @@ fn leave_beside(mut cluster: Cluster, disks_ms: &[Option<u64>]) -> Option<u64> {
 
 #[test]
 fn leader_that_leaves_measures_old_members_and_takes_one_that_can_lead() {
-    assert_eq!(pace_of_successor(600, &[Some(0)]), Some(0));
+    assert_eq!(pace_of_successor(950, &[Some(0)]), Some(0));
+    assert_eq!(pace_of_successor(600, &[Some(0)]), Some(600));
     assert_eq!(pace_of_successor(950, &[Some(1_500)]), Some(950));
     assert_eq!(pace_of_successor(950, &[None]), Some(950));
-    for (worse, better) in
-        [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(1_500), 950), (Some(850), 0)]
-    {
+    for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(1_500), 950)] {
         assert_eq!(pace_of_successor(1_300, &[worse, Some(better)]), Some(better));
         assert_eq!(pace_of_successor(1_300, &[Some(better), worse]), Some(better));
     }
@@ -293,9 +298,7 @@ fn leader_that_leaves_measures_old_members_and_takes_one_that_can_lead() {
 
 #[test]
 fn only_voter_that_leaves_takes_the_old_member_that_can_lead() {
-    for (worse, better) in
-        [(Some(1_500), 0), (None, 0), (Some(950), 600), (Some(850), 0), (Some(850), 550)]
-    {
+    for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600)] {
         for place in 0..3 {
             let mut disks_ms = [worse; 3];
             disks_ms[place] = Some(better);
@@ -304,6 +307,48 @@ fn only_voter_that_leaves_takes_the_old_member_that_can_lead() {
             assert_eq!(leave_beside(cluster, &disks_ms), Some(better));
         }
     }
+}
+
+#[test]
+fn longer_lease_needs_a_successor_that_fails_less_often() {
+    for (worse, better) in [(Some(3_400), 0), (Some(3_700), 3_200)] {
+        for place in 0..2 {
+            let mut disks_ms = [worse; 2];
+            disks_ms[place] = Some(better);
+            let cluster =
+                beside_old_members(Constants { voters: 1, ..Constants::of_lease(4_000) }, 2);
+            assert_eq!(leave_beside(cluster, &disks_ms), Some(better));
+        }
+    }
+}
+
+/// A cloud may kill the leader 30 s after the signal.
+#[test]
+fn only_voter_that_leaves_does_not_try_all_old_members_if_one_can_lead() {
+    let cluster = beside_old_members(Constants { voters: 1, ..Constants::DEFAULT }, 20);
+    let mut cluster = with_disks(cluster, &[Some(1_900); 20]);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(22_000);
+    assert!(!cluster.voters(0).contains(&1));
+}
+
+#[test]
+fn only_voter_that_leaves_waits_for_a_successor_with_very_long_writes() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    assert_eq!(leave_beside(cluster, &[Some(17_000)]), Some(17_000));
+}
+
+#[test]
+fn leader_with_a_failed_disk_does_not_stop_beside_old_voters_that_cannot_elect_each_other() {
+    let mut cluster = with_disks(with_short_lease(&[2, 3]), &[Some(1_100), Some(0)]);
+    cluster.hosts[0].disk_hangs = true;
+    let now = Now { mono: cluster.now, window: None };
+    cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
+    cluster.run(2_000);
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_until("the stop", |it| it.hosts[0].node.may_stop());
+    assert_eq!(cluster.voters(2), [3]);
 }
 
 #[test]

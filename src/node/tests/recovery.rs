@@ -650,3 +650,14 @@ fn recovery_is_refused_if_old_and_new_voters_count_together() {
         new_voter_recovers_the_council_when_the_only_old_voter_is_lost,
     );
 }
+
+/// A changed past would cost the first election another write.
+#[test]
+fn voter_has_no_new_constants_to_store_after_an_upgrade() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    let disk = cluster.remove(0).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.hosts[0].node.restore_past(cluster.now, &crate::council::Past::NONE);
+    assert_eq!(cluster.hosts[0].node.past().constants, crate::council::KnownConstants::NONE);
+}

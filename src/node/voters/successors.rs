@@ -12,6 +12,11 @@ use crate::time::Duration;
 /// a change of voters.
 pub(super) const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
 
+/// A leader that has found a slow successor looks for a faster one for this time, or for this many leases. A cloud may
+/// kill it 30 s after the signal.
+const SEARCH_TIME: Duration = Duration::from_secs(12);
+const SEARCH_LEASES: u32 = 4;
+
 impl<const N: usize> Review<'_, N> {
     /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
     /// member that stays may be cut off from this leader only. Each voter does this once.
@@ -90,7 +95,7 @@ impl<const N: usize> Review<'_, N> {
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
-    /// Whether this leader leaves, and too many voters of the first release have slow disks, or have failed to take
+    /// Whether this leader is [gone soon](Self::is_gone_soon), and too many voters of the first release have slow disks, or have failed to take
     /// over. Such voters cannot elect each other.
     fn have_old_successors_failed(&self) -> bool {
         let council = &self.protocols.council;
@@ -100,11 +105,11 @@ impl<const N: usize> Review<'_, N> {
                 && (council.has_failed_as_successor(it.id) || council.has_slow_write(it.id))
         };
         let useful = others().filter(|it| self.is_well(it) && !has_failed(it));
-        self.is_leaving
+        self.is_gone_soon()
             && others().any(has_failed)
             && !useful.clone().any(|it| !self.is_old(it) && self.may_succeed(it))
-            // This leader votes, too.
-            && useful.filter(|it| self.is_old(it)).count() < self.voters().len() / 2
+            // A leader that leaves votes, too.
+            && useful.filter(|it| self.is_old(it)).count() + usize::from(self.is_leaving) <= self.voters().len() / 2
     }
 
     /// Whether this leader tries members again that have failed as learners, because old voters cannot take over. A
@@ -132,18 +137,30 @@ impl<const N: usize> Review<'_, N> {
 
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
     pub(super) fn successors(&self, target: usize, members: &ShowMembers<'_>) -> Option<Voters> {
-        Pace::SURE.and_slower().chain([Pace::TOO_SLOW]).find_map(|most| {
+        self.protocols.council.enough_pace().and_slower().chain([Pace::TOO_SLOW]).find_map(|most| {
             let fits = |it: &Voter| {
-                !self.is_old(it) || self.voters().contains(it) || self.pace(it) <= most
+                !self.is_old(it) || self.voters().contains(it) || self.is_as_fast(it, most)
             };
             self.successors_among(target, members, &fits)
         })
     }
 
-    /// The pace of an old node. An untried one is worth a try while there is time: each takes up to a lease.
-    fn pace(&self, node: &Voter) -> Pace {
-        let untried = if self.is_time_short { Pace::TOO_SLOW } else { Pace::SURE };
-        self.protocols.council.pace(node.id).unwrap_or(untried)
+    /// Whether an old node has this pace, or a better one. An untried member is worth a try, which takes up to a lease.
+    /// After a while, it is so only if no other node could lead.
+    fn is_as_fast(&self, node: &Voter, most: Pace) -> bool {
+        let council = &self.protocols.council;
+        let search_time =
+            SEARCH_TIME.max(council.record().state.constants.lease().times(SEARCH_LEASES));
+        let untried =
+            if self.leaving_for < search_time { council.enough_pace() } else { Pace::UNTRIED };
+        council.pace(node.id).unwrap_or(if self.is_time_short { Pace::TOO_SLOW } else { untried })
+            <= most
+    }
+
+    /// Whether this leader leaves, or stops and could not vote after a restart.
+    fn is_gone_soon(&self) -> bool {
+        self.is_leaving
+            || self.protocols.council.is_stopping() && self.watch.is_useless(self.now, self.me())
     }
 
     pub(super) fn successors_among(
@@ -171,7 +188,8 @@ impl<const N: usize> Review<'_, N> {
         let have_disks_failed = self.do_voters_go()
             && self.watch.is_useless(self.now, self.me())
             && self.voters().iter().any(has_failed);
-        if !have_disks_failed && !self.have_old_successors_failed() {
+        let have_old_ones_failed = self.have_old_successors_failed();
+        if !have_disks_failed && !have_old_ones_failed {
             return None;
         }
         let stops = |it: &Voter| swim.condition(it.address).is_stopping();
@@ -179,6 +197,7 @@ impl<const N: usize> Review<'_, N> {
             let fits = |it: &Voter| {
                 // At a stop, all nodes may restart.
                 let keeps_vote = self.is_urgent
+                    || have_old_ones_failed
                     || self.voters().contains(it)
                     || swim.condition(it.address).keeps_record();
                 !stops(it) && keeps_vote && (!self.is_old(it) || takes_old(it))
@@ -194,10 +213,10 @@ impl<const N: usize> Review<'_, N> {
         let can_wait = !self.is_time_short && swim.members(0).any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
-        let takes_fit = takes_old || self.is_leaving;
+        let takes_fit = takes_old || self.is_leaving || have_old_ones_failed;
         let mut paces = Pace::QUICK.and_slower().filter(|_| takes_fit);
         choose(&|_| false)
-            .or_else(|| paces.find_map(|most| choose(&|it| self.pace(it) <= most)))
+            .or_else(|| paces.find_map(|most| choose(&|it| self.is_as_fast(it, most))))
             .or_else(|| choose(&|it| takes_old && !self.voters().contains(it)))
             .or_else(|| choose(&|_| takes_old))
     }
