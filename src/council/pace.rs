@@ -131,15 +131,24 @@ impl Council {
         (self.pace_until(now, id) > self.enough_pace()).then_some(false)
     }
 
-    /// Whether only this leader could win an election, because the other voters are old and too slow, and it is writing.
-    /// Its disk may have failed.
-    pub(crate) fn may_strand_old_voters(&self) -> bool {
-        let (me, configuration) = (self.settings.me.id, &self.record.state.configuration);
+    /// Whether this node leads other voters, and all of them are old.
+    pub(super) fn leads_only_old_voters(&self) -> bool {
+        let mut others = self
+            .record
+            .state
+            .configuration
+            .voters()
+            .filter(|it| it.id != self.settings.me.id)
+            .peekable();
         self.role == Role::Leader
-            && !self.is_durable()
-            && configuration.voters().all(|it| it.id == me || self.is_old_candidate(it.id))
-            && configuration.voters().any(|it| it.id != me && !self.can_elect_alone(it.id))
-            && !self.has_quorum(&|id| self.can_elect_alone(id))
+            && others.peek().is_some()
+            && others.all(|it| self.is_old_candidate(it.id))
+    }
+
+    /// Whether this leader is writing, and its voters are old. They may be too slow to elect each other, and its own
+    /// disk may have failed.
+    pub(crate) fn may_strand_old_voters(&self) -> bool {
+        self.leads_only_old_voters() && !self.is_durable()
     }
 
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).

@@ -23,6 +23,10 @@ const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 /// minutes, and the successor needs three writes.
 const LONGEST_JOINT_AT_LEAVE: Duration = Duration::from_secs(60);
 
+/// After this much of its handover, that leader no longer waits for a slow successor. It must not exit while the
+/// configuration is joint.
+const LAST_ABANDONMENT: Duration = Duration::from_secs(165);
+
 /// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
 pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 
@@ -114,14 +118,35 @@ impl Council {
             Constants::SHORTEST_CHANGE_TIMEOUT
         } else if may_be_faster && self.has_stalled_successor() {
             Duration::ZERO
-        } else if self.participation.is_leaving {
-            // The write of the learner has taken no longer than the whole handover so far.
-            let slowest_write =
-                now.mono.since(self.participation.handover_since.unwrap_or(now.mono));
-            slowest_write.scale(3, 2).clamp(LEARNER_TIMEOUT_AT_STOP, LONGEST_JOINT_AT_LEAVE)
+        } else if let Some(since) = self.participation.handover_since {
+            self.joint_time_at_leave(now.mono, since)
         } else {
             LEARNER_TIMEOUT_AT_STOP
         }
+    }
+
+    /// The same for the successor of an only voter that has been handing over `since` this instant. It gets more time
+    /// than at a stop, while it may be writing.
+    fn joint_time_at_leave(&self, now: Instant, since: Instant) -> Duration {
+        let waited = now.since(self.joint_since);
+        // An old node acknowledges nothing meanwhile, but could not lead with longer writes.
+        let may_be_writing = |it: &Voter| {
+            if self.is_old_candidate(it.id) {
+                waited < self.record.state.constants.lease()
+            } else {
+                self.has_answered(now, it.id, DISTANT_LEARNER_TIMEOUT)
+            }
+        };
+        let is_hopeful =
+            now.since(since) < LAST_ABANDONMENT && self.change.target().iter().any(may_be_writing);
+        if waited >= LEARNER_TIMEOUT_AT_STOP && !is_hopeful {
+            return Duration::ZERO;
+        }
+        // The write of the learner has taken no longer than the whole handover so far.
+        self.joint_since
+            .since(since)
+            .scale(3, 2)
+            .clamp(LEARNER_TIMEOUT_AT_STOP, LONGEST_JOINT_AT_LEAVE)
     }
 
     /// Whether a new voter has answered a late heartbeat, and still lacks the joint configuration. Silence would show
@@ -345,6 +370,8 @@ impl Council {
                     self.change.extend_step(now.mono + Constants::LONGEST_RESEND_INTERVAL);
                 }
                 if self.change.is_overdue(now.mono) {
+                    // The next successor may be just as slow.
+                    self.expects_slow_learners_until = now.mono + LONGEST_WRITE;
                     self.abandon_change(now);
                 }
             }
@@ -391,6 +418,9 @@ impl Council {
     pub(crate) fn note_stop(&mut self) {
         self.participation.version_at_stop = self.record.state.id;
         self.participation.is_stopping = true;
+        if self.leads_only_old_voters() {
+            self.store_again();
+        }
     }
 
     /// Whether a majority of the old voters has not stored the joint configuration in time. As long as they lack it,
@@ -415,7 +445,7 @@ impl Council {
 
     /// Whether this leader can still abandon a change of voters: it has proposed the joint configuration itself, in
     /// this term, and the joint configuration is not committed.
-    pub(super) fn may_abandon_change(&self) -> bool {
+    pub(crate) fn may_abandon_change(&self) -> bool {
         matches!(self.change.stage(), Stage::Joint { version, .. } if self.committed < version)
     }
 

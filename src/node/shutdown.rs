@@ -164,7 +164,12 @@ impl Shutdown {
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);
         }
-        progress.note_disks(council.awaits_disks(now) || has_busy_disk(protocols, is_leaving), now);
+        // A leader that takes its change back can still try another member.
+        let awaits_successor = is_leaving && council.may_abandon_change();
+        progress.note_disks(
+            awaits_successor || council.awaits_disks(now) || has_busy_disk(protocols, is_leaving),
+            now,
+        );
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;

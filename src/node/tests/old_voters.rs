@@ -334,18 +334,37 @@ fn only_voter_that_leaves_does_not_try_all_old_members_if_one_can_lead() {
 
 #[test]
 fn only_voter_that_leaves_waits_for_a_successor_with_very_long_writes() {
-    let mut cluster = Cluster::founded(1);
+    for (members, ms) in [(1, 17_000), (2, 11_000)] {
+        let mut cluster =
+            Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, members);
+        cluster.run(10_000);
+        assert_eq!(leave_beside(cluster, &[Some(ms); 2]), Some(ms));
+    }
+}
+
+#[test]
+fn only_voter_that_leaves_takes_back_a_late_change_whose_successor_is_cut_off() {
+    let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 2);
     cluster.run(10_000);
-    assert_eq!(leave_beside(cluster, &[Some(17_000)]), Some(17_000));
+    cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = true);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(30_000);
+    cluster.hosts[1..].iter_mut().for_each(|host| host.disk_hangs = false);
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_millis(50));
+    cluster.run_until("a joint configuration", |it| it.voters(0).len() == 2);
+    let successor = cluster.voters(0)[1];
+    cluster.walls = [[1, successor]].into();
+    let other = cluster.position(5 - successor);
+    cluster.run_until("the other member leads", |it| it.leader() == Some(other));
 }
 
 #[test]
 fn leader_with_a_failed_disk_does_not_stop_beside_old_voters_that_cannot_elect_each_other() {
     let mut cluster = with_disks(with_short_lease(&[2, 3]), &[Some(1_100), Some(0)]);
+    cluster.diskless.push(4);
+    cluster.start(4, None);
+    cluster.run(5_000);
     cluster.hosts[0].disk_hangs = true;
-    let now = Now { mono: cluster.now, window: None };
-    cluster.hosts[0].node.protocols.council.renew_version(&now).unwrap();
-    cluster.run(2_000);
     cluster.hosts[0].node.stop(cluster.now);
     cluster.run_until("the stop", |it| it.hosts[0].node.may_stop());
     assert_eq!(cluster.voters(2), [3]);

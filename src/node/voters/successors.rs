@@ -195,9 +195,9 @@ impl<const N: usize> Review<'_, N> {
         let stops = |it: &Voter| swim.condition(it.address).is_stopping();
         let choose = |takes_old: &dyn Fn(&Voter) -> bool| {
             let fits = |it: &Voter| {
-                // At a stop, all nodes may restart.
+                // At a stop, all nodes may restart. An old member does not say whether it keeps its record.
                 let keeps_vote = self.is_urgent
-                    || have_old_ones_failed
+                    || have_old_ones_failed && self.is_old(it)
                     || self.voters().contains(it)
                     || swim.condition(it.address).keeps_record();
                 !stops(it) && keeps_vote && (!self.is_old(it) || takes_old(it))
