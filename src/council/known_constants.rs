@@ -1,11 +1,14 @@
 //! Each member keeps the newest constants that it has heard of, because any member may have to recover the council.
+//!
+//! A longer lease and a greater drift limit are safe. So only a live leader lowers them, and without one, the greatest
+//! values count. A longer promise delays a recovery, so the newest committed version decides on that.
 
 use super::{Constants, Council, LostCouncil, Rule, Term, Version};
 
-/// The constants of a council in one version.
+/// The constants of a council in a committed version. The lease and the drift limit may be those of another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct KnownConstants {
-    /// That version; [`Version::ZERO`] = no constants are known.
+    /// That version; [`Version::ZERO`] = no constants are known. With `seq` 0, their version is not known.
     pub id: Version,
     /// Its constants.
     pub constants: Constants,
@@ -16,7 +19,7 @@ impl KnownConstants {
     pub const NONE: Self = Self { id: Version::ZERO, constants: Constants::NONE };
 
     /// Whether these are constants of a council that has been founded.
-    pub(super) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.id.term > Term::ZERO && self.constants.are_valid()
     }
 }
@@ -24,58 +27,70 @@ impl KnownConstants {
 impl Council {
     /// The newest constants of this node's council.
     pub(crate) fn known_constants(&self) -> KnownConstants {
-        let (state, kept) = (&self.record.state, self.kept_constants());
-        let own = KnownConstants { id: state.id, constants: state.constants };
-        if self.has_vote() && own.id > kept.id && own.is_valid() { own } else { kept }
-    }
-
-    /// The same without the record. After an upgrade, this stays empty for a while, so the first election needs no
-    /// further write.
-    pub(super) fn kept_constants(&self) -> KnownConstants {
         let (cluster, known) = self.known_constants;
         if cluster == self.record.cluster { known } else { KnownConstants::NONE }
     }
 
-    /// Call this when the record has got another version.
-    pub(super) fn note_own_constants(&mut self) {
+    /// What this node tells the members. The first release keeps only the record, whose constants then lack a version.
+    pub(crate) fn constants_to_tell(&self) -> KnownConstants {
+        let (known, stored) = (self.known_constants(), self.record.state.constants);
+        if known.is_valid() {
+            KnownConstants { constants: raised_within_promise(known.constants, stored), ..known }
+        } else {
+            KnownConstants { id: Version { term: self.record.term, seq: 0 }, constants: stored }
+        }
+    }
+
+    /// Call this when a version has been committed.
+    pub(super) fn note_committed_constants(&mut self) {
         let state = &self.record.state;
-        self.keep_constants(KnownConstants { id: state.id, constants: state.constants });
+        if self.committed == state.id && state.id > self.known_constants().id {
+            self.keep_constants(KnownConstants { id: state.id, constants: state.constants });
+        }
     }
 
     /// Keeps constants of this node's council, unless newer ones are known.
     pub(super) fn keep_constants(&mut self, told: KnownConstants) {
-        if told.id >= self.known_constants().id && told.is_valid() && self.record.cluster != 0 {
+        if told.id >= self.known_constants().id
+            && told.id.seq > 0
+            && told.is_valid()
+            && self.record.cluster != 0
+        {
             self.known_constants = (self.record.cluster, told);
         }
     }
 
-    /// A member has told of these constants. `is_current` = they are those of a live leader. Returns `false` if they
-    /// are of another council, or outdated.
-    pub(crate) fn handle_constants(
-        &mut self,
-        cluster: u64,
-        told: KnownConstants,
-        is_current: bool,
-    ) -> bool {
-        let known = self.known_constants();
-        let is_news = told.id > known.id || told.id == known.id && is_current;
-        if cluster != self.record.cluster || !is_news || !self.follows(Rule::RememberConstants) {
-            return false;
+    /// A member has told of these constants. `is_current` = they are those of a live leader.
+    pub(crate) fn handle_constants(&mut self, told: KnownConstants, is_current: bool) {
+        let (before, stored) = (self.known_constants(), self.record.state.constants);
+        if is_current && told.id < before.id || !self.follows(Rule::RememberConstants) {
+            return;
         }
-        self.keep_constants(told);
-        // Rule 9: the longer promises are over before a version lowers the longest one. But the record may have a
-        // promise from an announcement without constants, whose version is not known any more.
-        let stored = self.record.state.constants;
-        let mut constants = told.constants;
-        if !is_current && stored.promise_ms > known.constants.promise_ms {
-            constants.promise_ms = constants.promise_ms.max(stored.promise_ms);
+        let is_newer = told.id.seq > 0 && told.id > before.id;
+        let (mut known, other) =
+            if is_newer || is_current { (told, before) } else { (before, told) };
+        if !is_current {
+            known.constants = raised_within_promise(known.constants, other.constants);
         }
-        // The first release keeps only the record. Without their version, its constants may be the newer ones.
-        let is_newer = told.id > self.record.state.id && (is_current || known.is_valid());
-        if is_newer && !self.has_vote() && constants != stored {
+        self.keep_constants(known);
+        if self.has_vote() || known.id <= self.record.state.id {
+            return;
+        }
+        let mut constants = known.constants;
+        if !is_current {
+            // Rule 9: the longer promises are over before a version lowers the longest one. But the record may have a
+            // promise whose version is not known.
+            if stored.promise_ms > before.constants.promise_ms {
+                constants.promise_ms = constants.promise_ms.max(stored.promise_ms);
+            }
+            constants = raised_within_promise(constants, stored);
+        }
+        // While this node was off, the constants may have changed and changed back. Only their version shows that.
+        let has_returned =
+            is_newer && !core::mem::replace(&mut self.participation.has_heard_constants, true);
+        if constants != stored || has_returned && before.is_valid() {
             self.record.change(|record| record.state.constants = constants);
         }
-        true
     }
 
     /// The promise of this version, or 0 if the known constants are newer.
@@ -88,24 +103,33 @@ impl Council {
     /// may raise the lease and the drift limit.
     pub(crate) fn constants_for_recovery(&self, given: Constants) -> Constants {
         let (state, known) = (&self.record.state, self.known_constants());
-        let mut chosen = if known.id > state.id { known.constants } else { state.constants };
-        if !self.has_vote() {
-            chosen = raised(chosen, state.constants);
-            chosen.promise_ms = chosen.promise_ms.max(state.constants.promise_ms);
+        let (mut chosen, other) = if known.id > state.id {
+            (known.constants, state.constants)
+        } else {
+            (state.constants, known.constants)
+        };
+        // Only the promise of a voter's older version is over for certain. Its newer one may never have been committed.
+        if !(self.has_vote() && known.id > state.id) {
+            chosen.promise_ms = chosen.promise_ms.max(other.promise_ms);
         }
-        raised(chosen, given)
+        chosen = raised_within_promise(chosen, other);
+        if given.are_valid() && given.lease_ms > chosen.lease_ms.max(Constants::DEFAULT.lease_ms) {
+            chosen.promise_ms = chosen.promise_ms.max(given.promise_ms);
+        }
+        raised_within_promise(chosen, given)
     }
 }
 
 /// Takes the lease and the drift limit from the `other` constants, each if it is greater than the own one and the
-/// default.
-fn raised(mut own: Constants, other: Constants) -> Constants {
+/// default. The lease also has to fit the own promise.
+fn raised_within_promise(mut own: Constants, other: Constants) -> Constants {
     if !other.are_valid() {
         return own;
     }
-    if other.lease_ms > own.lease_ms.max(Constants::DEFAULT.lease_ms) {
+    if other.lease_ms > own.lease_ms.max(Constants::DEFAULT.lease_ms)
+        && other.lease_ms <= own.promise_ms
+    {
         (own.lease_ms, own.heartbeat_ms) = (other.lease_ms, other.heartbeat_ms);
-        own.promise_ms = own.promise_ms.max(other.promise_ms);
     }
     if other.drift_ppm > own.drift_ppm.max(Constants::DEFAULT.drift_ppm) {
         own.drift_ppm = other.drift_ppm;

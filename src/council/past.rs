@@ -79,7 +79,7 @@ impl Council {
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,
             releases: self.releases(),
-            constants: self.kept_constants(),
+            constants: self.known_constants(),
         }
     }
 

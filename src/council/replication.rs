@@ -25,7 +25,6 @@ impl Council {
             record.state.id = next;
         });
         self.leadership.proposed_at = now.mono;
-        self.note_own_constants();
         self.forget_slow_members();
         self.update_peers();
         self.send_heartbeat(now);
@@ -85,6 +84,7 @@ impl Council {
         self.note_promise(now.mono, message.from.id, append, before);
         if self.record.state.id >= append.committed {
             self.committed = self.committed.max(append.committed);
+            self.note_committed_constants();
         }
         if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
             // The leader no longer waits for earlier leases. These include the leases of a council that this one has
@@ -138,7 +138,6 @@ impl Council {
             record.cluster = cluster;
             record.state = state.clone();
         });
-        self.note_own_constants();
         self.founds_alone = false;
         self.recovers_from = None;
         self.participation.is_replaced = false;
@@ -225,6 +224,7 @@ impl Council {
         if is_pending && self.has_quorum(&|id| self.has_newest(id)) {
             self.wait_for_leases_of_other_councils(now);
             self.committed = newest;
+            self.note_committed_constants();
             self.recovers_from = None;
             self.leadership.note_commit(now.mono);
             self.change.note_commit(now.mono + self.record.state.constants.change_timeout());

@@ -2,7 +2,6 @@
 //! announces its intention to found a council.
 
 use super::Announcements;
-use super::constants::encode_with_constants;
 use crate::council::Role;
 use crate::member::Member;
 use crate::node::protocols::Protocols;
@@ -69,7 +68,7 @@ impl Announcements {
         }
         if let Some((member, announcement)) = direct.or_else(|| self.passed_on.take()) {
             return protocols.swim.start_datagram(&member, out)
-                && encode_with_constants(protocols, &announcement, out);
+                && self.encode_with_constants(protocols, &announcement, out);
         }
         if now < self.broadcast.poll_timeout() {
             return false;
@@ -94,6 +93,6 @@ impl Announcements {
         self.broadcast.advance(now, slot, BATCH.max(batch as u16));
         let announcement = founding.as_ref().unwrap_or(&self.latest);
         protocols.swim.start_datagram(&to, out)
-            && encode_with_constants(protocols, announcement, out)
+            && self.encode_with_constants(protocols, announcement, out)
     }
 }

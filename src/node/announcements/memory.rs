@@ -6,8 +6,8 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, KnownConstants, NOBODY, OF_CLAIMANT, Relation, Role, Rule,
-    Term, Version, has_origin_of_claim, is_of_other_claimant, is_recovered,
+    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
+    has_origin_of_claim, is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -121,14 +121,8 @@ pub(super) struct Told {
 impl Told {
     pub(super) const NONE: Self = Self { cluster: 0, term: Term::ZERO, promise_ms: 0 };
 
-    /// Notes the announcement if it is of the council `own_cluster`. The constants that were `added` may show how old
-    /// its promise is.
-    pub(super) fn note(
-        &mut self,
-        own_cluster: u64,
-        announcement: &Announcement,
-        added: Option<KnownConstants>,
-    ) {
+    /// Notes the announcement if it is of the council `own_cluster`. `is_dated` = its promise is kept elsewhere.
+    pub(super) fn note(&mut self, own_cluster: u64, announcement: &Announcement, is_dated: bool) {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
         if cluster != own_cluster || announcement.is_intention() {
             return;
@@ -137,9 +131,6 @@ impl Told {
             *self = Self { cluster, ..Self::NONE };
         }
         self.term = self.term.max(id.term);
-        // The constants or the announcement of a leader are kept with their version, so a later one can replace them.
-        let is_dated = announcement.leader().is_some()
-            || added.is_some_and(|it| it.constants.promise_ms >= promise_ms);
         if !is_dated {
             self.promise_ms = self.promise_ms.max(promise_ms);
         }

@@ -29,7 +29,6 @@ use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, kind};
 use broadcast::Broadcast;
 use confirmation::Confirmation;
-use constants::encode_with_constants;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
@@ -176,7 +175,15 @@ impl Announcements {
         if has_ended && !is_led && !is_retraction {
             return;
         }
-        self.told.note(protocols.council.record().cluster, &announcement, added);
+        // The constants or the announcement of a leader are kept with their version, so a later one can replace them. A
+        // member without constants passes on the promise of another one, which tells this node itself.
+        let is_passed_on = announcement.addresses.first() != Some(&from)
+            && !protocols.swim.runs_first_release(from);
+        let is_dated = !is_leaderless
+            || added.map_or(is_passed_on, |it| {
+                it.id.seq > 0 && it.constants.promise_ms >= announcement.promise_ms
+            });
+        self.told.note(protocols.council.record().cluster, &announcement, is_dated);
         self.note_rival(protocols, now, from, &announcement);
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
@@ -490,7 +497,7 @@ impl Announcements {
             of_record = own_memory(protocols);
             Some(&of_record).filter(|it| is_known && it.is_some())
         };
-        if announcement.is_some_and(|it| encode_with_constants(protocols, it, out)) {
+        if announcement.is_some_and(|it| self.encode_with_constants(protocols, it, out)) {
             self.sent = self.sent.saturating_add(1);
             // A hello does not count as a reminder. Otherwise, a leader that sends a hello to a lost seed each second
             // might never remind its members.

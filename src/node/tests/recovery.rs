@@ -152,7 +152,7 @@ fn recovery_does_not_wait_for_a_promise_that_was_lowered() {
 /// again, which has restarted.
 #[test]
 fn node_that_has_missed_a_lowered_promise_does_not_bring_it_back() {
-    for missing in [2, 4] {
+    for (missing, restarts) in [(2, false), (2, true), (4, false), (4, true)] {
         let mut cluster = Cluster::founded_with(
             Constants { promise_ms: 20_000, voters: 3, ..Constants::DEFAULT },
             2,
@@ -165,11 +165,33 @@ fn node_that_has_missed_a_lowered_promise_does_not_bring_it_back() {
         cluster.run(5_000);
         cluster.hosts.retain(|it| [address(missing), address(5)].contains(&it.address));
         cluster.restart_host(5);
+        if restarts {
+            cluster.restart_host(missing);
+        }
         cluster.hosts[0].cut = false;
         cluster.run(60_000);
         for host in &cluster.hosts {
             assert_eq!(host.node.constants_for_recovery(Constants::DEFAULT).promise_ms, 3_000);
         }
+    }
+}
+
+/// The other voters may have gone on with the longer promise.
+#[test]
+fn recovery_does_not_rely_on_lower_values_that_were_never_committed() {
+    let before =
+        Constants { promise_ms: 20_000, drift_ppm: 5_000, voters: 3, ..Constants::DEFAULT };
+    let mut cluster = Cluster::founded_with(before, 2);
+    cluster.run(30_000);
+    cluster.start(4, None);
+    cluster.run(30_000);
+    cluster.hosts[1..=2].iter_mut().for_each(|host| host.cut = true);
+    let now = Now { mono: cluster.now, window: None };
+    cluster.hosts[0].node.protocols.council.change_constants(&now, Constants::DEFAULT).unwrap();
+    cluster.run(60_000);
+    for at in [0, 3] {
+        let planned = cluster.hosts[at].node.constants_for_recovery(Constants::DEFAULT);
+        assert_eq!((planned.promise_ms, planned.drift_ppm), (20_000, 5_000));
     }
 }
 

@@ -95,8 +95,8 @@ impl<const N: usize> Review<'_, N> {
         !(council.has_failed_as_successor(voter.id) || self.do_voters_go() && is_hopeless())
     }
 
-    /// Whether this leader is [gone soon](Self::is_gone_soon), and too many voters of the first release have slow disks, or have failed to take
-    /// over. Such voters cannot elect each other.
+    /// Whether this leader is [gone soon](Self::is_gone_soon), and too many voters of the first release have slow
+    /// disks, or have failed to take over. Such voters cannot elect each other.
     fn have_old_successors_failed(&self) -> bool {
         let council = &self.protocols.council;
         let others = || self.voters().iter().filter(|it| it.id != self.me());
