@@ -85,10 +85,7 @@ impl Council {
             }
             constants = raised_within_promise(constants, stored);
         }
-        // While this node was off, the constants may have changed and changed back. Only their version shows that.
-        let has_returned =
-            is_newer && !core::mem::replace(&mut self.participation.has_heard_constants, true);
-        if constants != stored || has_returned && before.is_valid() {
+        if constants != stored {
             self.record.change(|record| record.state.constants = constants);
         }
     }

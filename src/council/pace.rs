@@ -131,24 +131,25 @@ impl Council {
         (self.pace_until(now, id) > self.enough_pace()).then_some(false)
     }
 
-    /// Whether this node leads other voters, and all of them are old.
-    pub(super) fn leads_only_old_voters(&self) -> bool {
-        let mut others = self
-            .record
-            .state
-            .configuration
-            .voters()
-            .filter(|it| it.id != self.settings.me.id)
-            .peekable();
+    /// Whether this node leads, and an election without it needs an old voter.
+    pub(super) fn leaves_election_to_old_voters(&self) -> bool {
+        let me = self.settings.me.id;
         self.role == Role::Leader
-            && others.peek().is_some()
-            && others.all(|it| self.is_old_candidate(it.id))
+            && self.record.state.configuration.voters().any(|it| self.is_old_candidate(it.id))
+            && !self.has_quorum(&|id| id != me && !self.is_old_candidate(id))
     }
 
-    /// Whether this leader is writing, and its voters are old. They may be too slow to elect each other, and its own
-    /// disk may have failed.
+    /// Whether such a leader is writing. The old voters may be too slow to elect each other, and its own disk may have
+    /// failed. A voter of a later release could be elected instead, if it has stored a version since the stop began.
     pub(crate) fn may_strand_old_voters(&self) -> bool {
-        self.leads_only_old_voters() && !self.is_durable()
+        let state = &self.record.state;
+        let can_lead = |it: &Voter| {
+            it.id != self.settings.me.id && !self.is_old_candidate(it.id) && self.has_newest(it.id)
+        };
+        let is_checked = state.id != self.participation.version_at_stop && self.has_committed_all();
+        self.leaves_election_to_old_voters()
+            && !self.is_durable()
+            && !(is_checked && state.configuration.voters().any(can_lead))
     }
 
     /// Whether this voter has stored the newest version, but too slowly to [elect alone](Self::can_elect_alone).

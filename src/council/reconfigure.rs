@@ -418,7 +418,7 @@ impl Council {
     pub(crate) fn note_stop(&mut self) {
         self.participation.version_at_stop = self.record.state.id;
         self.participation.is_stopping = true;
-        if self.leads_only_old_voters() {
+        if self.leaves_election_to_old_voters() {
             self.store_again();
         }
     }

@@ -28,6 +28,8 @@ pub struct FromMember<'a> {
     /// All sections of the datagram, including those of membership.
     pub(crate) sections: Sections<'a>,
     pub(crate) is_sealed: bool,
+    /// The member has restarted since it has sent this datagram.
+    pub(crate) is_of_earlier_run: bool,
 }
 
 impl<const N: usize> Receiver<N> for Swim<N> {
@@ -171,6 +173,9 @@ impl<const N: usize> Swim<N> {
             sender: *address,
             sections: datagram.sections(),
             is_sealed: received.seal.is_some(),
+            is_of_earlier_run: member.is_some_and(|slot| {
+                datagram.header.incarnation.epoch < self.row(slot).incarnation.epoch
+            }),
         }))
     }
 

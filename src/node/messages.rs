@@ -7,6 +7,7 @@ use crate::member::FromMember;
 use crate::message::{Messages, SECTION_TYPES};
 use crate::time::Instant;
 use crate::wire::Outgoing;
+use crate::wire::kind;
 
 /// A node and its messages.
 pub type WithMessages<'a, const N: usize, const P: usize, const M: usize, const C: usize> =
@@ -72,6 +73,10 @@ impl<const N: usize, const P: usize, const M: usize, const C: usize> Part<N>
             if !is_trusted && self.is_for_driver(&section) {
                 // The sender gets no acknowledgement, so it repeats the section. Once it knows that this node has the
                 // key, too, it seals its datagrams.
+                continue;
+            }
+            if received.is_of_earlier_run && section.kind() == kind::MESSAGE_CONNECT {
+                // It would replace the connection of the present run, whose next request would be lost.
                 continue;
             }
             self.handle_section(now, node.leadership(now), received.sender, &section);

@@ -220,6 +220,8 @@ impl CouncilFile {
             != (predecessor, offer, Past { releases, constants, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
             || has_missed
+            // Otherwise a recovery after a power cut would wait for the longer promise.
+            || constants.constants.promise_ms < past.constants.constants.promise_ms
             || self.has_outdated_clock()
         {
             (self.copy_at, self.has_changed) = (now, true);

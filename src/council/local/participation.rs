@@ -12,8 +12,6 @@ pub(crate) struct Participation {
     pub(crate) is_leaving: bool,
     /// When it has first chosen other voters since then.
     pub(crate) handover_since: Option<Instant>,
-    /// Since its start, it has heard of newer constants while it had no vote.
-    pub(crate) has_heard_constants: bool,
     /// The node has learned that it was replaced as a voter. So it starts no elections.
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
@@ -66,7 +64,6 @@ impl Participation {
     pub(crate) const FULL: Self = Self {
         is_leaving: false,
         handover_since: None,
-        has_heard_constants: false,
         is_replaced: false,
         shares_id: false,
         unsaved_for: Duration::ZERO,

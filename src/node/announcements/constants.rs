@@ -1,9 +1,10 @@
 //! The constants of the council travel with its announcements.
 
 use super::Announcements;
-use crate::council::{Announcement, Constants, KnownConstants};
+use crate::council::{Announcement, Constants, KnownConstants, Relation, Version};
 use crate::node::protocols::Protocols;
 use crate::node::recovery::planned_constants;
+use crate::time::Instant;
 use crate::wire::{Outgoing, leader};
 
 impl Announcements {
@@ -11,6 +12,7 @@ impl Announcements {
     pub(in crate::node) fn handle_constants<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
+        now: Instant,
         cluster: u64,
         told: KnownConstants,
     ) {
@@ -18,11 +20,26 @@ impl Announcements {
             && told.id <= self.latest.id
             && self.names_live_leader(protocols);
         let is_current = has_leader && told.id == self.latest.id;
-        if cluster == protocols.council.record().cluster && (is_current || !has_leader) {
-            protocols.council.handle_constants(told, is_current);
-            if is_current && protocols.council.known_constants() == told {
-                self.told.promise_ms = 0;
+        let Protocols { council, swim, clock, .. } = protocols;
+        let before = council.known_constants();
+        if cluster == council.record().cluster && (is_current || !has_leader) {
+            council.handle_constants(told, is_current);
+        } else if council.relation_to(cluster, told.id.term) == Relation::Successor {
+            // This node may recover its own council before it has changed over.
+            let undated = Version { seq: 0, ..told.id };
+            council.handle_constants(KnownConstants { id: undated, ..told }, false);
+        }
+        let known = council.known_constants();
+        if is_current && known == told {
+            self.told.promise_ms = 0;
+        }
+        if known.id > before.id {
+            // While this node was away, the constants may have changed and changed back. Only their version shows that.
+            let was_away = swim.missed_ack_at().max(clock.awake_since) >= self.constants_at;
+            if was_away && before.is_valid() && !council.has_vote() {
+                council.store_again();
             }
+            self.constants_at = now;
         }
     }
 
@@ -30,6 +47,7 @@ impl Announcements {
     pub(in crate::node) fn handle_answered_constants<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
+        now: Instant,
         constants: Constants,
     ) {
         if self.has_old_leader(protocols) {
@@ -37,7 +55,7 @@ impl Announcements {
             let Announcement { cluster, id, promise_ms, .. } = self.latest;
             let constants =
                 Constants { promise_ms: promise_ms.max(constants.promise_ms), ..constants };
-            self.handle_constants(protocols, cluster, KnownConstants { id, constants });
+            self.handle_constants(protocols, now, cluster, KnownConstants { id, constants });
         }
     }
 

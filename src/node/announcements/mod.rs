@@ -54,6 +54,8 @@ pub(super) struct Announcements {
     ids: Vec<VoterId, BEACON_ADDRESSES>,
     /// When this node has got `latest`, in Unix milliseconds.
     received_unix_ms: u64,
+    /// When this node last got newer constants.
+    constants_at: Instant,
     confirmation: Confirmation,
     /// A [voter of the first release](old_voters) that has just refused a pre-vote; [`Voter::NONE`] = none.
     refuser: Voter,
@@ -113,6 +115,7 @@ impl Announcements {
         latest: Announcement::NONE,
         ids: Vec::new(),
         received_unix_ms: 0,
+        constants_at: Instant::ZERO,
         confirmation: Confirmation::NONE,
         refuser: Voter::NONE,
         voters_to_tell: 0,
@@ -466,7 +469,11 @@ impl Announcements {
             || self.memory.is_of(protocols.own_address()) && (!is_known || self.is_leadership_over);
         // A node that has taken over the address of a lost voter has to learn that a voter had this address.
         let is_to_voter = self.is_leadership_over && self.latest.addresses.contains(&out.to);
-        let is_reminder = (is_source || is_to_voter) && self.skipped >= REMINDER_INTERVAL
+        // A member that has missed a change of the constants may have to recover the council.
+        let shares_constants =
+            is_known && council.role() != Role::Leader && !has_live_leader(protocols, &self.latest);
+        let is_reminder = (is_source || is_to_voter || shares_constants)
+            && self.skipped >= REMINDER_INTERVAL
             || is_known
                 && self.skipped >= SLOW_REMINDER_INTERVAL
                 && council.has_vote()

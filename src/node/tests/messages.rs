@@ -22,6 +22,7 @@ fn start(host: u8, protocol_high: u8, now: Instant) -> Member {
     };
     let mut config = Config::new("node", address(host));
     config.protocol_high = protocol_high;
+    config.epoch = now.as_micros() / 1_000;
     member.node.init(&config, [host; 32], host.into(), now).unwrap();
     member.locks.init(address(host), [host.into(), 2, 3]);
     // A node also calls `start_messages` itself when a message arrives. Node 1 relies on that.
@@ -101,6 +102,33 @@ fn members_use_locks_and_messages_together() {
     );
     let clocks = Now { mono: now, window: None };
     assert!(members[1].locks.held(&clocks, lock).is_some());
+}
+
+#[test]
+fn late_datagram_of_an_earlier_run_does_not_replace_the_connection() {
+    let (mut now, timeout) = (START, Duration::from_secs(5));
+    let mut members = [start(1, 2, now), start(2, 2, now)];
+    members[0].node.found_by_claim(now, Constants::DEFAULT).unwrap();
+    members[1].node.join(now, address(1)).unwrap();
+    run(&mut members, &mut now, 8_000);
+    let Member { node, messages, .. } = &mut members[1];
+    messages.send(now, b"late", timeout).unwrap();
+    let (mut whole, mut late) = (node.with_messages(messages), [0; MTU_BYTES]);
+    whole.handle_timeout(now);
+    let len = whole.poll_transmit(now, &mut late).unwrap().len;
+
+    members[1] = start(2, 2, now);
+    // Each run has other random numbers.
+    members[1].messages.handle_disruption(now, 7);
+    members[1].node.join(now, address(1)).unwrap();
+    run(&mut members, &mut now, 8_000);
+    for _ in 0..2 {
+        members[1].messages.send(now, b"present", timeout).unwrap();
+        run(&mut members, &mut now, 100);
+        assert_eq!(members[1].messages.poll_outcome().map(|it| it.result.err()), Some(None));
+        let Member { node, messages, .. } = &mut members[0];
+        node.with_messages(messages).handle_datagram(now, address(2), &late[..len]).unwrap();
+    }
 }
 
 #[test]

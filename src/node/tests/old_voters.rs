@@ -371,6 +371,17 @@ fn leader_with_a_failed_disk_does_not_stop_beside_old_voters_that_cannot_elect_e
 }
 
 #[test]
+fn member_without_a_record_is_the_last_choice_of_a_leader_with_a_failed_disk_that_stops() {
+    let mut cluster = with_disks(with_short_lease(&[2, 3]), &[Some(1_100); 2]);
+    cluster.diskless.push(4);
+    let member = cluster.start(4, None);
+    cluster.run(5_000);
+    cluster.hosts[0].disk_hangs = true;
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_until("the member leads", |it| it.leader() == Some(member));
+}
+
+#[test]
 fn only_voter_that_leaves_takes_a_slow_old_member_if_there_is_no_other() {
     let cluster = beside_old_members(Constants::of_lease(1_000), 1);
     assert_eq!(leave_beside(cluster, &[Some(1_500)]), Some(1_500));

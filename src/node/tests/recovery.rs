@@ -109,17 +109,18 @@ fn mutant_whose_members_forget_the_constants_is_found() {
     );
 }
 
-/// Host 4 misses a change of the drift limit. Then the voter is lost, and both members restart.
+/// Host 4 misses a change of the drift limit. Then the voter is lost.
 #[test]
 fn member_with_older_constants_learns_the_newer_ones_before_a_recovery() {
-    for host in [4, 5] {
+    for (host, restarts) in [(4, false), (4, true), (5, true)] {
         let (mut cluster, before) = with_changed_constants();
         let missing = cluster.position(4);
         cluster.hosts[missing].cut = true;
         cluster.ask(0, LeaderRequest::Change(Constants { drift_ppm: 9_000, ..before }));
         cluster.run(10_000);
         (0..3).for_each(|_| _ = cluster.remove(0));
-        [4, 5].into_iter().for_each(|host| cluster.restart_host(host));
+        cluster.hosts[0].cut = false;
+        [4, 5].into_iter().filter(|_| restarts).for_each(|host| cluster.restart_host(host));
         cluster.run(60_000);
         let node = &cluster.hosts[cluster.position(host)].node;
         assert_eq!(node.constants_for_recovery(Constants::DEFAULT).drift_ppm, 9_000);

@@ -219,6 +219,16 @@ impl<const N: usize> Review<'_, N> {
             .or_else(|| paces.find_map(|most| choose(&|it| self.is_as_fast(it, most))))
             .or_else(|| choose(&|it| takes_old && !self.voters().contains(it)))
             .or_else(|| choose(&|_| takes_old))
+            .or_else(|| {
+                // A member without a record soon adds voters again. That is too late if all nodes restart.
+                let stops_alone = || {
+                    swim.members(0)
+                        .all(|(_, it)| it.own || !swim.condition(it.address).is_stopping())
+                };
+                let is_later = |it: &Voter| !self.is_old(it);
+                (have_old_ones_failed && stops_alone())
+                    .then(|| self.successors_among(1, members, &is_later))?
+            })
     }
 }
 
