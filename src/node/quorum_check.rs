@@ -23,6 +23,10 @@ const ROUND: Duration = Duration::from_secs(2);
 /// The voter repeats an unanswered request this often.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A member that is suspect or has failed gets only one of this many requests. The voter may be in an election and an
+/// inquiry, too, and their datagrams add up.
+const REQUESTS_A_DOUBTFUL_ONE: u8 = 3;
+
 /// Members that were killed seem alive for seconds. So with each request, the voter asks this many further members,
 /// until enough of them have answered. In one round, it can ask 640.
 const SPARES_A_REQUEST: usize = 64;
@@ -42,6 +46,8 @@ pub(super) struct QuorumCheck {
     /// Zero = the first round has not begun.
     round_ends_at: Instant,
     request_at: Instant,
+    /// How many requests the present round has had.
+    requests: u8,
     /// The answers of the present round show that the leader can do without this node. So another round may follow.
     has_hope: bool,
     /// How many spare members come before the one that the next request begins with.
@@ -57,6 +63,7 @@ impl QuorumCheck {
             has_seen_write: false,
             round_ends_at: Instant::ZERO,
             request_at: Instant::ZERO,
+            requests: 0,
             has_hope: false,
             next_spare: 0,
             wishes_to_lead: false,
@@ -96,6 +103,7 @@ impl QuorumCheck {
             self.wishes_to_lead = self.has_hope && others.need_other_leader();
             protocols.swim.forget_answers();
             (self.round_ends_at, self.request_at, self.has_hope) = (now + ROUND, now, false);
+            self.requests = 0;
         }
         if has_successor && self.last_resort.note_answer(now) {
             // It has failed as a learner because it was away.
@@ -104,7 +112,15 @@ impl QuorumCheck {
         if now >= self.request_at {
             self.request_at = now + REQUEST_INTERVAL;
             let asked = Others { protocols, id_conflicts, now }.to_ask(&mut self.next_spare);
-            asked.iter().for_each(|address| protocols.swim.request_details(*address));
+            let asks_all = self.requests.is_multiple_of(REQUESTS_A_DOUBTFUL_ONE);
+            self.requests += 1;
+            for address in asked {
+                if asks_all
+                    || protocols.swim.member(address).is_some_and(|it| it.state == State::Alive)
+                {
+                    protocols.swim.request_details(address);
+                }
+            }
         }
         true
     }
