@@ -315,7 +315,8 @@ impl Voting {
         let (limit, own) = (council.record().state.constants.drift_ppm, self.constants.drift_ppm);
         let is_low = council.has_vote() && own > limit.max(Constants::DEFAULT.drift_ppm);
         if is_low && !self.has_low_drift_limit {
-            let note = "the cluster allows for less drift than --max-drift-ppm of this node. If its clock drifts that much, two nodes may lead. To raise the limit, run";
+            let note = "the cluster allows for less drift than --max-drift-ppm of this node. If its clock \
+                        drifts that much, two nodes may lead. To raise the limit, run";
             say(
                 Level::Warn,
                 format_args!("drift_ppm={limit} note=\"{note}: midge config set drift_ppm={own}\""),
