@@ -84,9 +84,9 @@ impl Tally {
         for section in datagram.sections() {
             let is_valid = match section {
                 Section::Council(section) => is_valid_council_section(&section),
-                Section::Unknown(kind, _) => {
-                    datagram.part_section(kind).is_some_and(is_valid_lock_or_message_section)
-                }
+                Section::Unknown(kind, _) => datagram.part_section(kind).is_some_and(|it| {
+                    it.known_constants().is_some() || is_valid_lock_or_message_section(it)
+                }),
                 _ => true,
             };
             if is_valid {
@@ -118,7 +118,6 @@ fn is_valid_council_section(section: &PartSection<'_>) -> bool {
         || section.claim_check().is_some()
         || section.shortest_lease_ms().is_some()
         || section.predecessor().is_some()
-        || section.known_constants().is_some()
 }
 
 /// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list

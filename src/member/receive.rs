@@ -360,8 +360,7 @@ impl<const N: usize> Swim<N> {
             Section::Refused(refused) => self.receive_refusal(from, refused),
             // Other parts of the core handle these sections.
             Section::Unknown(
-                kind::LOCK_REQUEST..=kind::LOCK_OVERVIEW
-                | kind::MESSAGE_CONNECT..=kind::MESSAGE_ACK,
+                kind::CONSTANTS..=kind::LOCK_OVERVIEW | kind::MESSAGE_CONNECT..=kind::MESSAGE_ACK,
                 _,
             ) => {}
             Section::Unknown(..) => {

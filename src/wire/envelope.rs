@@ -8,7 +8,7 @@ use heapless::String;
 use super::codec::{Builder, Flaw, Reader};
 use super::header::{self, ClusterCrc, Condition, Header};
 use super::kind::{
-    APPEND_ACK, CHALLENGE, HELLO, LOCK_REQUEST, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
+    APPEND_ACK, CHALLENGE, CONSTANTS, HELLO, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
 };
 use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
@@ -274,9 +274,10 @@ impl<'a> Datagram<'a> {
         self.sections
     }
 
-    /// Returns the section of this type. `None` if there is none, or if the type does not belong to locks or messages.
+    /// Returns the section of this type. `None` if there is none, or if the type is neither [`CONSTANTS`] nor one
+    /// of locks or messages.
     pub fn part_section(&self, kind: u8) -> Option<PartSection<'a>> {
-        self.sections.of_part(LOCK_REQUEST..=MESSAGE_ACK).find(|section| section.kind() == kind)
+        self.sections.of_part(CONSTANTS..=MESSAGE_ACK).find(|section| section.kind() == kind)
     }
 }
 

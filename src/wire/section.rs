@@ -37,10 +37,11 @@ pub enum Section<'a> {
     Buckets(Buckets<'a>),
     /// [`kind::REFUSED`].
     Refused(Refused),
-    /// A section of the council: [`kind::PRE_VOTE`] to [`kind::CONSTANTS`].
+    /// A section of the council: [`kind::PRE_VOTE`] to [`kind::PREDECESSOR`].
     Council(PartSection<'a>),
     /// A section of any other type: the type, and the length of the body in bytes. The section belongs to the locks or
-    /// messages, or this version of midge does not know its type.
+    /// messages, or this version of midge does not know its type. [`kind::CONSTANTS`] counts here, too: it is in
+    /// ordinary traffic, and a driver of the first release expects to decode each section of the council there.
     Unknown(u8, usize),
 }
 
@@ -86,7 +87,7 @@ impl<'a> Section<'a> {
             kind::PAGE => Self::Page(Page::read(b, checked)),
             kind::BUCKETS => Self::Buckets(Buckets::read(b)),
             kind::REFUSED => Self::Refused(Refused::read(b)),
-            kind::PRE_VOTE..=kind::CONSTANTS => Self::Council(PartSection::read(kind, b)),
+            kind::PRE_VOTE..=kind::PREDECESSOR => Self::Council(PartSection::read(kind, b)),
             unknown => Self::Unknown(unknown, b.take_all().len()),
         };
         // Bytes that are left in the body are an error. Later protocols can add fields to the details, but

@@ -153,9 +153,8 @@ impl OwnedSection {
         let check = section.claim_check().map(Self::ClaimCheck);
         let lease = section.shortest_lease_ms().map(Self::ShortestLease);
         let before = section.predecessor().map(Self::Predecessor);
-        let constants = section.known_constants().map(Self::Constants);
         let mut results =
-            [message, beacon, ask, answer, from, inquiry, ended, check, lease, before, constants]
+            [message, beacon, ask, answer, from, inquiry, ended, check, lease, before]
                 .into_iter()
                 .flatten();
         let decoded = results.next();
@@ -223,7 +222,10 @@ impl Packet {
         let sections: Vec<_> = datagram.sections().collect();
         let bodies = bodies(&bytes[sections_start(&header)..]);
         assert_eq!(sections.len(), bodies.len(), "no section is lost");
-        let owned = sections.into_iter().zip(bodies).map(|(s, body)| OwnedSection::of(s, body));
+        let owned = sections.into_iter().zip(bodies).map(|(section, body)| {
+            let known = datagram.part_section(section.kind()).and_then(|it| it.known_constants());
+            known.map_or_else(|| OwnedSection::of(section, body), OwnedSection::Constants)
+        });
         Self { header, sections: owned.collect() }
     }
 

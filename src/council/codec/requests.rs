@@ -122,7 +122,6 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
         kind::SHORTEST_LEASE => drop(r.varint()),
         kind::PREDECESSOR => drop(read_ended_council(r)),
-        kind::CONSTANTS => drop(read_known_constants(r)),
         _ => drop(read_constants(r)),
     }
 }
