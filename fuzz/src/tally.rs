@@ -4,7 +4,7 @@ use midge::wire::{Datagram, PartSection, Section, kind};
 use midge::{Address, lock, message};
 
 /// All types of sections, with their names.
-pub const SECTIONS: [(u8, &str); 38] = [
+pub const SECTIONS: [(u8, &str); 39] = [
     (kind::PING, "ping"),
     (kind::ACK, "ack"),
     (kind::PING_REQ, "ping-req"),
