@@ -276,6 +276,7 @@ impl Voting {
         }
 
         let is_away = self.is_away;
+        node.set_away_from_vote(is_away);
         if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its
             // record is not stored. It confirms no record, because no record has the number 0.
