@@ -296,29 +296,27 @@ fn leader_that_leaves_measures_old_members_and_takes_one_that_can_lead() {
     }
 }
 
+/// The only voter leaves beside this many old `members`. One of them has the `better` disk, in each place in turn.
+fn assert_better_member_takes_over(lease_ms: u32, members: u8, worse: Option<u64>, better: u64) {
+    for place in 0..usize::from(members) {
+        let mut disks_ms = std::vec![worse; members.into()];
+        disks_ms[place] = Some(better);
+        let constants = Constants { voters: 1, ..Constants::of_lease(lease_ms) };
+        assert_eq!(leave_beside(beside_old_members(constants, members), &disks_ms), Some(better));
+    }
+}
+
 #[test]
 fn only_voter_that_leaves_takes_the_old_member_that_can_lead() {
     for (worse, better) in [(Some(1_500), 0), (None, 0), (Some(950), 600)] {
-        for place in 0..3 {
-            let mut disks_ms = [worse; 3];
-            disks_ms[place] = Some(better);
-            let cluster =
-                beside_old_members(Constants { voters: 1, ..Constants::of_lease(1_000) }, 3);
-            assert_eq!(leave_beside(cluster, &disks_ms), Some(better));
-        }
+        assert_better_member_takes_over(1_000, 3, worse, better);
     }
 }
 
 #[test]
 fn longer_lease_needs_a_successor_that_fails_less_often() {
     for (worse, better) in [(Some(3_400), 0), (Some(3_700), 3_200)] {
-        for place in 0..2 {
-            let mut disks_ms = [worse; 2];
-            disks_ms[place] = Some(better);
-            let cluster =
-                beside_old_members(Constants { voters: 1, ..Constants::of_lease(4_000) }, 2);
-            assert_eq!(leave_beside(cluster, &disks_ms), Some(better));
-        }
+        assert_better_member_takes_over(4_000, 2, worse, better);
     }
 }
 
