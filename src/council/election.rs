@@ -7,10 +7,10 @@
 //! - the successor to which a leader transfers its leadership;
 //! - a leader that needs a higher term.
 
+use super::constant_changes::ROUND_TRIPS_A_LEASE;
 use super::local::{Answer, LastLeader, OwnVote};
 use super::old_race::OldRace;
 use super::promise::Promise;
-use super::reconfigure::ROUND_TRIPS_A_LEASE;
 use super::{
     Append, Constants, Council, Message, NOBODY, Now, Report, Role, Rule, Term, Version,
     VoterChange,

@@ -47,6 +47,7 @@ mod rules;
 mod answers;
 mod claim;
 mod confirm;
+mod constant_changes;
 mod deprecated;
 mod doubt;
 mod election;

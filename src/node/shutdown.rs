@@ -129,9 +129,12 @@ impl Shutdown {
         Self::Checking(now + TIMEOUT, QuorumCheck::new(now))
     }
 
-    /// For how long this node has been leaving, in however many terms.
-    pub(super) fn leaving_for(&self, now: Instant) -> Duration {
-        if let Self::Leaving(until) = self { now.since(*until - TIMEOUT) } else { Duration::ZERO }
+    /// For how long this node has been leaving, or staying for the quorum at a stop, in however many terms.
+    pub(super) fn going_for(&self, now: Instant) -> Duration {
+        match *self {
+            Self::Leaving(until) | Self::Checking(until, _) => now.since(until - TIMEOUT),
+            Self::None | Self::Stopping(_) | Self::Done => Duration::ZERO,
+        }
     }
 
     /// Whether this node stops, and [should add voters](super::last_resort).

@@ -41,6 +41,7 @@ mod node_ids;
 mod old_elections;
 mod old_voters;
 mod predecessor_news;
+mod recovered_constants;
 mod recovered_councils;
 mod recovery;
 mod recovery_advice;

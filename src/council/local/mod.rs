@@ -3,6 +3,7 @@
 mod attendance;
 mod durable;
 mod election;
+mod id_filter;
 mod inquiry;
 mod leadership;
 mod own_vote;

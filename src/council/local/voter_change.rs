@@ -1,5 +1,6 @@
 //! A change of voters that a leader makes, and the members that lately failed to become voters.
 
+use super::id_filter::IdFilter;
 use crate::council::configuration::{Voter, Voters};
 use crate::council::term::Version;
 use crate::rng::mix;
@@ -151,12 +152,11 @@ const FAILURES_BEFORE_RANDOM: u32 = 16;
 
 /// The learners that lately failed to become voters. The leader tries none of them again before [`until`](Self::until).
 ///
-/// There may be thousands of them, so their ids are not stored. Instead, a hash of each id chooses one of 512 bits,
-/// which is set. The leader also passes over other members with the same bit. They have their turn later: when the bits
-/// are cleared, the hash changes. See rule 7 of `docs/council.md` (slow learners).
+/// There may be thousands of them, so the leader keeps them in an [`IdFilter`]. It also passes over other members
+/// that the filter contains. They have their turn later: when the filter is cleared, the hash changes. See rule 7 of `docs/council.md` (slow learners).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FailedLearners {
-    bits: [u64; 8],
+    keys: IdFilter<8>,
     /// When the first of these learners failed. The hash of an id depends on this time.
     since: Instant,
     /// When the last of them failed.
@@ -173,7 +173,7 @@ pub(crate) struct FailedLearners {
 
 impl FailedLearners {
     pub(crate) const NONE: Self = Self {
-        bits: [0; _],
+        keys: IdFilter::EMPTY,
         since: Instant::ZERO,
         last_at: Instant::ZERO,
         until: Instant::ZERO,
@@ -188,8 +188,7 @@ impl FailedLearners {
             *self = Self { since: now, ..Self::NONE };
         }
         for id in ids {
-            let (at, bit) = self.place(id);
-            self.bits[at] |= bit;
+            self.keys.insert(self.key(id));
         }
         (self.last_at, self.until) = (now, self.until.max(until));
     }
@@ -203,8 +202,7 @@ impl FailedLearners {
     }
 
     pub(crate) fn contain(&self, now: Instant, id: u64) -> bool {
-        let (at, bit) = self.place(id);
-        !self.is_empty(now) && self.bits[at] & bit != 0
+        !self.is_empty(now) && self.keys.contains(self.key(id))
     }
 
     /// Notes that learners have failed because they took too long. Call this after [`add`](Self::add).
@@ -240,15 +238,12 @@ impl FailedLearners {
     /// Returns a number for a member. The leader tries members with greater numbers first. If many learners have
     /// failed, the numbers are random. Otherwise, all are 0, and other criteria decide.
     pub(crate) fn turn(&self, now: Instant, id: u64) -> u64 {
-        let failures: u32 = self.bits.iter().map(|bits| bits.count_ones()).sum();
-        let is_random = !self.is_empty(now) && failures >= FAILURES_BEFORE_RANDOM;
+        let is_random = !self.is_empty(now) && self.keys.count() >= FAILURES_BEFORE_RANDOM;
         if is_random { mix(!id ^ self.since.as_micros()) } else { 0 }
     }
 
-    /// Where the bit of this learner is: the index in `bits`, and a mask.
-    fn place(&self, id: u64) -> (usize, u64) {
-        let hash = mix(id ^ self.since.as_micros());
-        (hash as usize % self.bits.len(), 1 << (hash >> 58))
+    const fn key(&self, id: u64) -> u64 {
+        id ^ self.since.as_micros()
     }
 }
 

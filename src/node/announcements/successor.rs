@@ -78,8 +78,10 @@ impl Announcements {
         if known.is_none() {
             *successor = Successor { told_at: now, ..Successor::NONE };
         }
+        // Announcements may arrive in any order, so the longest promise counts.
+        successor.told.promise_ms = successor.told.promise_ms.max(promise_ms);
         if known.is_none_or(|known| id.term >= known.term) {
-            successor.told = Told { cluster, term: id.term, promise_ms };
+            successor.told = Told { cluster, term: id.term, ..successor.told };
             if let Some(leader) = announcement.leader() {
                 (successor.leader, successor.leader_id) = (leader, leader_id);
             } else if announcement.addresses.first() == Some(&successor.leader) {

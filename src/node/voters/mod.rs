@@ -9,7 +9,6 @@ use heapless::Vec;
 
 use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
-use self::successors::TIME_FOR_LATER_VOTER;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
@@ -152,7 +151,7 @@ pub(super) fn update_voters<const N: usize>(
         is_urgent,
         has_slow_learners,
         leaving_for: now.since(leaving_since),
-        is_time_short: shutdown.leaving_for(now) >= TIME_FOR_LATER_VOTER,
+        going_for: shutdown.going_for(now),
         is_at_stop: false,
         takes_last_resort: shutdown.takes_last_resort(),
         stopping_voter: None,
@@ -235,10 +234,10 @@ struct Review<'a, const N: usize> {
     is_urgent: bool,
     /// A learner has taken too long since a voter began to give up its vote.
     has_slow_learners: bool,
-    /// For how long voters have been giving up their votes.
+    /// For how long voters have been giving up their votes in this term.
     leaving_for: Duration,
-    /// The leader has been leaving for [`TIME_FOR_LATER_VOTER`].
-    is_time_short: bool,
+    /// See [`Shutdown::going_for`].
+    going_for: Duration,
     /// Voters stop, and the others are no majority.
     is_at_stop: bool,
     /// See [`Shutdown::takes_last_resort`].

@@ -10,7 +10,7 @@ use crate::time::Duration;
 
 /// A leader that leaves waits this long for the disk of a member of a later release. The rest of its time is enough for
 /// a change of voters.
-pub(super) const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
+const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
 
 /// A leader that has found a slow successor looks for a faster one for this time, or for this many leases. A cloud may
 /// kill it 30 s after the signal.
@@ -151,10 +151,15 @@ impl<const N: usize> Review<'_, N> {
         let council = &self.protocols.council;
         let search_time =
             SEARCH_TIME.max(council.record().state.constants.lease().times(SEARCH_LEASES));
-        let untried =
-            if self.leaving_for < search_time { council.enough_pace() } else { Pace::UNTRIED };
-        council.pace(node.id).unwrap_or(if self.is_time_short { Pace::TOO_SLOW } else { untried })
+        let has_time = self.leaving_for.max(self.going_for) < search_time;
+        let untried = if has_time { council.enough_pace() } else { Pace::UNTRIED };
+        council.pace(node.id).unwrap_or(if self.is_time_short() { Pace::TOO_SLOW } else { untried })
             <= most
+    }
+
+    /// Whether this leader has been leaving for [`TIME_FOR_LATER_VOTER`].
+    fn is_time_short(&self) -> bool {
+        self.is_leaving && self.going_for >= TIME_FOR_LATER_VOTER
     }
 
     /// Whether this leader leaves, or stops and could not vote after a restart.
@@ -210,7 +215,7 @@ impl<const N: usize> Review<'_, N> {
         let may_be_writing = |(_, it): (usize, Member<'_>)| {
             !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
         };
-        let can_wait = !self.is_time_short && swim.members(0).any(may_be_writing);
+        let can_wait = !self.is_time_short() && swim.members(0).any(may_be_writing);
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving || have_old_ones_failed;

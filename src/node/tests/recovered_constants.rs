@@ -1,0 +1,205 @@
+//! The constants with which a member recovers its council.
+
+use super::*;
+use crate::council::Changes;
+
+/// Hosts 1 to 3 have had votes, and hosts 4 and 5 never had one. Host 1 changes the constants as the only voter.
+fn with_changed_constants() -> (Cluster, Constants) {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let change = |cluster: &mut Cluster, changes: Changes| {
+        let constants = cluster.hosts[0].node.council().record().state.constants;
+        cluster.ask(0, LeaderRequest::Change(changes.apply_to(&constants)));
+        cluster.run(30_000);
+    };
+    change(&mut cluster, Changes { voters: Some(1), ..Changes::default() });
+    cluster.start(4, None);
+    let raised = Changes { lease_ms: Some(2_800), drift_ppm: Some(5_000), ..Changes::default() };
+    change(&mut cluster, raised);
+    cluster.start(5, None);
+    cluster.run(30_000);
+    let constants = cluster.hosts[0].node.council().record().state.constants;
+    assert_eq!((constants.lease_ms, constants.drift_ppm), (2_800, 5_000));
+    (cluster, constants)
+}
+
+/// Only this host returns after a power cut, and recovers the council. Returns the constants afterwards.
+fn recover_alone(mut cluster: Cluster, host: u8, given: Constants) -> Constants {
+    cluster.hosts.iter_mut().for_each(|it| it.cut = true);
+    cluster.restart_host(host);
+    cluster.run(60_000);
+    let survivor = cluster.position(host);
+    cluster.hosts[survivor].node.recover_with(cluster.now, given).unwrap();
+    cluster.run_until("the node leads", |cluster| cluster.leader() == Some(survivor));
+    cluster.hosts[survivor].node.council().record().state.constants
+}
+
+/// Other constants may allow for too little clock drift, and two nodes could then lead at the same time. The longest
+/// promise rises by 500 ms.
+#[test]
+fn recovery_on_any_member_keeps_the_constants_of_the_council() {
+    for host in 3..=5 {
+        let (cluster, before) = with_changed_constants();
+        let expected = Constants { promise_ms: before.promise_ms + 500, ..before };
+        assert_eq!(recover_alone(cluster, host, Constants::UNCHOSEN), expected, "host {host}");
+    }
+}
+
+#[test]
+fn mutant_whose_members_forget_the_constants_is_found() {
+    assert_needed(
+        Rule::RememberConstants,
+        recovery_on_any_member_keeps_the_constants_of_the_council,
+    );
+}
+
+/// Host 4 misses a change of the drift limit. Then the voter is lost.
+#[test]
+fn member_with_older_constants_learns_the_newer_ones_before_a_recovery() {
+    for (host, restarts) in [(4, false), (4, true), (5, true)] {
+        let (mut cluster, before) = with_changed_constants();
+        let missing = cluster.position(4);
+        cluster.hosts[missing].cut = true;
+        cluster.ask(0, LeaderRequest::Change(Constants { drift_ppm: 9_000, ..before }));
+        cluster.run(10_000);
+        (0..3).for_each(|_| _ = cluster.remove(0));
+        cluster.hosts[0].cut = false;
+        [4, 5].into_iter().filter(|_| restarts).for_each(|host| cluster.restart_host(host));
+        cluster.run(60_000);
+        let node = &cluster.hosts[cluster.position(host)].node;
+        assert_eq!(node.constants_for_recovery(Constants::DEFAULT).drift_ppm, 9_000);
+    }
+}
+
+#[test]
+fn recovery_does_not_wait_for_a_promise_that_was_lowered() {
+    for host in [1, 3, 5] {
+        let (mut cluster, before) = with_changed_constants();
+        for promise_ms in [20_000, before.promise_ms] {
+            cluster.ask(0, LeaderRequest::Change(Constants { promise_ms, ..before }));
+            cluster.run(30_000);
+        }
+        let survivor = cluster.position(host);
+        (0..5).for_each(|at| cluster.hosts[at].cut = at != survivor);
+        cluster.run(60_000);
+        let node = &mut cluster.hosts[survivor].node;
+        crate::node::recovery::recover(
+            &mut node.protocols,
+            &node.announcements,
+            cluster.now,
+            before,
+        );
+        assert_eq!(node.council().record().state.constants.promise_ms, before.promise_ms + 500);
+    }
+}
+
+/// Host 1 leads, and lowers the promise while the voter 2 or the member 4 is cut off. That node then meets host 5
+/// again, which has restarted.
+#[test]
+fn node_that_has_missed_a_lowered_promise_does_not_bring_it_back() {
+    for (missing, restarts) in [(2, false), (2, true), (4, false), (4, true)] {
+        let mut cluster = Cluster::founded_with(
+            Constants { promise_ms: 20_000, voters: 3, ..Constants::DEFAULT },
+            2,
+        );
+        cluster.run(30_000);
+        (4..=5).for_each(|host| _ = cluster.start(host, None));
+        cluster.run(30_000);
+        cluster.hosts[usize::from(missing) - 1].cut = true;
+        cluster.ask(0, LeaderRequest::Change(Constants { voters: 3, ..Constants::DEFAULT }));
+        cluster.run(5_000);
+        cluster.hosts.retain(|it| [address(missing), address(5)].contains(&it.address));
+        cluster.restart_host(5);
+        if restarts {
+            cluster.restart_host(missing);
+        }
+        cluster.hosts[0].cut = false;
+        cluster.run(60_000);
+        for host in &cluster.hosts {
+            assert_eq!(host.node.constants_for_recovery(Constants::DEFAULT).promise_ms, 3_000);
+        }
+    }
+}
+
+/// The other voters may have gone on with the longer promise.
+#[test]
+fn recovery_does_not_rely_on_lower_values_that_were_never_committed() {
+    let before =
+        Constants { promise_ms: 20_000, drift_ppm: 5_000, voters: 3, ..Constants::DEFAULT };
+    let mut cluster = Cluster::founded_with(before, 2);
+    cluster.run(30_000);
+    cluster.start(4, None);
+    cluster.run(30_000);
+    cluster.hosts[1..=2].iter_mut().for_each(|host| host.cut = true);
+    let now = Now { mono: cluster.now, window: None };
+    cluster.hosts[0].node.protocols.council.change_constants(&now, Constants::DEFAULT).unwrap();
+    cluster.run(60_000);
+    for at in [0, 3] {
+        let planned = cluster.hosts[at].node.constants_for_recovery(Constants::DEFAULT);
+        assert_eq!((planned.promise_ms, planned.drift_ppm), (20_000, 5_000));
+    }
+}
+
+/// The first release keeps the record, but not the past.
+#[test]
+fn member_keeps_its_constants_through_a_return_to_the_first_release() {
+    let (mut cluster, before) = with_changed_constants();
+    let disk = cluster.remove(cluster.position(5)).disk;
+    cluster.hosts.clear();
+    cluster.start(5, disk.as_ref());
+    assert_eq!(cluster.hosts[0].node.constants_for_recovery(Constants::DEFAULT), before);
+}
+
+/// The member may have been off while they rose.
+#[test]
+fn recovery_takes_a_longer_lease_and_a_greater_drift_limit_from_the_given_constants() {
+    for (lease_ms, drift_ppm, expected) in
+        [(5_000, 100, (5_000, 8_000, 5_000)), (2_500, 100_000, (2_800, 3_500, 100_000))]
+    {
+        let given = Constants { drift_ppm, ..Constants::of_lease(lease_ms) };
+        let after = recover_alone(with_changed_constants().0, 2, given);
+        assert_eq!((after.lease_ms, after.promise_ms, after.drift_ppm), expected);
+    }
+}
+
+/// A changed past would cost the first election another write.
+#[test]
+fn voter_has_no_new_constants_to_store_after_an_upgrade() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    let disk = cluster.remove(0).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.hosts[0].node.restore_past(cluster.now, &crate::council::Past::NONE);
+    assert_eq!(cluster.hosts[0].node.past().constants, crate::council::KnownConstants::NONE);
+}
+
+/// Its driver would have to overwrite the record of the voter.
+#[test]
+fn node_that_is_away_from_its_vote_stores_no_constants() {
+    for is_away in [false, true] {
+        let (mut cluster, before) = with_changed_constants();
+        let stored = cluster.hosts[2].disk.clone();
+        cluster.hosts[2].node.set_away_from_vote(is_away);
+        cluster.ask(0, LeaderRequest::Change(Constants { drift_ppm: 9_000, ..before }));
+        cluster.run(10_000);
+        assert_eq!(cluster.hosts[2].disk == stored, is_away);
+        assert_eq!(cluster.hosts[2].node.constants_for_recovery(before).drift_ppm, 9_000);
+    }
+}
+
+/// A client may rely on the longer promise, and this node may have to recover the council once more.
+#[test]
+fn late_announcement_of_a_successor_does_not_shorten_its_promise() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    let node = &mut cluster.hosts[0].node;
+    let mut successor = node.announcement().clone();
+    successor.cluster += 1;
+    successor.id.term = Term::from_token(successor.id.term.token() + (1 << 40)).unwrap();
+    for promise_ms in [3_500, 20_000, 3_500] {
+        let announcement = Announcement { promise_ms, ..successor.clone() };
+        node.handle_announcement(cluster.now, address(9), announcement, None);
+    }
+    let told = node.announcements.told_of_successor(node.council());
+    assert_eq!(told, Some((successor.id.term, 20_000)));
+}
