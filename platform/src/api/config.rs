@@ -71,7 +71,6 @@ impl<const N: usize> Api<'_, N> {
         }
         // Each answer of the leader contains the constants, so any request would do. This one changes nothing.
         let confirm = LeaderRequest::Confirm { for_ms: 0 };
-        // The `0` is the kind of the cursor. This endpoint does not use it.
         match self.ask_leader(request, &|node, now| node.ask(now, confirm), 0, content, reply) {
             Some(cursor) => self.resume_config(request, cursor, reply),
             None => Next::Done,

@@ -14,6 +14,11 @@ use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode};
 /// While a client waits, the agent checks for an answer at this interval.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
+/// The kind of a cursor of [`Api::required_leader_answer`] once the node has known a leader during the wait.
+const HAD_LEADER: u8 = 1;
+
+const SILENT: &str = "the leader did not answer, but may have carried out the request";
+
 impl<const N: usize> Api<'_, N> {
     /// Calls `ask`, which sends a request to the leader. Returns a cursor of this `kind`, with which
     /// [`leader_answer`](Self::leader_answer) finds the answer. Returns `None` if this method has answered the client
@@ -69,18 +74,24 @@ impl<const N: usize> Api<'_, N> {
     }
 
     /// Like [`leader_answer`](Self::leader_answer), but the client gets an error if no leader has answered in time.
+    /// The first cursor must have the kind 0.
     pub(super) fn required_leader_answer(
         &mut self,
         cursor: Cursor,
         content: ContentType,
         reply: &mut Reply<'_>,
     ) -> Result<(Answered, Address), Next> {
-        if let Some(answer) = self.leader_answer(cursor)? {
+        let has_leader = self.leadership().valid != Validity::No;
+        let kind = if has_leader { HAD_LEADER } else { cursor.kind };
+        if let Some(answer) = self.leader_answer(Cursor { kind, ..cursor })? {
             return Ok(answer);
         }
-        let has_leader = self.leadership().valid != Validity::No;
-        let silent = "the leader did not answer, but may have carried out the request";
-        let why: &dyn fmt::Display = if has_leader { &silent } else { &self.summary() };
+        let summary = self.summary();
+        let why: &dyn fmt::Display = match (kind, has_leader) {
+            (_, true) => &SILENT,
+            (HAD_LEADER, false) => &format_args!("{SILENT}; {summary}"),
+            (_, false) => &summary,
+        };
         reply.error(StatusCode::NoLeader, content, why);
         Err(Next::Done)
     }

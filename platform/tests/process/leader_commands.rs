@@ -102,6 +102,28 @@ fn changed_constants_reach_every_agent() {
     council.check_claims();
 }
 
+/// The leader loses its quorum while the request is open. It may have stored the change by then.
+#[test]
+fn change_that_outlasts_the_leader_is_not_reported_as_refused() {
+    let council = Council::found(3, &["--state-dir=STATE", "--lease=2500"]);
+    let leader = council.leader_after(0).agent;
+    let others = council.agents.iter().enumerate().filter(|(at, _)| *at != leader);
+    others.for_each(|(_, agent)| agent.signal(Signal::SIGSTOP));
+    let set = || stderr(&council.agents[leader].client(&["config", "set", "drift_ppm=900"]));
+    let (first, second) = (set(), set());
+    assert!(first.contains("may have carried out the request; no "), "{first}");
+    assert!(second.contains("leader") && !second.contains("carried out"), "{second}");
+}
+
+#[test]
+fn voter_warns_if_the_cluster_allows_for_less_drift_than_its_option() {
+    let mut council = Council::found(1, DURABLE);
+    let join = vec![council.agents[0].addr().to_string()];
+    let options = ["--state-dir=STATE", "--max-drift-ppm=5000"];
+    council.join((0..2).map(|_| Options { join: join.clone(), ..voter(&options) }).collect());
+    council.agents[2].wait_for_log(&["drift_ppm=500 ", "midge config set drift_ppm=5000"]);
+}
+
 /// Two of three voters are lost for good. After a forced recovery, fencing tokens are greater, and new members
 /// become voters.
 #[test]
@@ -132,10 +154,8 @@ fn forced_recovery_lets_the_only_remaining_voter_lead() {
     council.check_claims();
 }
 
-/// A member that was never a voter has not stored the constants of the council, such as the clock drift. If an operator
-/// forces a recovery on this member, it takes the constants from its own options.
 #[test]
-fn member_without_replicated_state_takes_constants_from_its_options_in_a_recovery() {
+fn member_without_replicated_state_keeps_the_constants_in_a_recovery() {
     let options = ["--state-dir=STATE", "--max-drift-ppm=5000", "--voters=1", "--voter=never"];
     let mut council = Council::found(1, &options[..3]);
     let seed = council.agents[0].addr().to_string();
