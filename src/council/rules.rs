@@ -195,6 +195,8 @@ pub enum Rule {
     OutlastOldWrites,
     /// A leader chooses again before an old learner with a slow disk replaces it.
     MeasureSuccessor,
+    /// The only voter waits for a member of a later release before it takes an old one with a slow disk.
+    WaitForLaterSuccessor,
     /// A member keeps the constants that come with an announcement.
     RememberConstants,
     /// A voter stops helping an old candidate that never asks for votes, if a later release can win instead.

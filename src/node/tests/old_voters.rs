@@ -368,15 +368,76 @@ fn leader_with_a_failed_disk_does_not_stop_beside_old_voters_that_cannot_elect_e
     assert_eq!(cluster.voters(2), [3]);
 }
 
+/// The other nodes may stop next, and the council would be lost with the memory of that member.
 #[test]
-fn member_without_a_record_is_the_last_choice_of_a_leader_with_a_failed_disk_that_stops() {
+fn member_without_a_record_does_not_get_the_only_vote_at_a_stop() {
     let mut cluster = with_disks(with_short_lease(&[2, 3]), &[Some(1_100); 2]);
     cluster.diskless.push(4);
-    let member = cluster.start(4, None);
+    cluster.start(4, None);
     cluster.run(5_000);
     cluster.hosts[0].disk_hangs = true;
     cluster.hosts[0].node.stop(cluster.now);
-    cluster.run_until("the member leads", |it| it.leader() == Some(member));
+    while !cluster.hosts[0].node.may_stop() {
+        cluster.run(100);
+        assert_ne!(cluster.voters(0), [4]);
+    }
+}
+
+/// The `leaving` voters go beside a slow old member, and a member of a later release whose disk stalls for a while.
+/// Returns the next only voter, and the seconds until it is that.
+fn leave_beside_a_stall(leaving: u8, stall_s: u64) -> (u8, u64) {
+    let constants = Constants { voters: leaving, ..Constants::of_lease(1_000) };
+    let mut cluster = Cluster::founded_with(constants, leaving - 1);
+    cluster.run(30_000);
+    cluster.first_release.push(8);
+    let (old, later) = (cluster.start(8, None), cluster.start(9, None));
+    cluster.run(30_000);
+    cluster.hosts[old].write_time = Duration::from_millis(1_500);
+    cluster.hosts[..old].iter_mut().for_each(|host| host.node.leave(cluster.now));
+    for second in 0..60 {
+        cluster.hosts[later].disk_hangs = second < stall_s;
+        cluster.run(1_000);
+        if let Some(at) =
+            [old, later].into_iter().find(|at| cluster.hosts[*at].node.council().is_only_voter())
+        {
+            return (cluster.voters(at)[0], second);
+        }
+    }
+    panic!("no member has become the only voter");
+}
+
+#[test]
+fn leader_that_leaves_waits_for_a_stalled_disk_rather_than_take_a_slow_old_member() {
+    for (leaving, stall_s) in [(1, 7), (1, 16), (3, 7), (3, 16)] {
+        assert_eq!(leave_beside_a_stall(leaving, stall_s).0, 9, "{leaving} leave, {stall_s} s");
+    }
+}
+
+#[test]
+fn mutant_that_does_not_wait_for_a_stalled_disk_is_found() {
+    assert_needed(
+        Rule::WaitForLaterSuccessor,
+        leader_that_leaves_waits_for_a_stalled_disk_rather_than_take_a_slow_old_member,
+    );
+}
+
+#[test]
+fn leader_that_leaves_takes_a_slow_old_member_before_a_cloud_kills_it() {
+    for leaving in [1, 3] {
+        let (successor, seconds) = leave_beside_a_stall(leaving, u64::MAX);
+        assert!(successor == 8 && seconds < 30, "{leaving} leave: {successor} after {seconds} s");
+    }
+}
+
+#[test]
+fn leader_that_must_not_vote_keeps_its_vote_until_an_old_member_is_fast_enough() {
+    let mut cluster = with_disks(beside_old_members(Constants::of_lease(1_000), 1), &[Some(1_500)]);
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.hosts[1].write_time = Duration::ZERO;
+    cluster.run(600_000);
+    assert_eq!(cluster.leader(), Some(1));
 }
 
 #[test]

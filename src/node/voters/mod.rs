@@ -137,6 +137,10 @@ pub(super) fn update_voters<const N: usize>(
         // `docs/council.md`.
         watch.note_check(now);
         council.store_again();
+        if gives_up_vote && council.has_slow_members() {
+            // Only a new version makes them write again. If the council refuses it, the next check tries again.
+            let _ = council.renew_version(&clocks);
+        }
     }
     let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
@@ -314,11 +318,14 @@ impl<const N: usize> Review<'_, N> {
             && council.peers().all(may_answer)
     }
 
-    /// Whether the leader waits for a learner that is still there, and has not declined.
+    /// Whether the leader waits for a learner that is still there, has not declined, and is fast enough.
     fn has_hopeful_learner(&self) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
-        let is_hopeful =
-            |it: &Voter| is_live(swim, it) && !council.has_failed_to_join(self.now, it.id);
+        let is_hopeful = |it: &Voter| {
+            is_live(swim, it)
+                && !council.has_failed_to_join(self.now, it.id)
+                && !self.refuses_successor(it)
+        };
         council.awaits_learners() && council.learners().any(is_hopeful)
     }
 

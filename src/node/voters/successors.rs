@@ -2,7 +2,7 @@
 
 use super::{Review, must_not_vote};
 use crate::council::{
-    Eligible, NOBODY, Pace, PossibleVoter, ShowMembers, Voter, Voters, choose_voters,
+    Eligible, NOBODY, Pace, PossibleVoter, Rule, ShowMembers, Voter, Voters, choose_voters,
 };
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
@@ -11,6 +11,10 @@ use crate::time::Duration;
 /// A leader that leaves waits this long for the disk of a member of a later release. The rest of its time is enough for
 /// a change of voters.
 const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
+
+/// The only voter waits no longer than this. If a cloud kills it 30 s after the signal, the council is lost, whereas a
+/// slow successor leads as soon as its disk is faster.
+const TIME_AS_ONLY_VOTER: Duration = Duration::from_secs(18);
 
 /// A leader that has found a slow successor looks for a faster one for this time, or for this many leases. A cloud may
 /// kill it 30 s after the signal.
@@ -135,11 +139,33 @@ impl<const N: usize> Review<'_, N> {
         Some(if can_lead { successor } else { me })
     }
 
+    /// Whether a live member of a later release may vote. Its disk may only be slow.
+    fn has_later_member(&self) -> bool {
+        let swim = &self.protocols.swim;
+        swim.members(0).any(|(_, it)| {
+            !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
+        })
+    }
+
+    /// Whether this leader keeps its vote rather than give it to this node, because that is an old one which may not be
+    /// able to elect itself.
+    pub(super) fn refuses_successor(&self, node: &Voter) -> bool {
+        let council = &self.protocols.council;
+        let can_wait = || self.going_for < TIME_AS_ONLY_VOTER && self.has_later_member();
+        self.is_old(node)
+            && council.pace(node.id).is_some_and(|pace| pace > council.enough_pace())
+            // A leader that stops waits for the present write of a voter: see `better_only_voter`.
+            && (!self.voters().contains(node) || self.is_leaving && council.has_slow_write(node.id))
+            && (!self.is_gone_soon() || can_wait())
+            && council.follows(Rule::WaitForLaterSuccessor)
+    }
+
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
     pub(super) fn successors(&self, target: usize, members: &ShowMembers<'_>) -> Option<Voters> {
         self.protocols.council.enough_pace().and_slower().chain([Pace::TOO_SLOW]).find_map(|most| {
             let fits = |it: &Voter| {
-                !self.is_old(it) || self.voters().contains(it) || self.is_as_fast(it, most)
+                !self.refuses_successor(it)
+                    && (!self.is_old(it) || self.voters().contains(it) || self.is_as_fast(it, most))
             };
             self.successors_among(target, members, &fits)
         })
@@ -212,10 +238,7 @@ impl<const N: usize> Review<'_, N> {
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
         // one. So one that has not shown that it can lead is the last resort, while a member of a later release may
         // still end its write.
-        let may_be_writing = |(_, it): (usize, Member<'_>)| {
-            !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
-        };
-        let can_wait = !self.is_time_short() && swim.members(0).any(may_be_writing);
+        let can_wait = !self.is_time_short() && self.has_later_member();
         let takes_old =
             self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving || have_old_ones_failed;
@@ -224,16 +247,6 @@ impl<const N: usize> Review<'_, N> {
             .or_else(|| paces.find_map(|most| choose(&|it| self.is_as_fast(it, most))))
             .or_else(|| choose(&|it| takes_old && !self.voters().contains(it)))
             .or_else(|| choose(&|_| takes_old))
-            .or_else(|| {
-                // A member without a record soon adds voters again. That is too late if all nodes restart.
-                let stops_alone = || {
-                    swim.members(0)
-                        .all(|(_, it)| it.own || !swim.condition(it.address).is_stopping())
-                };
-                let is_later = |it: &Voter| !self.is_old(it);
-                (have_old_ones_failed && stops_alone())
-                    .then(|| self.successors_among(1, members, &is_later))?
-            })
     }
 }
 
