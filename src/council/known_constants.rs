@@ -73,7 +73,7 @@ impl Council {
             known.constants = raised_within_promise(known.constants, other.constants);
         }
         self.keep_constants(known);
-        if !self.stores_told_constants() || known.id <= self.record.state.id {
+        if self.has_vote() || known.id <= self.record.state.id {
             return;
         }
         let mut constants = known.constants;
@@ -88,15 +88,6 @@ impl Council {
         if constants != stored {
             self.record.change(|record| record.state.constants = constants);
         }
-    }
-
-    pub(crate) const fn set_away_from_vote(&mut self, is_away: bool) {
-        self.participation.is_away_from_vote = is_away;
-    }
-
-    /// Whether constants that members tell of may change the record of this node.
-    pub(crate) fn stores_told_constants(&self) -> bool {
-        !self.has_vote() && !self.participation.is_away_from_vote
     }
 
     /// The promise of this version, or 0 if the known constants are newer.

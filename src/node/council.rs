@@ -319,12 +319,6 @@ impl<const N: usize> Node<N> {
         recovery::check(&self.protocols, &self.announcements, now)
     }
 
-    /// Tells this node whether its disk still has the record of a voter at another address. A new record would end that
-    /// vote, so the node keeps the constants that it hears of only in memory meanwhile.
-    pub const fn set_away_from_vote(&mut self, is_away: bool) {
-        self.protocols.council.set_away_from_vote(is_away);
-    }
-
     /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The recovery
     /// adds 500 ms to the longest promise, and waits that long.
     #[must_use]

@@ -127,6 +127,8 @@ pub struct CouncilFile {
     pub(crate) start_helper: helper::Start,
     /// An earlier address of the owner. When the machine has this address again, the owner returns to it with its vote.
     former: Option<Address>,
+    /// The owner is away from its vote, so each write keeps the addresses that the file has.
+    pub(crate) keeps_addresses: bool,
     /// The notes that were read, or that the next write stores.
     notes: ClaimNotes,
     /// `former` or the notes have changed since the last write began.
@@ -167,6 +169,7 @@ impl CouncilFile {
             owner,
             start_helper: helper::fork,
             former: None,
+            keeps_addresses: false,
             notes: ClaimNotes::NONE,
             has_changed: false,
             next_write: NextWrite::after(0),
@@ -303,10 +306,11 @@ impl CouncilFile {
             return written;
         }
         let mut next = self.last;
+        let (owner, former) = self.next_owner();
         self.is_copying = wanted.is_none();
         if let Some((change, record)) = wanted {
             self.change = change;
-            if !slot::encode(&mut next, &self.owner, record) {
+            if !slot::encode(&mut next, &owner, record) {
                 self.fail(now, Trouble::Failed(Errno::EFBIG));
                 return None;
             }
@@ -319,7 +323,7 @@ impl CouncilFile {
             ClaimNotes { clock: ClockId::of(&self.notes.past), ..self.notes }
         };
         notes.encode(&mut next);
-        slot::complete(&mut next, self.next_write.next_sequence(), self.former);
+        slot::complete(&mut next, self.next_write.next_sequence(), former);
         // Nothing is written to a file before the record in it is known to be on the disk.
         if self.next_write.place != Place::Found {
             self.last = next;
@@ -328,6 +332,14 @@ impl CouncilFile {
         self.is_copying |= self.has_changed;
         self.begin(now, poll, token, directory);
         None
+    }
+
+    /// The owner that the next write names, and its former address.
+    fn next_owner(&self) -> (Owner, Option<Address>) {
+        match slot::addresses(&self.last).split_last().filter(|_| self.keeps_addresses) {
+            Some((&address, former)) => (Owner { address, ..self.owner }, former.first().copied()),
+            None => (self.owner, self.former),
+        }
     }
 
     /// Copies the last record to the other slot now, because the agent exits. Blocks until the copy is on the disk or

@@ -5,6 +5,7 @@
 //! `DEFAULT_ROUTE`, the first machine also has the address 10.1.0.2, in a different network.
 
 use std::fs;
+use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
@@ -444,11 +445,12 @@ fn member_drops_the_copied_record_of_a_voter_that_runs() {
     let copy = council.state(1).join("council");
     fs::create_dir(council.state(1)).unwrap();
     fs::copy(council.state(0).join("council"), &copy).unwrap();
-    let copied = fs::read(&copy).unwrap();
     let join = format!("--join={}", council.agents[0].addr());
     council.join(voters_at(&hosts(1), &[&join, "--state-dir=STATE"]));
+    let own = council.agents[1].addr().parse::<SocketAddrV4>().unwrap().ip().octets();
     eventually("the member has stored its own record", || {
-        if fs::read(&copy).unwrap() == copied { Err(council.agents[1].log()) } else { Ok(()) }
+        let is_own = fs::read(&copy).unwrap().windows(4).any(|octets| octets == own);
+        if is_own { Ok(()) } else { Err(council.agents[1].log()) }
     });
 }
 

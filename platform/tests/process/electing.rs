@@ -248,6 +248,13 @@ impl Council {
         self.restart_at(&all, &hosts);
     }
 
+    /// Kills this agent, and starts it again at another address.
+    pub(crate) fn move_to(&mut self, agent: usize, host: &str) {
+        let mut hosts: Vec<_> = self.agents.iter().map(|it| it.addr().to_string()).collect();
+        hosts[agent] = host.to_string();
+        self.restart_at(&[agent], &hosts);
+    }
+
     fn restart_at(&mut self, agents: &[usize], hosts: &[String]) {
         for &at in agents {
             self.agents[at].crash();

@@ -2,6 +2,7 @@
 //!
 //! `MIDGE_BIN` names the binary. The default is the one that cargo has built.
 
+mod away_voters;
 mod bad_input;
 mod changed_address;
 mod clients;

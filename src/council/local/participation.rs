@@ -12,8 +12,6 @@ pub(crate) struct Participation {
     pub(crate) is_leaving: bool,
     /// When it has first chosen other voters since then.
     pub(crate) handover_since: Option<Instant>,
-    /// See [`Node::set_away_from_vote`](crate::Node::set_away_from_vote).
-    pub(crate) is_away_from_vote: bool,
     /// The node has learned that it was replaced as a voter. So it starts no elections.
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
@@ -66,7 +64,6 @@ impl Participation {
     pub(crate) const FULL: Self = Self {
         is_leaving: false,
         handover_since: None,
-        is_away_from_vote: false,
         is_replaced: false,
         shares_id: false,
         unsaved_for: Duration::ZERO,

@@ -36,7 +36,7 @@ impl Announcements {
         if known.id > before.id {
             // While this node was away, the constants may have changed and changed back. Only their version shows that.
             let was_away = swim.missed_ack_at().max(clock.awake_since) >= self.constants_at;
-            if was_away && before.is_valid() && council.stores_told_constants() {
+            if was_away && before.is_valid() && !council.has_vote() {
                 council.store_again();
             }
             self.constants_at = now;

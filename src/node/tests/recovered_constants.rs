@@ -173,20 +173,6 @@ fn voter_has_no_new_constants_to_store_after_an_upgrade() {
     assert_eq!(cluster.hosts[0].node.past().constants, crate::council::KnownConstants::NONE);
 }
 
-/// Its driver would have to overwrite the record of the voter.
-#[test]
-fn node_that_is_away_from_its_vote_stores_no_constants() {
-    for is_away in [false, true] {
-        let (mut cluster, before) = with_changed_constants();
-        let stored = cluster.hosts[2].disk.clone();
-        cluster.hosts[2].node.set_away_from_vote(is_away);
-        cluster.ask(0, LeaderRequest::Change(Constants { drift_ppm: 9_000, ..before }));
-        cluster.run(10_000);
-        assert_eq!(cluster.hosts[2].disk == stored, is_away);
-        assert_eq!(cluster.hosts[2].node.constants_for_recovery(before).drift_ppm, 9_000);
-    }
-}
-
 /// A client may rely on the longer promise, and this node may have to recover the council once more.
 #[test]
 fn late_announcement_of_a_successor_does_not_shorten_its_promise() {

@@ -4,7 +4,7 @@ mod founding;
 mod moves;
 
 use log::Level;
-use midge::council::{Constants, Council, Record, Term};
+use midge::council::{Constants, Council, Past, Record, Term};
 use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
@@ -43,6 +43,8 @@ pub(super) struct Voting {
     /// The node has no vote at its present address, but has one at a former address. The agent keeps the record of
     /// that voter, so that the node can vote again when it returns there: see "Voters that move" in `docs/council.md`.
     is_away: bool,
+    /// The last change of the node's record that the file has, as part of the record of that voter.
+    away_change: u64,
     /// The address and the record of that voter, if there is no file to keep them.
     unstored_voter: Option<(Address, Record)>,
     /// `--keep-vote`
@@ -88,6 +90,7 @@ impl Voting {
             has_had_clock: false,
             had_council: false,
             is_away: false,
+            away_change: 0,
             unstored_voter: None,
             keeps_vote: settings.council.keeps_vote,
             bootstrap: settings.council.bootstrap,
@@ -255,6 +258,7 @@ impl Voting {
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
         }
+        let away_record = self.is_away.then(|| self.away_record(node)).flatten();
         let (Some(file), Some((path, directory, _))) = (&mut self.file, state_dir) else {
             // Without a state directory, the record stays in memory.
             while let Some((change, _)) = node.poll_persist() {
@@ -276,11 +280,14 @@ impl Voting {
         }
 
         let is_away = self.is_away;
-        node.set_away_from_vote(is_away);
+        file.keeps_addresses = is_away;
         if is_away {
             // The record with the new id stays in memory on purpose. This call keeps the node from reporting that its
             // record is not stored. It confirms no record, because no record has the number 0.
             node.handle_persisted(now, 0);
+            let notes = file.notes();
+            let past = Past { constants: node.past().constants, ..notes.past };
+            file.set_notes(now, ClaimNotes { past, ..notes });
         } else {
             file.set_former(now, former);
             let notes = ClaimNotes {
@@ -296,10 +303,17 @@ impl Voting {
             file.set_notes(now, notes);
         }
         let lacked_reserve = file.lacks_reserve;
-        while let Some(written) =
-            file.run(now, poll, DISK, directory, node.poll_persist().filter(|_| !is_away))
-        {
-            node.handle_persisted(now, written);
+        loop {
+            let wanted = match &away_record {
+                Some((change, record)) if *change > self.away_change => Some((*change, record)),
+                _ => node.poll_persist().filter(|_| !is_away),
+            };
+            let Some(written) = file.run(now, poll, DISK, directory, wanted) else { break };
+            if is_away {
+                self.away_change = written;
+            } else {
+                node.handle_persisted(now, written);
+            }
         }
         if matches!(file.trouble(), Some(Trouble::Failed(_))) {
             node.handle_persist_error();

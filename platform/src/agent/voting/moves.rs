@@ -3,7 +3,7 @@
 
 use heapless::String;
 use midge::config::tag;
-use midge::council::{Configuration, Council, Record, Term};
+use midge::council::{Configuration, Council, NOBODY, Record, Term};
 use midge::limits::TAGS_BYTES;
 use midge::{Address, Instant, Node};
 
@@ -32,6 +32,7 @@ impl Voting {
     ) -> Result<(u64, Option<Record>), StartError> {
         self.bootstrap = settings.council.bootstrap;
         self.founders.clear();
+        self.away_change = 0;
         let is_there = |(at, _): &(VotingAddresses, Record)| at.contains(&address);
         let voter = self.kept_voter().filter(is_there).filter(|_| self.is_away);
         if let Some(file) = &mut self.file {
@@ -79,21 +80,26 @@ impl Voting {
     /// - The record turns out to be a copy: another node has the voter's id, or there is a newer version although the
     ///   voter was the only one.
     /// - A leader sends heartbeats to this node, to make it a voter.
-    /// - The file is needed for a changed record of this node. The number of the record is 1 at the start, and rises
-    ///   with each change.
+    /// - The file is needed for a record of this node that the voter's one cannot [stand for](with_news).
     pub(super) fn may_stay_away<const N: usize>(&self, node: &Node<N>) -> bool {
         let announcement = node.announcement();
-        let is_still_voter = self.kept_voter().is_some_and(|(addresses, voter)| {
+        let may_return = self.kept_voter().is_some_and(|(addresses, voter)| {
             let is_listed = addresses.iter().any(|at| announcement.addresses.contains(at));
             let is_only_voter = voter.state.configuration.voters().count() == 1;
             let runs_at = |at: &Address| node.member(*at).is_some_and(|it| it.id == voter.node);
             (announcement.id <= voter.state.id || is_listed && !is_only_voter)
                 && !addresses.iter().any(runs_at)
+                && (!self.is_durable() || with_news(voter, node.council().record()).is_some())
         });
-        let is_unchanged = node.poll_persist().is_some_and(|(change, _)| change == 1);
-        is_still_voter
-            && node.council().last_leader().is_none()
-            && (is_unchanged || !self.is_durable())
+        may_return && node.council().last_leader().is_none()
+    }
+
+    /// The record that the file needs while the node is away from its vote, with the number of the node's change.
+    pub(super) fn away_record<const N: usize>(&self, node: &Node<N>) -> Option<(u64, Record)> {
+        // The first record of the node has no news.
+        let (change, record) =
+            node.poll_persist().filter(|(change, _)| *change > self.away_change.max(1))?;
+        Some((change, with_news(self.kept_voter()?.1, record)?))
     }
 
     /// Whether the node with this record has its vote at this address.
@@ -167,6 +173,24 @@ impl Voting {
     ) -> bool {
         !node.council().has_vote() || self.has_vote_at(former, node.council().record())
     }
+}
+
+/// The record of a `voter`, with the term and the constants of the node that has its place at another address. A forced
+/// recovery needs these. `None` = the `node` has changed more: it has voted, or has left the council.
+///
+/// Any voter may enter a later term. A longer promise is safe, too. Other constants come from a later version that is
+/// committed, so the voter cannot be elected with them.
+fn with_news(mut voter: Record, node: &Record) -> Option<Record> {
+    if node.cluster != voter.cluster || node.state.id < voter.state.id || node.voted_for != NOBODY {
+        return None;
+    }
+    if node.term > voter.term {
+        (voter.term, voter.voted_for) = (node.term, NOBODY);
+    }
+    if node.state.id == voter.state.id {
+        voter.state.constants = node.state.constants;
+    }
+    Some(voter)
 }
 
 /// Whether no leader can be elected without this voter. While the only voter adds others, this is still so.
