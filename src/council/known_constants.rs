@@ -46,6 +46,7 @@ impl Council {
         let state = &self.record.state;
         if self.committed == state.id && state.id > self.known_constants().id {
             self.keep_constants(KnownConstants { id: state.id, constants: state.constants });
+            self.participation.has_announced_promise = false;
         }
     }
 
@@ -73,6 +74,7 @@ impl Council {
             known.constants = raised_within_promise(known.constants, other.constants);
         }
         self.keep_constants(known);
+        self.participation.has_announced_promise &= !is_current;
         if self.has_vote() || known.id <= self.record.state.id {
             return;
         }
@@ -106,7 +108,7 @@ impl Council {
             (state.constants, known.constants)
         };
         // Only the promise of a voter's older version is over for certain. Its newer one may never have been committed.
-        if !(self.has_vote() && known.id > state.id) {
+        if !(self.has_vote() && known.id > state.id) || self.participation.has_announced_promise {
             chosen.promise_ms = chosen.promise_ms.max(other.promise_ms);
         }
         chosen = raised_within_promise(chosen, other);

@@ -55,6 +55,8 @@ pub struct Past {
     pub releases: Releases,
     /// The newest constants of the council in the record. The next version alone needs no write.
     pub constants: KnownConstants,
+    /// The longest promise in the record comes from an announcement, so it may be newer than those constants.
+    pub has_announced_promise: bool,
 }
 
 impl Past {
@@ -67,6 +69,7 @@ impl Past {
         other_read_at: Instant::ZERO,
         releases: Releases::Unknown,
         constants: KnownConstants::NONE,
+        has_announced_promise: false,
     };
 }
 
@@ -80,6 +83,7 @@ impl Council {
             news: self.doubt.news,
             releases: self.releases(),
             constants: self.known_constants(),
+            has_announced_promise: self.participation.has_announced_promise,
         }
     }
 
@@ -93,6 +97,7 @@ impl Council {
         }
         self.restore_releases(now, past.releases);
         self.keep_constants(past.constants);
+        self.participation.has_announced_promise |= past.has_announced_promise;
         if self.has_council() {
             self.doubt.news = past.news;
             if past.doubts_end {

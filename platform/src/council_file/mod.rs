@@ -215,12 +215,13 @@ impl CouncilFile {
     /// write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
-        let Past { releases, constants, .. } = notes.past;
+        // A node takes an announced promise only with a change of its record.
+        let Past { releases, constants, has_announced_promise, .. } = notes.past;
         // The next version alone is not worth a write on each member. A missed one may have had other constants.
         let (before, id) = (past.constants.id, constants.id);
         let has_missed = id.term == before.term && id.seq > before.seq.saturating_add(1);
         if (notes.predecessor, notes.offer, notes.past)
-            != (predecessor, offer, Past { releases, constants, ..past })
+            != (predecessor, offer, Past { releases, constants, has_announced_promise, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
             || has_missed
             // Otherwise a recovery after a power cut would wait for the longer promise.

@@ -17,7 +17,7 @@
 //! | 700 | 8 | the [founder of another council](Past::other_founder) that the node has read last; or 0 |
 //! | 708 | 1 | the [releases](Releases) of the voters: 0 = the first one counts; 1 = only later ones; else unknown |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
-//! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
+//! | 713 | 1 | bit 0: the voter [doubts an end](Past::doubts_end); bit 1: [`Past::has_announced_promise`] |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
 //! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
@@ -73,8 +73,8 @@ const CLOCK_ORIGIN_AT: usize = OTHER_READ_AT - 4;
 const OTHER_READ_AT: usize = OTHER_FOUNDER_AT - 8;
 const OTHER_FOUNDER_AT: usize = RELEASES_AT - 8;
 const RELEASES_AT: usize = NEWS_AT - 1;
-const NEWS_AT: usize = DOUBT_AT - 4;
-const DOUBT_AT: usize = PAST_AT - 1;
+const NEWS_AT: usize = FLAGS_AT - 4;
+const FLAGS_AT: usize = PAST_AT - 1;
 const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
 const ONLY_GIVES_AT: usize = VOTERS_AT - 1;
 const VOTER_BYTES: usize = 8 + 18;
@@ -253,10 +253,11 @@ impl ClaimNotes {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
         slot[RELEASES_AT] = self.past.releases as u8;
-        slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
+        slot[NEWS_AT..FLAGS_AT].copy_from_slice(&self.past.news.to_le_bytes());
         slot[BOOT_AT..CLOCK_ORIGIN_AT].copy_from_slice(&self.clock.boot.to_le_bytes());
         slot[CLOCK_ORIGIN_AT..OTHER_READ_AT].copy_from_slice(&self.clock.origin.to_le_bytes());
-        slot[DOUBT_AT] = self.past.doubts_end.into();
+        slot[FLAGS_AT] =
+            u8::from(self.past.doubts_end) | u8::from(self.past.has_announced_promise) << 1;
         encode_constants(&self.past.constants, slot);
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
@@ -286,8 +287,9 @@ impl ClaimNotes {
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
                 constants: decode_constants(slot),
-                doubts_end: slot[DOUBT_AT] == 1,
-                news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
+                doubts_end: slot[FLAGS_AT] & 1 != 0,
+                has_announced_promise: slot[FLAGS_AT] & 2 != 0,
+                news: number(&slot[NEWS_AT..FLAGS_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),
                 other_read_at: Instant::from_micros(number(&slot[OTHER_READ_AT..OTHER_FOUNDER_AT])),
                 releases: [Releases::First, Releases::Later]

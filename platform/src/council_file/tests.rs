@@ -176,6 +176,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         first_term: largest().term,
         predecessor,
         past: Past {
+            has_announced_promise: true,
             releases: Releases::Later,
             councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {
                 FormerCouncil {

@@ -1,7 +1,7 @@
 //! The constants with which a member recovers its council.
 
 use super::*;
-use crate::council::Changes;
+use crate::council::{Changes, Past};
 
 /// Hosts 1 to 3 have had votes, and hosts 4 and 5 never had one. Host 1 changes the constants as the only voter.
 fn with_changed_constants() -> (Cluster, Constants) {
@@ -169,7 +169,7 @@ fn voter_has_no_new_constants_to_store_after_an_upgrade() {
     cluster.run(10_000);
     let disk = cluster.remove(0).disk;
     cluster.start(1, disk.as_ref());
-    cluster.hosts[0].node.restore_past(cluster.now, &crate::council::Past::NONE);
+    cluster.hosts[0].node.restore_past(cluster.now, &Past::NONE);
     assert_eq!(cluster.hosts[0].node.past().constants, crate::council::KnownConstants::NONE);
 }
 
@@ -188,4 +188,38 @@ fn late_announcement_of_a_successor_does_not_shorten_its_promise() {
     }
     let told = node.announcements.told_of_successor(node.council());
     assert_eq!(told, Some((successor.id.term, 20_000)));
+}
+
+/// Host 2 has stored the promise while it was at another address. It has its vote again after the restart.
+#[test]
+fn voter_does_not_take_an_announced_promise_for_an_outdated_one() {
+    for (has_announced_promise, expected_ms) in [(false, 3_000), (true, 20_000)] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        let mut past = Past { has_announced_promise, ..cluster.hosts[1].node.past() };
+        past.constants.id.seq += 1;
+        let mut disk = cluster.remove(1).disk.unwrap();
+        disk.state.constants.promise_ms = 20_000;
+        let at = cluster.start(2, Some(&disk));
+        let node = &mut cluster.hosts[at].node;
+        node.restore_past(cluster.now, &past);
+        assert_eq!(node.constants_for_recovery(Constants::DEFAULT).promise_ms, expected_ms);
+    }
+}
+
+#[test]
+fn member_notes_an_announced_promise_until_a_leader_tells_of_its_constants() {
+    let (mut cluster, before) = with_changed_constants();
+    let at = cluster.position(5);
+    let node = &mut cluster.hosts[at].node;
+    assert!(!node.past().has_announced_promise);
+    let mut announcement = Announcement { promise_ms: 20_000, ..node.announcement().clone() };
+    announcement.id.seq += 1;
+    node.handle_announcement(cluster.now, address(1), announcement, None);
+    assert!(node.past().has_announced_promise);
+    for drift_ppm in [6_000, 7_000] {
+        cluster.change_constants(Constants { drift_ppm, ..before });
+        cluster.run(10_000);
+    }
+    assert!(!cluster.hosts[at].node.past().has_announced_promise);
 }

@@ -8,6 +8,7 @@ use midge::council::{Constants, Council, Past, Record, Term};
 use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
+use self::moves::with_constants;
 use super::clock::ClockWatch;
 use super::former_voters::FormerVoters;
 use super::founding_claim::FoundingClaim;
@@ -47,6 +48,8 @@ pub(super) struct Voting {
     away_change: u64,
     /// The address and the record of that voter, if there is no file to keep them.
     unstored_voter: Option<(Address, Record)>,
+    /// What that voter will know of the constants when it returns.
+    unstored_past: Option<Past>,
     /// `--keep-vote`
     keeps_vote: bool,
     /// Who founds the council; [`Bootstrap::No`] when this node has nothing left to do for the founding.
@@ -92,6 +95,7 @@ impl Voting {
             is_away: false,
             away_change: 0,
             unstored_voter: None,
+            unstored_past: None,
             keeps_vote: settings.council.keeps_vote,
             bootstrap: settings.council.bootstrap,
             founders: Addresses::new(),
@@ -261,6 +265,7 @@ impl Voting {
         let away_record = self.is_away.then(|| self.away_record(node)).flatten();
         let (Some(file), Some((path, directory, _))) = (&mut self.file, state_dir) else {
             // Without a state directory, the record stays in memory.
+            self.update_unstored_voter(now, node);
             while let Some((change, _)) = node.poll_persist() {
                 node.handle_persisted(now, change);
             }
@@ -286,8 +291,7 @@ impl Voting {
             // record is not stored. It confirms no record, because no record has the number 0.
             node.handle_persisted(now, 0);
             let notes = file.notes();
-            let past = Past { constants: node.past().constants, ..notes.past };
-            file.set_notes(now, ClaimNotes { past, ..notes });
+            file.set_notes(now, ClaimNotes { past: with_constants(notes.past, node), ..notes });
         } else {
             file.set_former(now, former);
             let notes = ClaimNotes {

@@ -3,7 +3,7 @@
 
 use heapless::String;
 use midge::config::tag;
-use midge::council::{Configuration, Council, NOBODY, Record, Term};
+use midge::council::{Configuration, Council, NOBODY, Past, Record, Term};
 use midge::limits::TAGS_BYTES;
 use midge::{Address, Instant, Node};
 
@@ -66,6 +66,23 @@ impl Voting {
         match &self.unstored_voter {
             Some((address, record)) => Some(([*address].into_iter().collect(), record.clone())),
             None => self.file.as_ref().and_then(CouncilFile::voter),
+        }
+    }
+
+    /// Without a file, the agent keeps the news for the voter in memory, and gives it to the node after its return.
+    pub(super) fn update_unstored_voter<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+    ) {
+        if let Some(past) = &self.unstored_past {
+            node.restore_past(now, past);
+        }
+        self.unstored_past = self.is_away.then(|| with_constants(Past::NONE, node));
+        if let Some((_, voter)) = &mut self.unstored_voter
+            && let Some(updated) = with_news(voter.clone(), node.council().record())
+        {
+            *voter = updated;
         }
     }
 
@@ -191,6 +208,12 @@ fn with_news(mut voter: Record, node: &Record) -> Option<Record> {
         voter.state.constants = node.state.constants;
     }
     Some(voter)
+}
+
+/// The `past` of a voter, with what the `node` at another address knows of the constants.
+pub(super) fn with_constants<const N: usize>(past: Past, node: &Node<N>) -> Past {
+    let Past { constants, has_announced_promise, .. } = node.past();
+    Past { constants, has_announced_promise, ..past }
 }
 
 /// Whether no leader can be elected without this voter. While the only voter adds others, this is still so.
