@@ -157,6 +157,15 @@ impl Council {
         self.has_newest(id) && !self.can_elect_alone(id)
     }
 
+    /// Whether other voters answer this leader, and each of them has such a [slow write](Self::has_slow_write).
+    pub(crate) fn has_only_slow_voters(&self, now: Instant) -> bool {
+        let voters = self.record.state.configuration.voters().map(|it| it.id);
+        let mut others = voters
+            .filter(|id| *id != self.settings.me.id && self.is_answering(now, *id))
+            .peekable();
+        others.peek().is_some() && others.all(|id| self.has_slow_write(id))
+    }
+
     /// Whether this voter could take part in an election without the leader. One of the first release cannot if its
     /// last write was slow.
     pub(crate) fn can_elect_alone(&self, id: u64) -> bool {

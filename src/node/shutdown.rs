@@ -284,7 +284,10 @@ fn look_for_successor<const N: usize>(
         let clocks = protocols.clocks(now);
         let leads_first =
             !is_leaving && council.has_to_lead_first(&clocks, begun_at + LONGEST_WAIT_TO_LEAD);
-        let changes_voters = council.is_other_voter_leaving() || council.awaits_own_replacement();
+        // Beside slow old voters, `voters` chooses an only voter. A transfer would only cost them more writes.
+        let changes_voters = council.is_other_voter_leaving()
+            || council.awaits_own_replacement()
+            || is_leaving && council.has_only_slow_voters(now);
         if has_other_voters && !changes_voters && !leads_first {
             let council = &mut protocols.council;
             // A node that only stops has already checked the disks of the voters.

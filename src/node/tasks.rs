@@ -7,7 +7,7 @@ use super::id_conflicts::IdConflicts;
 use super::protocols::{PAUSE, Protocols};
 use super::shutdown::{Progress, Shutdown};
 use super::voter_watch::VoterWatch;
-use super::voters::{probe_writing_voters, update_voters};
+use super::voters::{probe_successors, probe_writing_voters, update_voters};
 use crate::council::{Eligible, Role};
 use crate::time::{Duration, Instant};
 
@@ -90,6 +90,9 @@ impl Tasks {
         }
         if protocols.council.role() == Role::Leader {
             probe_writing_voters(protocols, self.last_run, now);
+            if matches!(self.shutdown, Shutdown::Leaving(_)) {
+                probe_successors(protocols, self.last_run, now);
+            }
             let watch = &mut self.watch;
             update_voters(protocols, id_conflicts, watch, &self.eligible, &self.shutdown, now);
             if now >= self.contact_seeds_at {

@@ -26,6 +26,7 @@ mod founders;
 mod inferred_ends;
 mod inquiries;
 mod inquiry_handovers;
+mod killed_leavers;
 mod known_leader;
 mod last_node;
 mod lasting_doubts;

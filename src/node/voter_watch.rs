@@ -27,6 +27,10 @@ const HEARTBEATS: u32 = 3;
 /// failed disk cannot store it. So the leader notices the failure before an election needs this voter.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
+/// The only voter must not vote, and has found only old members with slow disks. It measures them again after this
+/// time.
+const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(15);
+
 /// A leader that has given way to another voter, and was elected again, tries again after this time.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -140,6 +144,11 @@ impl VoterWatch {
     /// Whether it is time to check the disks of the voters.
     pub(super) fn is_check_due(&self, now: Instant) -> bool {
         now.since(self.checked_at) >= CHECK_INTERVAL
+    }
+
+    /// See [`MEASUREMENT_INTERVAL`].
+    pub(super) fn is_measurement_due(&self, now: Instant) -> bool {
+        now.since(self.checked_at) >= MEASUREMENT_INTERVAL
     }
 
     /// Notes whether a voter is about to give up its vote. Returns since when this has been so.

@@ -436,7 +436,7 @@ fn leader_that_must_not_vote_keeps_its_vote_until_an_old_member_is_fast_enough()
     cluster.run(60_000);
     assert_eq!(cluster.leader(), Some(0));
     cluster.hosts[1].write_time = Duration::ZERO;
-    cluster.run(600_000);
+    cluster.run(25_000);
     assert_eq!(cluster.leader(), Some(1));
 }
 

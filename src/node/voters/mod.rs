@@ -68,6 +68,28 @@ pub(super) fn probe_writing_voters<const N: usize>(
     }
 }
 
+/// A leader that leaves asks the nodes that lack its newest version for their details. An answer shows that only the
+/// disk is in the way, so that another leader would do no better.
+pub(super) fn probe_successors<const N: usize>(
+    protocols: &mut Protocols<N>,
+    last_run: Instant,
+    now: Instant,
+) {
+    let Protocols { council, swim, .. } = protocols;
+    let number = |at: Instant| at.as_micros() / PROBE_INTERVAL.as_micros();
+    if number(now) == number(last_run) {
+        return;
+    }
+    for PeerStatus { voter, accepted, .. } in council.peers() {
+        let is_behind = accepted < council.record().state.id;
+        if (is_behind || swim.condition(voter.address).is_unready())
+            && !swim.has_answered(voter.address)
+        {
+            swim.request_details(voter.address);
+        }
+    }
+}
+
 /// Checks the voters, and takes the next step if they have to change. Only the leader calls this.
 pub(super) fn update_voters<const N: usize>(
     protocols: &mut Protocols<N>,
@@ -137,10 +159,15 @@ pub(super) fn update_voters<const N: usize>(
         // `docs/council.md`.
         watch.note_check(now);
         council.store_again();
-        if gives_up_vote && council.has_slow_members() {
-            // Only a new version makes them write again. If the council refuses it, the next check tries again.
-            let _ = council.renew_version(&clocks);
-        }
+    }
+    if gives_up_vote
+        && *shutdown == Shutdown::None
+        && council.is_only_voter()
+        && council.has_slow_members()
+        && watch.is_measurement_due(now)
+    {
+        // Only a new version makes them write again. If the council refuses it, the next call tries again.
+        let _ = council.renew_version(&clocks);
     }
     let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
@@ -292,15 +319,17 @@ impl<const N: usize> Review<'_, N> {
         if self.retries_later_member() {
             return Some(Step::RetryLearners);
         }
-        let needs_successor =
-            self.is_leaving && self.is_only_voter() && !self.has_hopeful_learner();
+        let needs_successor = || {
+            (self.is_leaving && self.is_only_voter() || self.delays_last_choice())
+                && !self.has_hopeful_learner()
+        };
         match self.next_voters() {
             Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
             Some(next) if next.len() == 1 && self.protocols.council.has_stale_pace() => {
                 Some(Step::CheckDisks)
             }
             Some(next) => Some(Step::Change(next)),
-            None => needs_successor.then_some(Step::RetryLearners),
+            None => needs_successor().then_some(Step::RetryLearners),
         }
     }
 

@@ -12,9 +12,9 @@ use crate::time::Duration;
 /// a change of voters.
 const TIME_FOR_LATER_VOTER: Duration = Duration::from_secs(120);
 
-/// The only voter waits no longer than this. If a cloud kills it 30 s after the signal, the council is lost, whereas a
-/// slow successor leads as soon as its disk is faster.
-const TIME_AS_ONLY_VOTER: Duration = Duration::from_secs(18);
+/// It waits no longer than this if the voters that stay are no majority. If a cloud kills it 30 s after the signal, the
+/// council is lost, whereas a slow successor leads as soon as its disk is faster.
+const TIME_IF_INDISPENSABLE: Duration = Duration::from_secs(18);
 
 /// A leader that has found a slow successor looks for a faster one for this time, or for this many leases. A cloud may
 /// kill it 30 s after the signal.
@@ -34,9 +34,9 @@ impl<const N: usize> Review<'_, N> {
         };
         let is_reached = |member: &Member<'_>| {
             let is_voter = council.record().state.configuration.contains(member.id);
-            !is_voter
-                && member.state == State::Alive
-                && council.have_failed_learners_answered(self.now)
+            member.state == State::Alive
+                && (swim.has_answered(member.address)
+                    || !is_voter && council.have_failed_learners_answered(self.now))
         };
         let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
         would_be_alone
@@ -61,7 +61,16 @@ impl<const N: usize> Review<'_, N> {
             return Some(NOBODY);
         }
         let well = others.filter(|voter| self.is_well(voter));
-        let gives_way = if self.is_leaving { self.only_removes() } else { self.gives_up_vote };
+        // An election takes more writes than a change to an only voter.
+        let chooses_only_voter = || {
+            well.clone().count() == 1 && council.is_other_voter_leaving()
+                || self.have_old_successors_failed()
+        };
+        let gives_way = if self.is_leaving {
+            self.only_removes() && !chooses_only_voter()
+        } else {
+            self.gives_up_vote
+        };
         // A check shows whether a voter is still slow, but is a risk for the lease.
         let electing =
             well.clone().filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
@@ -133,31 +142,44 @@ impl<const N: usize> Review<'_, N> {
         successor: Option<Voters>,
         me: Voters,
     ) -> Option<Voters> {
-        let Some(successor) = successor else { return Some(me) };
+        let Some(successor) = successor else { return (!self.delays_last_choice()).then_some(me) };
         let can_lead = self.is_leaving
             || self.protocols.council.can_lead_alone(self.now, successor.first()?.id)?;
         Some(if can_lead { successor } else { me })
     }
 
-    /// Whether a live member of a later release may vote. Its disk may only be slow.
-    fn has_later_member(&self) -> bool {
+    /// Whether a live member of a later release may vote, and there is time to wait for its disk.
+    fn can_wait_for_later_member(&self) -> bool {
         let swim = &self.protocols.swim;
-        swim.members(0).any(|(_, it)| {
-            !it.own && it.is_live() && !swim.runs_first_release(it.address) && !must_not_vote(&it)
-        })
+        let is_indispensable = self.are_too_few_staying(&|_| false);
+        let time = if is_indispensable { TIME_IF_INDISPENSABLE } else { TIME_FOR_LATER_VOTER };
+        self.going_for < time
+            && swim.members(0).any(|(_, it)| {
+                !it.own
+                    && it.is_live()
+                    && !swim.runs_first_release(it.address)
+                    && !must_not_vote(&it)
+            })
     }
 
     /// Whether this leader keeps its vote rather than give it to this node, because that is an old one which may not be
     /// able to elect itself.
     pub(super) fn refuses_successor(&self, node: &Voter) -> bool {
         let council = &self.protocols.council;
-        let can_wait = || self.going_for < TIME_AS_ONLY_VOTER && self.has_later_member();
+
         self.is_old(node)
             && council.pace(node.id).is_some_and(|pace| pace > council.enough_pace())
             // A leader that stops waits for the present write of a voter: see `better_only_voter`.
             && (!self.voters().contains(node) || self.is_leaving && council.has_slow_write(node.id))
-            && (!self.is_gone_soon() || can_wait())
+            && (!self.is_gone_soon() || self.can_wait_for_later_member() && !self.is_old_voter_leaving())
             && council.follows(Rule::WaitForLaterSuccessor)
+    }
+
+    /// Whether this leader leaves, and [refuses](Self::refuses_successor) a member that it will have to take soon. The
+    /// voters should stay as they are meanwhile, because a new version would cost that member another write.
+    pub(super) fn delays_last_choice(&self) -> bool {
+        let rows = || self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
+        self.is_leaving && rows().any(|c| c.answers && self.refuses_successor(&c.voter))
     }
 
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
@@ -238,9 +260,9 @@ impl<const N: usize> Review<'_, N> {
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
         // one. So one that has not shown that it can lead is the last resort, while a member of a later release may
         // still end its write.
-        let can_wait = !self.is_time_short() && self.has_later_member();
-        let takes_old =
-            self.is_leaving && !can_wait || have_disks_failed && self.are_too_few_staying(&stops);
+
+        let takes_old = self.is_leaving && !self.can_wait_for_later_member()
+            || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving || have_old_ones_failed;
         let mut paces = Pace::QUICK.and_slower().filter(|_| takes_fit);
         choose(&|_| false)

@@ -1,0 +1,98 @@
+//! A cloud kills the voters that leave 30 s after the signal. The council has to outlast that.
+
+use super::*;
+
+/// What a node does when the voters begin to leave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Part {
+    Leaves,
+    Crashes,
+    /// It stays, and its writes take this many milliseconds; [`FAILED`] = they do not end.
+    Later(u64),
+    /// The same for a node of the first release.
+    Old(u64),
+}
+
+use Part::{Crashes, Later, Leaves, Old};
+
+const FAILED: u64 = u64::MAX;
+
+/// Whether a node leads when the disks are good again. The first voter is the leader.
+fn outlasts_kill(voters: &[Part], members: &[Part]) -> bool {
+    let parts = || (1..).zip(voters.iter().chain(members).copied());
+    let count = voters.len() as u8;
+    let mut cluster = Cluster::founded_with(Constants { voters: count, ..Constants::DEFAULT }, 0);
+    cluster.first_release = parts().filter(|it| matches!(it.1, Old(_))).map(|it| it.0).collect();
+    for (host, _) in parts().skip(1) {
+        cluster.start(host, None);
+        if host == count {
+            cluster.run_until("the voters", |it| it.voters(0).len() == voters.len());
+        }
+    }
+    cluster.run(10_000);
+    for (host, (_, part)) in cluster.hosts.iter_mut().zip(parts()) {
+        match part {
+            Leaves => host.node.leave(cluster.now),
+            Crashes => host.cut = true,
+            Later(FAILED) | Old(FAILED) => host.disk_hangs = true,
+            Later(ms) | Old(ms) => host.write_time = Duration::from_millis(ms),
+        }
+    }
+    cluster.run(30_000);
+    for (host, (_, part)) in cluster.hosts.iter_mut().zip(parts()) {
+        host.cut |= part == Leaves;
+        (host.disk_hangs, host.write_time) = (false, Duration::ZERO);
+    }
+    (0..40).any(|_| {
+        cluster.run(1_000);
+        cluster.leader().is_some()
+    })
+}
+
+/// The disks of the nodes that stay.
+const STAYING: [Part; 8] = [
+    Later(0),
+    Later(6_500),
+    Later(9_000),
+    Later(FAILED),
+    Old(0),
+    Old(2_500),
+    Old(6_500),
+    Old(FAILED),
+];
+
+fn can_store(part: &Part) -> bool {
+    matches!(part, Later(ms) | Old(ms) if *ms != FAILED)
+}
+
+fn assert_outlasts_kill(voters: &[Part], members: &[Part]) {
+    if voters.iter().chain(members).any(can_store) {
+        assert!(outlasts_kill(voters, members), "voters {voters:?}, members {members:?}");
+    }
+}
+
+#[test]
+fn member_takes_over_in_time_when_all_voters_leave() {
+    for voters in [&[Leaves][..], &[Leaves; 3]] {
+        for member in STAYING.into_iter().chain([Old(9_000)]) {
+            assert_outlasts_kill(voters, &[member]);
+            assert_outlasts_kill(voters, &[Later(FAILED), member]);
+        }
+    }
+}
+
+#[test]
+fn council_outlasts_the_kill_of_two_voters_that_leave() {
+    for voter in STAYING {
+        assert_outlasts_kill(&[Leaves, Leaves, voter], &[]);
+        STAYING.into_iter().for_each(|it| assert_outlasts_kill(&[Leaves, Leaves, voter], &[it]));
+    }
+}
+
+#[test]
+fn council_outlasts_the_kill_of_a_leader_that_leaves_beside_a_crashed_voter() {
+    for voter in STAYING.into_iter().filter(can_store) {
+        assert_outlasts_kill(&[Leaves, Crashes, voter], &[]);
+        STAYING.into_iter().for_each(|it| assert_outlasts_kill(&[Leaves, Crashes, voter], &[it]));
+    }
+}
