@@ -3,6 +3,7 @@
 //! A longer lease and a greater drift limit are safe. So only a live leader lowers them, and without one, the greatest
 //! values count. A longer promise delays a recovery, so the newest committed version decides on that.
 
+use super::replicated::PROMISE_MS_MAX;
 use super::{Constants, Council, LostCouncil, Rule, Term, Version};
 
 /// The constants of a council in a committed version. The lease and the drift limit may be those of another one.
@@ -24,7 +25,51 @@ impl KnownConstants {
     }
 }
 
+/// The longest promise in an announcement that has come without its constants, as from a node of the first release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct AnnouncedPromise {
+    /// The constants of this version, or of a later one, replace the promise.
+    pub id: Version,
+    /// In milliseconds.
+    pub promise_ms: u32,
+}
+
+impl AnnouncedPromise {
+    /// No such promise is known.
+    pub const NONE: Self = Self { id: Version::ZERO, promise_ms: 0 };
+}
+
 impl Council {
+    /// The announced promise of this node's council, unless its version is no later than the known constants.
+    pub(crate) fn announced_promise(&self) -> AnnouncedPromise {
+        let (cluster, announced) = self.announced_promise;
+        let counts = cluster == self.record.cluster && announced.id > self.known_constants().id;
+        if counts { announced } else { AnnouncedPromise::NONE }
+    }
+
+    /// Keeps the promise of a committed version of this `cluster`, unless a newer one is known.
+    pub(crate) fn keep_announced_promise(&mut self, cluster: u64, told: AnnouncedPromise) {
+        if cluster == self.record.cluster
+            && told.id > self.announced_promise().id.max(self.record.state.id)
+            && told.promise_ms <= PROMISE_MS_MAX
+        {
+            self.announced_promise = (cluster, told);
+        }
+    }
+
+    /// The same for a promise whose version is not known. It counts until this node learns of newer constants.
+    pub(crate) fn keep_undated_promise(&mut self, cluster: u64, promise_ms: u32) {
+        if promise_ms > self.constants_for_recovery(Constants::NONE).promise_ms {
+            let newest = self
+                .known_constants()
+                .id
+                .max(self.announced_promise().id)
+                .max(self.record.state.id);
+            let id = Version { seq: newest.seq.saturating_add(1), ..newest };
+            self.keep_announced_promise(cluster, AnnouncedPromise { id, promise_ms });
+        }
+    }
+
     /// The newest constants of this node's council.
     pub(crate) fn known_constants(&self) -> KnownConstants {
         let (cluster, known) = self.known_constants;
@@ -46,7 +91,6 @@ impl Council {
         let state = &self.record.state;
         if self.committed == state.id && state.id > self.known_constants().id {
             self.keep_constants(KnownConstants { id: state.id, constants: state.constants });
-            self.participation.has_announced_promise = false;
         }
     }
 
@@ -74,7 +118,9 @@ impl Council {
             known.constants = raised_within_promise(known.constants, other.constants);
         }
         self.keep_constants(known);
-        self.participation.has_announced_promise &= !is_current;
+        if is_current {
+            self.announced_promise.1 = AnnouncedPromise::NONE;
+        }
         if self.has_vote() || known.id <= self.record.state.id {
             return;
         }
@@ -108,9 +154,10 @@ impl Council {
             (state.constants, known.constants)
         };
         // Only the promise of a voter's older version is over for certain. Its newer one may never have been committed.
-        if !(self.has_vote() && known.id > state.id) || self.participation.has_announced_promise {
+        if !(self.has_vote() && known.id > state.id) {
             chosen.promise_ms = chosen.promise_ms.max(other.promise_ms);
         }
+        chosen.promise_ms = chosen.promise_ms.max(self.announced_promise().promise_ms);
         chosen = raised_within_promise(chosen, other);
         if given.are_valid() && given.lease_ms > chosen.lease_ms.max(Constants::DEFAULT.lease_ms) {
             chosen.promise_ms = chosen.promise_ms.max(given.promise_ms);

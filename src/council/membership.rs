@@ -161,7 +161,6 @@ impl Council {
             self.enter_term(now, term);
         }
         if !is_known {
-            self.participation.has_announced_promise = true;
             self.record.change(|record| {
                 record.cluster = cluster;
                 record.state.constants.promise_ms = longest_ms.max(promise_ms);

@@ -87,7 +87,7 @@ pub(crate) use ended::{
     OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant,
 };
 pub use inquiry::{Inquiry, Reading};
-pub use known_constants::KnownConstants;
+pub use known_constants::{AnnouncedPromise, KnownConstants};
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;
@@ -208,6 +208,8 @@ pub struct Council {
     slow_members: SlowMembers,
     /// The cluster id of a council, and its newest constants.
     known_constants: (u64, KnownConstants),
+    /// With the cluster id of its council.
+    announced_promise: (u64, AnnouncedPromise),
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
     /// When this leader last proposed a joint configuration.
@@ -255,6 +257,7 @@ impl Council {
         failed_learners: FailedLearners::NONE,
         slow_members: SlowMembers::NONE,
         known_constants: (0, KnownConstants::NONE),
+        announced_promise: (0, AnnouncedPromise::NONE),
         expects_slow_learners_until: Instant::ZERO,
         joint_since: Instant::ZERO,
         has_other_successor: false,

@@ -2,7 +2,8 @@
 //! of `docs/council.md` has the rules.
 
 use super::{
-    Council, EndedCouncil, KnownConstants, NOBODY, Releases, ToldClaim, has_origin_of_claim,
+    AnnouncedPromise, Council, EndedCouncil, KnownConstants, NOBODY, Releases, ToldClaim,
+    has_origin_of_claim,
 };
 use crate::time::Instant;
 
@@ -55,8 +56,8 @@ pub struct Past {
     pub releases: Releases,
     /// The newest constants of the council in the record. The next version alone needs no write.
     pub constants: KnownConstants,
-    /// The longest promise in the record comes from an announcement, so it may be newer than those constants.
-    pub has_announced_promise: bool,
+    /// A promise of a later version than those constants.
+    pub promise: AnnouncedPromise,
 }
 
 impl Past {
@@ -69,7 +70,7 @@ impl Past {
         other_read_at: Instant::ZERO,
         releases: Releases::Unknown,
         constants: KnownConstants::NONE,
-        has_announced_promise: false,
+        promise: AnnouncedPromise::NONE,
     };
 }
 
@@ -83,7 +84,7 @@ impl Council {
             news: self.doubt.news,
             releases: self.releases(),
             constants: self.known_constants(),
-            has_announced_promise: self.participation.has_announced_promise,
+            promise: self.announced_promise(),
         }
     }
 
@@ -97,7 +98,7 @@ impl Council {
         }
         self.restore_releases(now, past.releases);
         self.keep_constants(past.constants);
-        self.participation.has_announced_promise |= past.has_announced_promise;
+        self.keep_announced_promise(self.record.cluster, past.promise);
         if self.has_council() {
             self.doubt.news = past.news;
             if past.doubts_end {

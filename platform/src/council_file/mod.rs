@@ -14,7 +14,7 @@ mod tests;
 use core::fmt;
 use std::os::fd::BorrowedFd;
 
-use midge::council::{NOBODY, Past, Record, Term};
+use midge::council::{Constants, NOBODY, Past, Record, Term};
 use midge::{Address, Duration, Instant};
 use nix::errno::Errno;
 
@@ -215,28 +215,47 @@ impl CouncilFile {
     /// write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
-        // A node takes an announced promise only with a change of its record.
-        let Past { releases, constants, has_announced_promise, .. } = notes.past;
+        let Past { releases, constants, promise, .. } = notes.past;
         // The next version alone is not worth a write on each member. A missed one may have had other constants.
         let (before, id) = (past.constants.id, constants.id);
         let has_missed = id.term == before.term && id.seq > before.seq.saturating_add(1);
         if (notes.predecessor, notes.offer, notes.past)
-            != (predecessor, offer, Past { releases, constants, has_announced_promise, ..past })
+            != (predecessor, offer, Past { releases, constants, promise, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
             || has_missed
             // Otherwise a recovery after a power cut would wait for the longer promise.
             || constants.constants.promise_ms < past.constants.constants.promise_ms
+            || notes.past != past && self.has_less_than(&notes.past)
             || self.has_outdated_clock()
         {
             (self.copy_at, self.has_changed) = (now, true);
         } else if releases != past.releases
             || id.term != before.term
+            || promise.promise_ms != past.promise.promise_ms
             || constants.constants != past.constants.constants
         {
             // An election may need the disk now. The next record stores the releases before any lease rests on them.
             self.copy_at = self.copy_at.min(now + COPY_AFTER);
         }
         self.notes = notes;
+    }
+
+    /// Whether the last write has stored a shorter promise, a shorter lease or a lower drift limit than this `past`
+    /// has. A recovery with those values could lead too soon.
+    fn has_less_than(&self, past: &Past) -> bool {
+        let Some(record) = slot::record(&self.last) else { return false };
+        let stored = ClaimNotes::decode(&self.last).past;
+        let limits = |it: Constants, promise_ms: u32| {
+            [it.promise_ms.max(promise_ms), it.lease_ms, it.drift_ppm]
+        };
+        let [wanted, noted] =
+            [past, &stored].map(|it| limits(it.constants.constants, it.promise.promise_ms));
+        let recorded = limits(record.state.constants, 0);
+        wanted
+            .into_iter()
+            .zip(noted)
+            .zip(recorded)
+            .any(|((wanted, noted), recorded)| wanted > noted.max(recorded))
     }
 
     /// Whether the last write has stored a time, and the Unix time has been set since.

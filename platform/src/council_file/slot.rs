@@ -11,13 +11,14 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 631 | 20 | the [announced promise](Past::promise): term, `seq`, and 4 bytes of milliseconds; or zeroes |
 //! | 651 | 33 | the [newest constants](Past::constants): term, `seq`, 4 numbers of 4 bytes, voters; or zeroes |
 //! | 684 | 8 | with the time at 692: the [id](ClockId) of that clock, as a boot and an origin of 4 bytes each; or 0 |
 //! | 692 | 8 | when the node has read the founder at 700, in microseconds of its monotonic clock; or 0 |
 //! | 700 | 8 | the [founder of another council](Past::other_founder) that the node has read last; or 0 |
 //! | 708 | 1 | the [releases](Releases) of the voters: 0 = the first one counts; 1 = only later ones; else unknown |
 //! | 709 | 4 | the id of the [news](Past::news) that the voter doubts, or has seen refuted; or 0 |
-//! | 713 | 1 | bit 0: the voter [doubts an end](Past::doubts_end); bit 1: [`Past::has_announced_promise`] |
+//! | 713 | 1 | 1 if the voter doubts the news that its council has ended; else 0 |
 //! | 714 | 64 | the [former councils](Past), the latest one last: 4 times a cluster id and a term, or zeroes |
 //! | 778 | 1 | 1 if the node must not found a council with the id at 961; else 0 |
 //! | 779 | 182 | the voters of the council whose end the node has inferred: 7 times a node id and an address, or zeroes |
@@ -36,8 +37,8 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::council::{
-    Constants, EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil, KnownConstants, Past, Record,
-    Releases, Term, Version, Voter,
+    AnnouncedPromise, Constants, EndedCouncil, Exit, FORMER_COUNCILS, FormerCouncil,
+    KnownConstants, Past, Record, Releases, Term, Version, Voter,
 };
 use midge::limits::{CLUSTER_NAME_BYTES, VOTERS};
 use midge::wire::council::{decode_record, encode_record};
@@ -66,6 +67,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const PROMISE_AT: usize = VERSION_AT - 20;
 const VERSION_AT: usize = CONSTANTS_AT - 16;
 const CONSTANTS_AT: usize = BOOT_AT - 17;
 const BOOT_AT: usize = CLOCK_ORIGIN_AT - 4;
@@ -73,8 +75,8 @@ const CLOCK_ORIGIN_AT: usize = OTHER_READ_AT - 4;
 const OTHER_READ_AT: usize = OTHER_FOUNDER_AT - 8;
 const OTHER_FOUNDER_AT: usize = RELEASES_AT - 8;
 const RELEASES_AT: usize = NEWS_AT - 1;
-const NEWS_AT: usize = FLAGS_AT - 4;
-const FLAGS_AT: usize = PAST_AT - 1;
+const NEWS_AT: usize = DOUBT_AT - 4;
+const DOUBT_AT: usize = PAST_AT - 1;
 const PAST_AT: usize = ONLY_GIVES_AT - FORMER_COUNCILS * 16;
 const ONLY_GIVES_AT: usize = VOTERS_AT - 1;
 const VOTER_BYTES: usize = 8 + 18;
@@ -162,7 +164,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..VERSION_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..PROMISE_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -253,12 +255,14 @@ impl ClaimNotes {
         slot[UNUSED_ID_AT] = self.has_unused_id.into();
         slot[ONLY_GIVES_AT] = self.offer.only_gives.into();
         slot[RELEASES_AT] = self.past.releases as u8;
-        slot[NEWS_AT..FLAGS_AT].copy_from_slice(&self.past.news.to_le_bytes());
+        slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
         slot[BOOT_AT..CLOCK_ORIGIN_AT].copy_from_slice(&self.clock.boot.to_le_bytes());
         slot[CLOCK_ORIGIN_AT..OTHER_READ_AT].copy_from_slice(&self.clock.origin.to_le_bytes());
-        slot[FLAGS_AT] =
-            u8::from(self.past.doubts_end) | u8::from(self.past.has_announced_promise) << 1;
+        slot[DOUBT_AT] = self.past.doubts_end.into();
         encode_constants(&self.past.constants, slot);
+        encode_version(self.past.promise.id, &mut slot[PROMISE_AT..]);
+        slot[PROMISE_AT + 16..VERSION_AT]
+            .copy_from_slice(&self.past.promise.promise_ms.to_le_bytes());
         self.former_voters.encode(&mut slot[VOTERS_AT..OFFER_AT]);
         let mut put =
             |at: usize, value: u64| slot[at..at + 8].copy_from_slice(&value.to_le_bytes());
@@ -287,9 +291,12 @@ impl ClaimNotes {
             past: Past {
                 councils: core::array::from_fn(|index| decode_former_council(slot, index)),
                 constants: decode_constants(slot),
-                doubts_end: slot[FLAGS_AT] & 1 != 0,
-                has_announced_promise: slot[FLAGS_AT] & 2 != 0,
-                news: number(&slot[NEWS_AT..FLAGS_AT]) as u32,
+                promise: AnnouncedPromise {
+                    id: decode_version(&slot[PROMISE_AT..]),
+                    promise_ms: number(&slot[PROMISE_AT + 16..VERSION_AT]) as u32,
+                },
+                doubts_end: slot[DOUBT_AT] == 1,
+                news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),
                 other_read_at: Instant::from_micros(number(&slot[OTHER_READ_AT..OTHER_FOUNDER_AT])),
                 releases: [Releases::First, Releases::Later]
@@ -312,19 +319,25 @@ impl ClaimNotes {
     }
 }
 
+fn encode_version(id: Version, place: &mut [u8]) {
+    place[..16].copy_from_slice([id.term.token(), id.seq].map(u64::to_le_bytes).as_flattened());
+}
+
+fn decode_version(field: &[u8]) -> Version {
+    let (term, seq) = field[..16].split_at(8);
+    Version { term: Term::from_token(number(term)).unwrap_or(Term::ZERO), seq: number(seq) }
+}
+
 fn encode_constants(known: &KnownConstants, slot: &mut Slot) {
     let Constants { lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters } = known.constants;
-    let version = [known.id.term.token(), known.id.seq].map(u64::to_le_bytes);
     let numbers = [lease_ms, promise_ms, drift_ppm, heartbeat_ms].map(u32::to_le_bytes);
-    slot[VERSION_AT..CONSTANTS_AT].copy_from_slice(version.as_flattened());
+    encode_version(known.id, &mut slot[VERSION_AT..]);
     slot[CONSTANTS_AT..BOOT_AT - 1].copy_from_slice(numbers.as_flattened());
     slot[BOOT_AT - 1] = voters;
 }
 
 fn decode_constants(slot: &Slot) -> KnownConstants {
-    let (term, seq) = slot[VERSION_AT..CONSTANTS_AT].split_at(8);
-    let id =
-        Version { term: Term::from_token(number(term)).unwrap_or(Term::ZERO), seq: number(seq) };
+    let id = decode_version(&slot[VERSION_AT..]);
     let [lease_ms, promise_ms, drift_ppm, heartbeat_ms] =
         core::array::from_fn(|index| number(&slot[CONSTANTS_AT + 4 * index..][..4]) as u32);
     let voters = slot[BOOT_AT - 1];

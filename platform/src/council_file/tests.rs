@@ -1,7 +1,7 @@
 mod power;
 mod writes;
 
-use midge::council::{Exit, FormerCouncil, KnownConstants, Past, Releases};
+use midge::council::{AnnouncedPromise, Exit, FormerCouncil, KnownConstants, Past, Releases};
 use std::fs;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -176,7 +176,10 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         first_term: largest().term,
         predecessor,
         past: Past {
-            has_announced_promise: true,
+            promise: AnnouncedPromise {
+                id: Version { term: term(77), seq: 5 },
+                promise_ms: 90_000,
+            },
             releases: Releases::Later,
             councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {
                 FormerCouncil {
@@ -412,6 +415,27 @@ fn change_of_the_past_gets_a_write_of_its_own() {
         let past = Past { doubts_end, ..Past::NONE };
         file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
         assert!(file.has_changed);
+    }
+}
+
+/// A voter that does not reach the leader hears of them only from members. The power may fail at any time.
+#[test]
+fn greater_limits_than_those_in_the_record_are_written_at_once() {
+    let State { id, constants: stored, .. } = record(4).state;
+    for (constants, promise_ms, is_urgent) in [
+        (Constants { voters: 5, ..stored }, stored.promise_ms, false),
+        (Constants { promise_ms: 9_000, ..stored }, 0, true),
+        (Constants { lease_ms: 2_500, ..stored }, 0, true),
+        (Constants { drift_ppm: 900, ..stored }, 0, true),
+        (stored, 9_000, true),
+    ] {
+        let mut file = CouncilFile::new(OWNER);
+        file.last = slot(&OWNER, 1, &record(4));
+        let (constants, promise) =
+            (KnownConstants { id, constants }, AnnouncedPromise { id, promise_ms });
+        let past = Past { constants, promise, ..Past::NONE };
+        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
+        assert_eq!(file.has_changed, is_urgent, "{past:?}");
     }
 }
 

@@ -52,8 +52,7 @@ pub(crate) struct Participation {
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
     pub(crate) has_past: bool,
-    /// See [`Past::has_announced_promise`](crate::council::Past::has_announced_promise).
-    pub(crate) has_announced_promise: bool,
+
     /// When the last reading began that is known to have named this council; zero = none is known.
     pub(crate) held_at: Instant,
     /// Since its start, this node has led, or has had a sign that an elected node no longer waits.
@@ -85,7 +84,6 @@ impl Participation {
         successor_term: Term::ZERO,
         former: Past::NONE.councils,
         has_past: false,
-        has_announced_promise: false,
         held_at: Instant::ZERO,
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,

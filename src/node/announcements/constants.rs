@@ -1,11 +1,24 @@
 //! The constants of the council travel with its announcements.
 
 use super::Announcements;
-use crate::council::{Announcement, Constants, KnownConstants, Relation, Version};
+use crate::council::{
+    AnnouncedPromise, Announcement, Constants, Council, KnownConstants, Relation, Version,
+};
 use crate::node::protocols::Protocols;
 use crate::node::recovery::planned_constants;
 use crate::time::Instant;
 use crate::wire::{Outgoing, leader};
+
+/// Keeps the promise of an announcement for a forced recovery, which may follow a restart. `is_dated` = the version of
+/// that promise is known.
+pub(super) fn note_promise(council: &mut Council, announcement: &Announcement, is_dated: bool) {
+    let Announcement { cluster, id, promise_ms, .. } = *announcement;
+    if announcement.leader().is_some() {
+        council.keep_announced_promise(cluster, AnnouncedPromise { id, promise_ms });
+    } else if !is_dated && !announcement.is_intention() {
+        council.keep_undated_promise(cluster, promise_ms);
+    }
+}
 
 impl Announcements {
     /// Handles the constants that have come with an announcement of this `cluster`.
@@ -75,6 +88,10 @@ impl Announcements {
             // The promise may have been lowered since this announcement was made.
             let current_ms = planned_constants(protocols, self, Constants::NONE).promise_ms;
             announcement.promise_ms = announcement.promise_ms.min(current_ms);
+        }
+        if is_own && announcement.leader().is_none() {
+            announcement.promise_ms =
+                announcement.promise_ms.max(council.announced_promise().promise_ms);
         }
         let known = council.constants_to_tell();
         let is_encoded = leader::encode_beacon(&announcement, &mut out.builder);

@@ -187,6 +187,7 @@ impl Announcements {
                 it.id.seq > 0 && it.constants.promise_ms >= announcement.promise_ms
             });
         self.told.note(protocols.council.record().cluster, &announcement, is_dated);
+        constants::note_promise(&mut protocols.council, &announcement, is_dated);
         self.note_rival(protocols, now, from, &announcement);
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);

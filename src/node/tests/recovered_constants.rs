@@ -1,7 +1,7 @@
 //! The constants with which a member recovers its council.
 
 use super::*;
-use crate::council::{Changes, Past};
+use crate::council::{Changes, NOBODY, Past};
 
 /// Hosts 1 to 3 have had votes, and hosts 4 and 5 never had one. Host 1 changes the constants as the only voter.
 fn with_changed_constants() -> (Cluster, Constants) {
@@ -190,36 +190,34 @@ fn late_announcement_of_a_successor_does_not_shorten_its_promise() {
     assert_eq!(told, Some((successor.id.term, 20_000)));
 }
 
-/// Host 2 has stored the promise while it was at another address. It has its vote again after the restart.
+/// The voter 2 has missed a rise of the promise, and hears only an announcement of it. Then it restarts.
 #[test]
-fn voter_does_not_take_an_announced_promise_for_an_outdated_one() {
-    for (has_announced_promise, expected_ms) in [(false, 3_000), (true, 20_000)] {
+fn voter_keeps_an_announced_promise_until_it_learns_of_newer_constants() {
+    for (names_leader, later_versions, expected_ms) in [
+        (true, 0, 20_000),
+        (true, 1, 20_000),
+        (true, 2, 3_000),
+        (false, 0, 20_000),
+        (false, 2, 3_000),
+    ] {
         let mut cluster = Cluster::founded(2);
         cluster.run(10_000);
-        let mut past = Past { has_announced_promise, ..cluster.hosts[1].node.past() };
-        past.constants.id.seq += 1;
-        let mut disk = cluster.remove(1).disk.unwrap();
-        disk.state.constants.promise_ms = 20_000;
-        let at = cluster.start(2, Some(&disk));
+        let node = &mut cluster.hosts[1].node;
+        let mut known = node.past().constants;
+        let mut announcement = Announcement { promise_ms: 20_000, ..node.announcement().clone() };
+        announcement.id.seq += 2;
+        if !names_leader {
+            announcement.leader_id = NOBODY;
+        }
+        node.handle_announcement(cluster.now, address(1), announcement, None);
+        let past = node.past();
+        let disk = cluster.remove(1).disk;
+        let at = cluster.start(2, disk.as_ref());
         let node = &mut cluster.hosts[at].node;
         node.restore_past(cluster.now, &past);
-        assert_eq!(node.constants_for_recovery(Constants::DEFAULT).promise_ms, expected_ms);
+        known.id.seq += later_versions;
+        node.protocols.council.handle_constants(known, false);
+        let planned = node.constants_for_recovery(Constants::DEFAULT);
+        assert_eq!(planned.promise_ms, expected_ms, "{names_leader} {later_versions}");
     }
-}
-
-#[test]
-fn member_notes_an_announced_promise_until_a_leader_tells_of_its_constants() {
-    let (mut cluster, before) = with_changed_constants();
-    let at = cluster.position(5);
-    let node = &mut cluster.hosts[at].node;
-    assert!(!node.past().has_announced_promise);
-    let mut announcement = Announcement { promise_ms: 20_000, ..node.announcement().clone() };
-    announcement.id.seq += 1;
-    node.handle_announcement(cluster.now, address(1), announcement, None);
-    assert!(node.past().has_announced_promise);
-    for drift_ppm in [6_000, 7_000] {
-        cluster.change_constants(Constants { drift_ppm, ..before });
-        cluster.run(10_000);
-    }
-    assert!(!cluster.hosts[at].node.past().has_announced_promise);
 }

@@ -28,10 +28,7 @@ impl<const N: usize> Review<'_, N> {
         let Protocols { council, swim, .. } = self.protocols;
         let would_be_alone = self.is_leaving && next.iter().all(|voter| voter.id == self.me());
         let others = || swim.members_with_last_change().filter(|(member, _)| !member.own);
-        let may_stay = |member: &Member<'_>| {
-            let resigns = council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
-            member.is_live() && !resigns && !must_not_vote(member)
-        };
+
         let is_reached = |member: &Member<'_>| {
             let is_voter = council.record().state.configuration.contains(member.id);
             member.state == State::Alive
@@ -41,8 +38,15 @@ impl<const N: usize> Review<'_, N> {
         let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
         would_be_alone
             && !self.watch.has_passed_on()
-            && others().any(|(member, _)| may_stay(&member) && !is_reached(&member))
+            && others().any(|(member, _)| self.may_stay(&member) && !is_reached(&member))
             && others().map(|row| self.describe(row)).any(can_lead)
+    }
+
+    /// Whether this is another live member that may vote, and is not known to leave.
+    fn may_stay(&self, member: &Member<'_>) -> bool {
+        let resigns =
+            self.protocols.council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
+        !member.own && member.is_live() && !resigns && !must_not_vote(member)
     }
 
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
@@ -151,22 +155,16 @@ impl<const N: usize> Review<'_, N> {
     /// Whether a live member of a later release may vote, and there is time to wait for its disk.
     fn can_wait_for_later_member(&self) -> bool {
         let swim = &self.protocols.swim;
+        let is_later = |it: &Member<'_>| self.may_stay(it) && !swim.runs_first_release(it.address);
         let is_indispensable = self.are_too_few_staying(&|_| false);
         let time = if is_indispensable { TIME_IF_INDISPENSABLE } else { TIME_FOR_LATER_VOTER };
-        self.going_for < time
-            && swim.members(0).any(|(_, it)| {
-                !it.own
-                    && it.is_live()
-                    && !swim.runs_first_release(it.address)
-                    && !must_not_vote(&it)
-            })
+        self.going_for < time && swim.members(0).any(|(_, it)| is_later(&it))
     }
 
     /// Whether this leader keeps its vote rather than give it to this node, because that is an old one which may not be
     /// able to elect itself.
     pub(super) fn refuses_successor(&self, node: &Voter) -> bool {
         let council = &self.protocols.council;
-
         self.is_old(node)
             && council.pace(node.id).is_some_and(|pace| pace > council.enough_pace())
             // A leader that stops waits for the present write of a voter: see `better_only_voter`.

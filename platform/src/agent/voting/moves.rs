@@ -212,8 +212,8 @@ fn with_news(mut voter: Record, node: &Record) -> Option<Record> {
 
 /// The `past` of a voter, with what the `node` at another address knows of the constants.
 pub(super) fn with_constants<const N: usize>(past: Past, node: &Node<N>) -> Past {
-    let Past { constants, has_announced_promise, .. } = node.past();
-    Past { constants, has_announced_promise, ..past }
+    let Past { constants, promise, .. } = node.past();
+    Past { constants, promise, ..past }
 }
 
 /// Whether no leader can be elected without this voter. While the only voter adds others, this is still so.
