@@ -106,8 +106,12 @@ impl Council {
 
     /// How long the joint configuration may take while a node that leaves or stops waits for it.
     fn least_joint_time(&self, now: &Now) -> Duration {
-        let is_passed_on =
-            self.record.state.configuration.old_set().len() == 1 && self.is_change_urgent();
+        let target = self.change.target();
+        let is_passed_on = self.record.state.configuration.old_set().len() == 1
+            && self.is_change_urgent()
+            || self.participation.is_leaving
+                && target.len() == 1
+                && !target.contains(&self.settings.me);
         let may_be_faster =
             self.has_other_successor && now.mono >= self.expects_slow_learners_until;
         if !is_passed_on {
@@ -468,7 +472,7 @@ impl Council {
         self.failed_learners.have_all_answered(now)
     }
 
-    /// Whether a node has failed to become a voter after `since`, but may succeed later.
+    /// Whether a node has failed to become a voter from `since` on, but may succeed later.
     pub(crate) fn may_learners_recover(&self, now: Instant, since: Instant) -> bool {
         self.failed_learners.may_recover(now, since)
     }

@@ -363,8 +363,6 @@ impl<const N: usize> Node<N> {
             Shutdown::None | Shutdown::Checking(..) | Shutdown::Stopping(_)
         ) {
             self.protocols.council.request_replacement();
-            // Only later answers show which successors this node reaches.
-            self.protocols.swim.forget_answers();
             self.start_shutdown(now, Shutdown::leaving(now));
         }
         self.follow_council(now);

@@ -91,7 +91,7 @@ impl Tasks {
         if protocols.council.role() == Role::Leader {
             probe_writing_voters(protocols, self.last_run, now);
             if matches!(self.shutdown, Shutdown::Leaving(_)) {
-                probe_successors(protocols, self.last_run, now);
+                probe_successors(protocols, &mut self.watch, self.last_run, now);
             }
             let watch = &mut self.watch;
             update_voters(protocols, id_conflicts, watch, &self.eligible, &self.shutdown, now);

@@ -31,6 +31,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// time.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(15);
 
+/// The answers of all members count for this long, so that one lost answer does not matter.
+const REACH_TIME: Duration = Duration::from_millis(2_500);
+
 /// A leader that has given way to another voter, and was elected again, tries again after this time.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -67,6 +70,8 @@ pub(super) struct VoterWatch {
     has_passed_on: bool,
     /// When this leader last gave way to another voter, in this term or an earlier one.
     given_way_at: Option<Instant>,
+    /// Until when all members that may stay count as within reach.
+    reaches_all_until: Instant,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
 
@@ -81,6 +86,7 @@ impl VoterWatch {
         leaving_since: None,
         has_passed_on: false,
         given_way_at: None,
+        reaches_all_until: Instant::ZERO,
         seen: Vec::new(),
     };
 
@@ -144,6 +150,15 @@ impl VoterWatch {
     /// Whether it is time to check the disks of the voters.
     pub(super) fn is_check_due(&self, now: Instant) -> bool {
         now.since(self.checked_at) >= CHECK_INTERVAL
+    }
+
+    /// All members that may stay have just answered this leader, which leaves.
+    pub(super) fn note_all_reached(&mut self, now: Instant) {
+        self.reaches_all_until = now + REACH_TIME;
+    }
+
+    pub(super) fn reaches_all(&self, now: Instant) -> bool {
+        now < self.reaches_all_until
     }
 
     /// See [`MEASUREMENT_INTERVAL`].

@@ -153,7 +153,8 @@ const FAILURES_BEFORE_RANDOM: u32 = 16;
 /// The learners that lately failed to become voters. The leader tries none of them again before [`until`](Self::until).
 ///
 /// There may be thousands of them, so the leader keeps them in an [`IdFilter`]. It also passes over other members
-/// that the filter contains. They have their turn later: when the filter is cleared, the hash changes. See rule 7 of `docs/council.md` (slow learners).
+/// that the filter contains. They have their turn later: when the filter is cleared, the hash changes. See rule 7 of
+/// `docs/council.md` (slow learners).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FailedLearners {
     keys: IdFilter<8>,
@@ -230,9 +231,9 @@ impl FailedLearners {
         self.declined_at = now;
     }
 
-    /// Whether any of them has failed after `since`, for a reason that may pass: it took too long, or could not vote.
+    /// Whether any of them has failed from `since` on, for a reason that may pass: it took too long, or could not vote.
     pub(crate) fn may_recover(&self, now: Instant, since: Instant) -> bool {
-        !self.is_empty(now) && self.timed_out_at.max(self.declined_at) > since
+        !self.is_empty(now) && self.timed_out_at.max(self.declined_at) >= since
     }
 
     /// Returns a number for a member. The leader tries members with greater numbers first. If many learners have

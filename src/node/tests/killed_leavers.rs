@@ -96,3 +96,27 @@ fn council_outlasts_the_kill_of_a_leader_that_leaves_beside_a_crashed_voter() {
         STAYING.into_iter().for_each(|it| assert_outlasts_kill(&[Leaves, Crashes, voter], &[it]));
     }
 }
+
+#[test]
+fn only_node_that_stays_takes_over_in_time_with_writes_of_10_s() {
+    for node in [Later(10_000), Old(10_000)] {
+        assert_outlasts_kill(&[Leaves], &[node]);
+        assert_outlasts_kill(&[Leaves; 3], &[node]);
+        assert_outlasts_kill(&[Leaves, Leaves, node], &[]);
+    }
+}
+
+/// The other voter that leaves still reaches the one that stays.
+#[test]
+fn leader_that_loses_its_link_to_a_writing_voter_lets_another_one_lead() {
+    for cut_after_ms in [1_200, 3_200, 5_500] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        cluster.hosts[2].write_time = Duration::from_secs(6);
+        cluster.hosts[..2].iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run(cut_after_ms);
+        cluster.walls = [[1, 3]].into();
+        cluster
+            .run_until("the voter leads alone", |it| it.leader() == Some(2) && it.voters(2) == [3]);
+    }
+}

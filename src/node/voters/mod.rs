@@ -9,6 +9,7 @@ use heapless::Vec;
 
 use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
+pub(super) use self::successors::probe_successors;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
@@ -51,10 +52,7 @@ pub(super) fn probe_writing_voters<const N: usize>(
     if council.is_only_voter() || !is_new && !council.awaits_first_writes() {
         return;
     }
-    let begins = |period: Duration| {
-        let number = |at: Instant| at.since(elected_at).as_micros() / period.as_micros();
-        is_new || number(now) != number(last_run)
-    };
+    let begins = |period| is_new || begins_period(period, elected_at, last_run, now);
     if begins(ANSWER_PERIOD) {
         // A voter that has lost its disk answers as another node.
         let answers = |voter: &Voter| swim.has_answered(voter.address) && is_live(swim, voter);
@@ -68,26 +66,10 @@ pub(super) fn probe_writing_voters<const N: usize>(
     }
 }
 
-/// A leader that leaves asks the nodes that lack its newest version for their details. An answer shows that only the
-/// disk is in the way, so that another leader would do no better.
-pub(super) fn probe_successors<const N: usize>(
-    protocols: &mut Protocols<N>,
-    last_run: Instant,
-    now: Instant,
-) {
-    let Protocols { council, swim, .. } = protocols;
-    let number = |at: Instant| at.as_micros() / PROBE_INTERVAL.as_micros();
-    if number(now) == number(last_run) {
-        return;
-    }
-    for PeerStatus { voter, accepted, .. } in council.peers() {
-        let is_behind = accepted < council.record().state.id;
-        if (is_behind || swim.condition(voter.address).is_unready())
-            && !swim.has_answered(voter.address)
-        {
-            swim.request_details(voter.address);
-        }
-    }
+/// Whether a period of this length has begun after `last_run`. The first one has begun at `start`.
+fn begins_period(period: Duration, start: Instant, last_run: Instant, now: Instant) -> bool {
+    let number = |at: Instant| at.since(start).as_micros() / period.as_micros();
+    number(now) != number(last_run)
 }
 
 /// Checks the voters, and takes the next step if they have to change. Only the leader calls this.
@@ -125,7 +107,7 @@ pub(super) fn update_voters<const N: usize>(
         is_stopping: swim.condition(voter.address).is_stopping(),
         lacks_locks: swim.lacks_locks(voter.address),
     });
-    if council.record().state.configuration.old_set().len() == 1 && *shutdown != Shutdown::None {
+    if *shutdown != Shutdown::None {
         let is_successor = |(_, it): &(usize, Member<'_>)| {
             !it.own
                 && it.is_live()
@@ -294,7 +276,7 @@ impl<const N: usize> Review<'_, N> {
         let silent = council.silent_learners(&clocks).find(|it| !may_be_writing(it.address))?;
         let is_untried =
             |c: PossibleVoter| self.is_ready(&c) && council.learners().all(|it| *it != c.voter);
-        self.spares().any(is_untried).then_some(silent.id)
+        (!self.watch.reaches_all(self.now) && self.spares().any(is_untried)).then_some(silent.id)
     }
 
     fn next_step(&self) -> Option<Step> {
@@ -361,9 +343,9 @@ impl<const N: usize> Review<'_, N> {
     /// The voters that should replace the present ones, if there are better ones.
     fn next_voters(&self) -> Option<Voters> {
         let (me, voters, only_removes) = (self.me(), self.voters(), self.only_removes());
+        let rows = || self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
         let members = |see: &mut dyn FnMut(&PossibleVoter)| {
-            let rows = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
-            rows.filter(|c| !only_removes || voters.contains(&c.voter)).for_each(|c| see(&c));
+            rows().filter(|c| !only_removes || voters.contains(&c.voter)).for_each(|c| see(&c));
         };
         let successors = |target| self.successors(target, &members);
         if self.gives_up_vote && self.is_only_voter() {
@@ -374,6 +356,11 @@ impl<const N: usize> Review<'_, N> {
             return successors(if have_failed { 1 } else { target(self.protocols) });
         }
         if let Some(only) = self.only_successor(&members) {
+            return Some(only);
+        }
+        if self.hands_over_in_one_step()
+            && let Some(only) = self.successors(1, &|see| rows().for_each(|c| see(&c)))
+        {
             return Some(only);
         }
         if self.stopping_voter == Some(me) && self.is_only_voter() {

@@ -1,12 +1,17 @@
 //! Who takes over from a leader that leaves, must not vote, or has a failed disk.
 
-use super::{Review, must_not_vote};
+use heapless::Vec;
+
+use super::{PROBE_INTERVAL, Review, begins_period, must_not_vote};
+use crate::address::Address;
 use crate::council::{
-    Eligible, NOBODY, Pace, PossibleVoter, Rule, ShowMembers, Voter, Voters, choose_voters,
+    Council, DISK_STALL, Eligible, NOBODY, Pace, PeerStatus, PossibleVoter, Rule, ShowMembers,
+    Voter, Voters, choose_voters,
 };
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
-use crate::time::Duration;
+use crate::node::voter_watch::VoterWatch;
+use crate::time::{Duration, Instant};
 
 /// A leader that leaves waits this long for the disk of a member of a later release. The rest of its time is enough for
 /// a change of voters.
@@ -21,6 +26,50 @@ const TIME_IF_INDISPENSABLE: Duration = Duration::from_secs(18);
 const SEARCH_TIME: Duration = Duration::from_secs(12);
 const SEARCH_LEASES: u32 = 4;
 
+/// A leader that leaves asks no more members than this whether it reaches them.
+const MOST_PROBED: usize = 16;
+
+/// A disk that stalls for 10 s has ended its write by then, and the leader has heard of it.
+const TIME_FOR_WRITE: Duration = Duration::from_secs(11);
+
+/// While a leader that leaves waits for a disk, it asks the members that may stay for their details. If all of them
+/// answer, another leader would do no better. `last_run` is the time of the previous periodic tasks.
+///
+/// Call this after [`probe_writing_voters`](super::probe_writing_voters), which needs the answers at the same instants.
+pub(in crate::node) fn probe_successors<const N: usize>(
+    protocols: &mut Protocols<N>,
+    watch: &mut VoterWatch,
+    last_run: Instant,
+    now: Instant,
+) {
+    let Protocols { council, swim, .. } = protocols;
+    let Some(elected_at) = council.elected_at() else { return };
+    let is_writing = |it: PeerStatus| {
+        it.accepted < council.record().state.id || swim.condition(it.voter.address).is_unready()
+    };
+    if !begins_period(PROBE_INTERVAL, elected_at, last_run, now) || !council.peers().any(is_writing)
+    {
+        return;
+    }
+    let mut staying = Vec::<Address, MOST_PROBED>::new();
+    let has_room =
+        |(_, it): (usize, Member<'_>)| !may_stay(council, &it) || staying.push(it.address).is_ok();
+    if !swim.members(0).all(has_room) {
+        return;
+    }
+    if !staying.is_empty() && staying.iter().all(|it| swim.has_answered(*it)) {
+        watch.note_all_reached(now);
+    }
+    swim.forget_answers();
+    staying.into_iter().for_each(|it| swim.request_details(it));
+}
+
+/// Whether this is another live member that may vote, and is not known to leave.
+fn may_stay(council: &Council, member: &Member<'_>) -> bool {
+    let resigns = council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
+    !member.own && member.is_live() && !resigns && !must_not_vote(member)
+}
+
 impl<const N: usize> Review<'_, N> {
     /// Whether a leader that leaves should let another voter try, before it makes itself the only voter (`next`). A
     /// member that stays may be cut off from this leader only. Each voter does this once.
@@ -32,21 +81,14 @@ impl<const N: usize> Review<'_, N> {
         let is_reached = |member: &Member<'_>| {
             let is_voter = council.record().state.configuration.contains(member.id);
             member.state == State::Alive
-                && (swim.has_answered(member.address)
+                && (self.watch.reaches_all(self.now)
                     || !is_voter && council.have_failed_learners_answered(self.now))
         };
         let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
         would_be_alone
             && !self.watch.has_passed_on()
-            && others().any(|(member, _)| self.may_stay(&member) && !is_reached(&member))
+            && others().any(|(member, _)| may_stay(council, &member) && !is_reached(&member))
             && others().map(|row| self.describe(row)).any(can_lead)
-    }
-
-    /// Whether this is another live member that may vote, and is not known to leave.
-    fn may_stay(&self, member: &Member<'_>) -> bool {
-        let resigns =
-            self.protocols.council.peers().any(|peer| peer.voter.id == member.id && peer.resigns);
-        !member.own && member.is_live() && !resigns && !must_not_vote(member)
     }
 
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
@@ -155,7 +197,9 @@ impl<const N: usize> Review<'_, N> {
     /// Whether a live member of a later release may vote, and there is time to wait for its disk.
     fn can_wait_for_later_member(&self) -> bool {
         let swim = &self.protocols.swim;
-        let is_later = |it: &Member<'_>| self.may_stay(it) && !swim.runs_first_release(it.address);
+        let is_later = |it: &Member<'_>| {
+            may_stay(&self.protocols.council, it) && !swim.runs_first_release(it.address)
+        };
         let is_indispensable = self.are_too_few_staying(&|_| false);
         let time = if is_indispensable { TIME_IF_INDISPENSABLE } else { TIME_FOR_LATER_VOTER };
         self.going_for < time && swim.members(0).any(|(_, it)| is_later(&it))
@@ -173,11 +217,25 @@ impl<const N: usize> Review<'_, N> {
             && council.follows(Rule::WaitForLaterSuccessor)
     }
 
-    /// Whether this leader leaves, and [refuses](Self::refuses_successor) a member that it will have to take soon. The
-    /// voters should stay as they are meanwhile, because a new version would cost that member another write.
+    /// Whether this leader leaves, and may soon take a member that is still writing, or that it
+    /// [refuses](Self::refuses_successor). The voters should stay as they are meanwhile, because a new version would
+    /// cost that member another write.
     pub(super) fn delays_last_choice(&self) -> bool {
         let rows = || self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
-        self.is_leaving && rows().any(|c| c.answers && self.refuses_successor(&c.voter))
+        let awaits_write = self.leaving_for < TIME_FOR_WRITE
+            && self.watch.reaches_all(self.now)
+            && !self.is_old_voter_leaving();
+        self.is_leaving
+            && (awaits_write || rows().any(|c| c.answers && self.refuses_successor(&c.voter)))
+    }
+
+    /// Whether this leader and other voters leave, those that stay are no majority, and disks have taken long. A new
+    /// only voter then needs two writes, and each step on the way to it would take two more.
+    pub(super) fn hands_over_in_one_step(&self) -> bool {
+        self.is_leaving
+            && self.leaving_for >= DISK_STALL
+            && self.protocols.council.is_other_voter_leaving()
+            && self.are_too_few_staying(&|_| false)
     }
 
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
