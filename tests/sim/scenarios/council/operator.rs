@@ -152,9 +152,11 @@ impl Operator {
     fn calm(&self, world: &mut World) -> Result<(), Violation> {
         world.net.loss_ppm = 0;
         world.heal();
-        world.run_for(LEFT_WITHIN)?;
+        // A voter that leaves waits for stalled disks, and a write that has begun ends only after the stall.
+        let stalls =
+            world.hosts.iter().map(|host| host.disk.stalled_until.saturating_sub(world.now));
+        world.run_for(stalls.max().unwrap_or(0) + LEFT_WITHIN)?;
         for host in 0..world.hosts.len() {
-            world.hosts[host].disk.stalled_until = 0;
             self.start(world, host);
             if let Some(&process) = world.hosts[host].running.first() {
                 world.set_tags(process, self.tags);
