@@ -25,6 +25,9 @@ impl KnownConstants {
     }
 }
 
+/// The `seq` of an [`AnnouncedPromise`] whose version is not known.
+const UNDATED: u64 = u64::MAX;
+
 /// The longest promise in an announcement that has come without its constants, as from a node of the first release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AnnouncedPromise {
@@ -47,26 +50,32 @@ impl Council {
         if counts { announced } else { AnnouncedPromise::NONE }
     }
 
-    /// Keeps the promise of a committed version of this `cluster`, unless a newer one is known.
+    /// Keeps the promise of a version of this `cluster`, unless a newer one is known.
     pub(crate) fn keep_announced_promise(&mut self, cluster: u64, told: AnnouncedPromise) {
-        if cluster == self.record.cluster
-            && told.id > self.announced_promise().id.max(self.record.state.id)
-            && told.promise_ms <= PROMISE_MS_MAX
+        let kept = self.announced_promise();
+        if cluster != self.record.cluster
+            || told.id <= self.known_constants().id.max(self.record.state.id)
+            || told.promise_ms > PROMISE_MS_MAX
         {
+            return;
+        }
+        if told.id > kept.id {
             self.announced_promise = (cluster, told);
+        } else if kept.id.seq == UNDATED {
+            self.announced_promise.1.promise_ms = kept.promise_ms.max(told.promise_ms);
         }
     }
 
-    /// The same for a promise whose version is not known. It counts until this node learns of newer constants.
-    pub(crate) fn keep_undated_promise(&mut self, cluster: u64, promise_ms: u32) {
-        if promise_ms > self.constants_for_recovery(Constants::NONE).promise_ms {
-            let newest = self
-                .known_constants()
-                .id
-                .max(self.announced_promise().id)
-                .max(self.record.state.id);
-            let id = Version { seq: newest.seq.saturating_add(1), ..newest };
-            self.keep_announced_promise(cluster, AnnouncedPromise { id, promise_ms });
+    /// The same for a version that may not be committed, so it only raises the promise. With `seq` 0, the version is
+    /// not known, and only a live leader or a later term replaces the promise.
+    pub(crate) fn keep_longer_promise(&mut self, cluster: u64, mut told: AnnouncedPromise) {
+        if told.id.seq == 0 {
+            let known = self.known_constants().id.max(self.announced_promise().id);
+            told.id =
+                Version { term: told.id.term.max(known.term).max(self.record.term), seq: UNDATED };
+        }
+        if told.promise_ms > self.constants_for_recovery(Constants::NONE).promise_ms {
+            self.keep_announced_promise(cluster, told);
         }
     }
 

@@ -9,14 +9,14 @@ use crate::node::recovery::planned_constants;
 use crate::time::Instant;
 use crate::wire::{Outgoing, leader};
 
-/// Keeps the promise of an announcement for a forced recovery, which may follow a restart. `is_dated` = the version of
-/// that promise is known.
+/// Keeps the promise of an announcement for a forced recovery, which may follow a restart. `is_dated` = constants
+/// with a version cover that promise.
 pub(super) fn note_promise(council: &mut Council, announcement: &Announcement, is_dated: bool) {
     let Announcement { cluster, id, promise_ms, .. } = *announcement;
     if announcement.leader().is_some() {
         council.keep_announced_promise(cluster, AnnouncedPromise { id, promise_ms });
     } else if !is_dated && !announcement.is_intention() {
-        council.keep_undated_promise(cluster, promise_ms);
+        council.keep_longer_promise(cluster, AnnouncedPromise { id, promise_ms });
     }
 }
 

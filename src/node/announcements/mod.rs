@@ -182,7 +182,9 @@ impl Announcements {
         // member without constants passes on the promise of another one, which tells this node itself.
         let is_passed_on = announcement.addresses.first() != Some(&from)
             && !protocols.swim.runs_first_release(from);
+        // A leader that has committed a version has the newest constants itself.
         let is_dated = !is_leaderless
+            || protocols.council.announcement().is_some()
             || added.map_or(is_passed_on, |it| {
                 it.id.seq > 0 && it.constants.promise_ms >= announcement.promise_ms
             });

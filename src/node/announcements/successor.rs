@@ -4,7 +4,9 @@
 use super::Announcements;
 use super::memory::{ELECTION_TIME, Told, time_to_elect};
 use crate::address::Address;
-use crate::council::{Announcement, Council, NOBODY, Relation, Role, Term, Version, Voter};
+use crate::council::{
+    AnnouncedPromise, Announcement, Council, NOBODY, Relation, Role, Term, Version, Voter,
+};
 use crate::member::State;
 use crate::node::protocols::{INTRODUCTION_TIME, Protocols, may_be_live};
 use crate::time::{Duration, Instant};
@@ -91,6 +93,9 @@ impl Announcements {
             }
         }
         let last_leader = council.last_leader();
+        // This node may restart, and then recover its own council, before it has changed over.
+        let undated = AnnouncedPromise { id: Version { seq: 0, ..id }, promise_ms };
+        protocols.council.keep_longer_promise(protocols.council.record().cluster, undated);
         protocols.council.set_successor(Some(successor.told.term));
         if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.

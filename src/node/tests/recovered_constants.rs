@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::council::{Changes, NOBODY, Past};
+use crate::node::recovery::planned_constants;
 
 /// Hosts 1 to 3 have had votes, and hosts 4 and 5 never had one. Host 1 changes the constants as the only voter.
 fn with_changed_constants() -> (Cluster, Constants) {
@@ -176,9 +177,9 @@ fn voter_has_no_new_constants_to_store_after_an_upgrade() {
 /// A client may rely on the longer promise, and this node may have to recover the council once more.
 #[test]
 fn late_announcement_of_a_successor_does_not_shorten_its_promise() {
-    let mut cluster = Cluster::founded(0);
+    let mut cluster = Cluster::founded(2);
     cluster.run(10_000);
-    let node = &mut cluster.hosts[0].node;
+    let node = &mut cluster.hosts[1].node;
     let mut successor = node.announcement().clone();
     successor.cluster += 1;
     successor.id.term = Term::from_token(successor.id.term.token() + (1 << 40)).unwrap();
@@ -188,6 +189,7 @@ fn late_announcement_of_a_successor_does_not_shorten_its_promise() {
     }
     let told = node.announcements.told_of_successor(node.council());
     assert_eq!(told, Some((successor.id.term, 20_000)));
+    assert_eq!(node.past().promise.promise_ms, 20_000);
 }
 
 /// The voter 2 has missed a rise of the promise, and hears only an announcement of it. Then it restarts.
@@ -198,6 +200,7 @@ fn voter_keeps_an_announced_promise_until_it_learns_of_newer_constants() {
         (true, 1, 20_000),
         (true, 2, 3_000),
         (false, 0, 20_000),
+        (false, 1, 20_000),
         (false, 2, 3_000),
     ] {
         let mut cluster = Cluster::founded(2);
@@ -219,5 +222,21 @@ fn voter_keeps_an_announced_promise_until_it_learns_of_newer_constants() {
         node.protocols.council.handle_constants(known, false);
         let planned = node.constants_for_recovery(Constants::DEFAULT);
         assert_eq!(planned.promise_ms, expected_ms, "{names_leader} {later_versions}");
+    }
+}
+
+/// A voter returns that has missed a lowered promise.
+#[test]
+fn leader_ignores_the_promise_of_a_member_that_knows_no_leader() {
+    for seq in [0, 2] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        let node = &mut cluster.hosts[0].node;
+        let mut outdated =
+            Announcement { leader_id: NOBODY, promise_ms: 45_000, ..node.announcement().clone() };
+        (outdated.id.seq, outdated.addresses) = (seq, [address(2)].into_iter().collect());
+        node.handle_announcement(cluster.now, address(2), outdated, None);
+        let planned = planned_constants(&node.protocols, &node.announcements, Constants::DEFAULT);
+        assert_eq!(planned.promise_ms, 3_000, "{seq}");
     }
 }
