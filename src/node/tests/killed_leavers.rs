@@ -106,6 +106,11 @@ fn only_node_that_stays_takes_over_in_time_with_writes_of_10_s() {
     }
 }
 
+#[test]
+fn one_of_many_slow_members_takes_over_in_time() {
+    assert_outlasts_kill(&[Leaves, Leaves, Later(8_000)], &[Later(8_000); 17]);
+}
+
 /// The other voter that leaves still reaches the one that stays.
 #[test]
 fn leader_that_loses_its_link_to_a_writing_voter_lets_another_one_lead() {

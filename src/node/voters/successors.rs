@@ -26,7 +26,7 @@ const TIME_IF_INDISPENSABLE: Duration = Duration::from_secs(18);
 const SEARCH_TIME: Duration = Duration::from_secs(12);
 const SEARCH_LEASES: u32 = 4;
 
-/// A leader that leaves asks no more members than this whether it reaches them.
+/// A leader that leaves asks no more members than this whether it reaches them. They stand for all.
 const MOST_PROBED: usize = 16;
 
 /// A disk that stalls for 10 s has ended its write by then, and the leader has heard of it.
@@ -51,12 +51,9 @@ pub(in crate::node) fn probe_successors<const N: usize>(
     {
         return;
     }
-    let mut staying = Vec::<Address, MOST_PROBED>::new();
-    let has_room =
-        |(_, it): (usize, Member<'_>)| !may_stay(council, &it) || staying.push(it.address).is_ok();
-    if !swim.members(0).all(has_room) {
-        return;
-    }
+    let staying = swim.members(0).filter(|(_, it)| may_stay(council, it));
+    let staying: Vec<Address, MOST_PROBED> =
+        staying.map(|(_, it)| it.address).take(MOST_PROBED).collect();
     if !staying.is_empty() && staying.iter().all(|it| swim.has_answered(*it)) {
         watch.note_all_reached(now);
     }
@@ -195,7 +192,7 @@ impl<const N: usize> Review<'_, N> {
     }
 
     /// Whether a live member of a later release may vote, and there is time to wait for its disk.
-    fn can_wait_for_later_member(&self) -> bool {
+    pub(super) fn can_wait_for_later_member(&self) -> bool {
         let swim = &self.protocols.swim;
         let is_later = |it: &Member<'_>| {
             may_stay(&self.protocols.council, it) && !swim.runs_first_release(it.address)
@@ -229,13 +226,10 @@ impl<const N: usize> Review<'_, N> {
             && (awaits_write || rows().any(|c| c.answers && self.refuses_successor(&c.voter)))
     }
 
-    /// Whether this leader and other voters leave, those that stay are no majority, and disks have taken long. A new
+    /// Whether this leader leaves, the voters that stay are no majority, and disks have taken long. A new
     /// only voter then needs two writes, and each step on the way to it would take two more.
     pub(super) fn hands_over_in_one_step(&self) -> bool {
-        self.is_leaving
-            && self.leaving_for >= DISK_STALL
-            && self.protocols.council.is_other_voter_leaving()
-            && self.are_too_few_staying(&|_| false)
+        self.is_leaving && self.leaving_for >= DISK_STALL && self.are_too_few_staying(&|_| false)
     }
 
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
