@@ -360,8 +360,10 @@ impl<const N: usize> Review<'_, N> {
         }
         if self.hands_over_in_one_step()
             && let Some(only) = self.successors(1, &|see| rows().for_each(|c| see(&c)))
- // An old member does not tell of a failed disk, so trying one after another would take too long.
- && !only.iter().any(|it| self.is_old(it) && !voters.contains(it) && self.can_wait_for_later_member())
+            // An old member does not tell of a failed disk, so trying one after another would take too long.
+            && !only.iter().any(|it| {
+                self.is_old(it) && !voters.contains(it) && self.can_wait_for_later_member()
+            })
         {
             return Some(only);
         }

@@ -74,7 +74,6 @@ impl<const N: usize> Review<'_, N> {
         let Protocols { council, swim, .. } = self.protocols;
         let would_be_alone = self.is_leaving && next.iter().all(|voter| voter.id == self.me());
         let others = || swim.members_with_last_change().filter(|(member, _)| !member.own);
-
         let is_reached = |member: &Member<'_>| {
             let is_voter = council.record().state.configuration.contains(member.id);
             member.state == State::Alive
