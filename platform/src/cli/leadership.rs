@@ -26,6 +26,8 @@ const CERTIFICATES_PER_CONFIG: u32 = 16;
 enum Topic {
     /// Whether this node leads now.
     Leader,
+    /// Whether a quorum confirms that. The machine may have been paused, while its clocks stood still.
+    Confirmation,
     /// For how long the agent has known its council. The next question is `LeaseLength`.
     CouncilAge,
     /// How long a lease is. The next question is `LeadsFor` with a part of this time.
@@ -41,6 +43,8 @@ enum Topic {
 pub(super) struct Leadership {
     requests: Requests,
     topic: Topic,
+    /// A quorum has confirmed the leadership since this node last did not lead.
+    is_confirmed: bool,
     lease_ms: u32,
     /// The agent has learned of its council at this instant, or earlier.
     council_known_since: Instant,
@@ -55,6 +59,7 @@ impl Leadership {
         Self {
             requests: Requests::new(path),
             topic: Topic::Leader,
+            is_confirmed: false,
             lease_ms: 0,
             council_known_since: Instant::ZERO,
             certificates: 0,
@@ -70,7 +75,7 @@ impl Leadership {
             Topic::CouncilAge => request.push(b"status"),
             Topic::LeaseLength => request.push(b"config"),
             Topic::Leader => request.push(b"leader"),
-            Topic::Successor => request.push(b"leader?confirm=1"),
+            Topic::Confirmation | Topic::Successor => request.push(b"leader?confirm=1"),
             Topic::LeadsFor(ms) => {
                 request.push(b"leader?for=");
                 request.number(ms.into());
@@ -98,7 +103,7 @@ impl Leadership {
     /// node leads. Without any [`Answer`], `midge lead` would give up after 10 s.
     fn handle_refusal(&mut self, body: &mut [u8]) {
         set_trouble(&mut self.trouble, error_text(body));
-        if matches!(self.topic, Topic::CouncilAge | Topic::LeaseLength) {
+        if matches!(self.topic, Topic::Confirmation | Topic::CouncilAge | Topic::LeaseLength) {
             self.topic = Topic::Leader;
         }
     }
@@ -145,7 +150,9 @@ impl Leadership {
                 return Some(Answer::Held(token, certificate));
             }
             _ if leads => {
-                self.topic = Topic::CouncilAge;
+                self.is_confirmed |= self.topic == Topic::Confirmation;
+                self.topic =
+                    if self.is_confirmed { Topic::CouncilAge } else { Topic::Confirmation };
                 self.requests.next = now;
                 return None;
             }
@@ -161,7 +168,7 @@ impl Leadership {
                 }
                 return None;
             }
-            _ => self.topic = Topic::Leader,
+            _ => (self.topic, self.is_confirmed) = (Topic::Leader, false),
         }
         read_trouble(body, &mut self.trouble);
         Some(Answer::NotHeld)
@@ -267,6 +274,8 @@ mod tests {
     fn request_asks_for_five_eighths_of_the_lease() {
         let mut leadership = new_leadership();
         assert!(handle_answer(&mut leadership, YES).is_none());
+        assert_eq!(leadership.topic, Topic::Confirmation);
+        assert!(handle_answer(&mut leadership, YES).is_none());
         assert!(handle_answer(&mut leadership, r#""known_ms":1000"#).is_none());
         assert_eq!(leadership.topic, Topic::LeaseLength);
         assert!(handle_answer(&mut leadership, r#""lease_ms":2000,"promise_ms":3000"#).is_none());
@@ -279,6 +288,8 @@ mod tests {
     #[test]
     fn agent_that_cannot_tell_the_lease_length_is_asked_who_leads() {
         let mut leadership = new_leadership();
+        assert!(handle_answer(&mut leadership, YES).is_none());
+        assert_eq!(leadership.topic, Topic::Confirmation);
         assert!(handle_answer(&mut leadership, YES).is_none());
         assert!(handle_answer(&mut leadership, r#""known_ms":1000"#).is_none());
         assert_eq!(leadership.topic, Topic::LeaseLength);

@@ -14,8 +14,8 @@ use super::options::{Options, Value};
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
-    Answer, Certificate, Command, Lease, Outcome, Wrapper, default_start_delay, throttled_periods,
-    wait,
+    Answer, Certificate, Command, Lease, Loss, Outcome, Wrapper, default_start_delay,
+    throttled_periods, wait,
 };
 use crate::logger::{self, complain};
 use crate::os::{self, Reason};
@@ -157,7 +157,10 @@ impl LeasedCommand {
                 (Outcome::Lost(loss), None) => match purpose {
                     Purpose::Lead => {
                         (has_run, has_been_late, start) = (true, false, os::now());
-                        complain(format_args!("this node no longer leads{loss}: ended {command}"));
+                        let certainly = if loss == Loss::NotRenewed { " for certain" } else { "" };
+                        complain(format_args!(
+                            "this node no longer leads{certainly}{loss}: ended {command}"
+                        ));
                         if self.timeout == Some(Duration::ZERO) {
                             return Err(Failure::Failed);
                         }

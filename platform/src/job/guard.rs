@@ -58,7 +58,8 @@ pub(super) fn run(
     lifeline: &Lifeline,
     shared: &Shared,
 ) -> ! {
-    let status = match start_and_guard((command, priority), lease, held, signal_pipe, shared) {
+    let ended = start_and_guard((command, priority), lease, held, signal_pipe, lifeline, shared);
+    let status = match ended {
         Ok(()) => {
             lifeline.release();
             0
@@ -77,6 +78,7 @@ fn start_and_guard(
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,
+    lifeline: &Lifeline,
     shared: &Shared,
 ) -> Result<(), Errno> {
     // Signals must not end the guard while it has children.
@@ -108,6 +110,7 @@ fn start_and_guard(
     shared.command.store(pid.as_raw(), Ordering::Relaxed);
     priority.map_or(Ok(()), |priority| priority.set(pid))?;
     setsid()?;
+    lifeline.attach(pid)?;
     let (token, certificate) = held;
     // The child waits for the byte that `write` sends below, and then executes the command. If this process was paused
     // after the agent's answer, the lease may be over. Then the child must not get the byte.
@@ -136,7 +139,7 @@ fn start_and_guard(
 }
 
 /// `pkill -KILL midge` and `kill -KILL $(pidof midge)` must not end the guard together with the wrapper. Nobody would
-/// end the command's processes. Such tools look at the name of a process, and at its first argument.
+/// end the command's daemons. Such tools look at the name of a process, and at its first argument.
 fn take_own_name() {
     unsafe extern "C" {
         /// The first argument of this process: see program_invocation_name(3).

@@ -44,6 +44,16 @@ fn command_is_killed_at_once_when_another_node_certainly_leads() {
     });
 }
 
+/// After such a pause, the agent takes its lease for valid, but no quorum confirms that.
+#[test]
+fn command_does_not_start_on_a_leader_without_a_quorum() {
+    let agent = MockAgent::start(|request| {
+        answer(200, &leader(1_000, !request.start.contains("confirm=1"), true))
+    });
+    let output = midge(&["lead", "--api", &agent.api(), "--wait", "0", "--", "echo", "run"]);
+    assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(124), ""));
+}
+
 #[test]
 fn command_runs_only_once_if_it_may_not_wait() {
     let agent = losing_agent(true);

@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::Stdio;
 
 use nix::libc;
@@ -94,6 +94,42 @@ fn stopped_wrapper_ends_the_processes_of_the_command_when_the_guard_is_killed() 
                   until grep -q ') T ' /proc/$wrapper/stat; do sleep 0.01; done; kill -KILL $PPID; wait";
     let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
     assert!(stderr(&output).contains("signal 9 has killed the process lease-guard"), "{output:?}");
+}
+
+/// A child of the command kills both processes of midge, and prints a line if it survives them. The guard is stopped
+/// first, so that it cannot act in between.
+const KILL_BOTH: &str = "wrapper=$(cut -d ' ' -f 4 /proc/$PPID/stat); \
+     (trap '' TERM HUP; kill -STOP $PPID; kill -KILL $wrapper $PPID; sleep 20; echo survived) & wait";
+
+#[test]
+fn group_of_midge_is_killed_with_both_processes_of_midge() {
+    let council = council_of_one();
+    let mut lead = lead(&council.agents[0], &["--", "sh", "-c", KILL_BOTH]);
+    let output = lead.process_group(0).output().unwrap();
+    assert_eq!((output.status.signal(), stdout(&output).as_str()), (Some(libc::SIGKILL), ""));
+}
+
+#[test]
+fn group_of_the_command_is_killed_with_both_processes_of_midge_but_not_the_calling_script() {
+    let council = council_of_one();
+    let script = r#""$MIDGE" lead --api "$API" -- setsid sh -c "$JOB"; echo $?"#;
+    let mut shell = shell(&council.agents[0], script);
+    let output = shell.env("JOB", KILL_BOTH).process_group(0).output().unwrap();
+    assert_eq!(stdout(&output), "137\n");
+}
+
+/// The other process in the group reads the output of midge, as in a pipeline.
+#[test]
+fn group_of_midge_survives_if_one_process_of_midge_can_end_the_command() {
+    let council = council_of_one();
+    for job in ["true", "kill -KILL $PPID", "kill -KILL $(cut -d ' ' -f 4 /proc/$PPID/stat)"] {
+        let directory = Directory::new();
+        let script = r#"mkfifo "$PIPE"; (cat "$PIPE"; sleep 0.2; echo survived) &
+                        exec "$MIDGE" lead --api "$API" -- sh -c "$JOB" >"$PIPE""#;
+        let mut shell = shell(&council.agents[0], script);
+        shell.env("JOB", job).env("PIPE", directory.path("pipe")).process_group(0);
+        assert_eq!(stdout(&shell.output().unwrap()), "survived\n", "{job}");
+    }
 }
 
 /// stderr is a full pipe, so midge drops its message about leftover processes. It must not wait for a reader: it could
