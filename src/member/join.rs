@@ -111,7 +111,8 @@ impl<const N: usize> Swim<N> {
 
     /// Sends a hello to the first three seeds that are not live members. Such a seed may have been replaced by a new
     /// machine that knows no seeds itself. If the new machine gets no hello within 5 s, it founds a second council. It
-    /// cannot wait for its turn in `reconnect`, which may come only after minutes.
+    /// cannot wait for its turn in `reconnect`, which may come only after minutes. Further seeds get their hellos in
+    /// rounds, which are less frequent.
     ///
     /// `except` is the node to which `reconnect` has just sent a hello. It gets no second one, and neither do seeds
     /// that `contact_seeds` asks anyway. If `except` is `None`, all three seeds get a hello.
@@ -119,17 +120,24 @@ impl<const N: usize> Swim<N> {
         let is_alone = !self.has_live_peers();
         // If `contact_seeds` pauses for more than a period, its hellos are too rare to replace those below.
         let is_joining = self.timers.is_set(Timer::Join) && self.joining.delay <= self.setup.period;
-        let mut lost = 0;
+        let (mut lost, mut further) = (0, 0);
         for at in 0..self.joining.seeds.len() {
             let seed = self.joining.seeds[at];
-            if lost < SEEDS_IN_PARALLEL && !self.is_live(&seed) {
-                lost += 1;
-                let is_asked = is_joining && (is_alone || self.joining.is_wanted(at));
-                if except.is_none_or(|except| seed != *except && !is_asked) {
-                    self.send_first_hello(&seed);
-                }
+            if self.is_live(&seed) {
+                continue;
+            }
+            lost += 1;
+            let is_asked = is_joining && (is_alone || self.joining.is_wanted(at));
+            if except.is_some_and(|except| seed == *except || is_asked) {
+                continue;
+            }
+            if lost <= SEEDS_IN_PARALLEL {
+                self.send_first_hello(&seed);
+            } else {
+                further |= 1 << at;
             }
         }
+        self.joining.start_round(self.now, further);
     }
 
     /// See [`Node::contact`](crate::Node::contact).

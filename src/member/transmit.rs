@@ -263,6 +263,12 @@ impl<const N: usize> Swim<N> {
     }
 
     fn encode_reply(&mut self, out: &mut Outgoing<'_>) -> bool {
+        // The queue has no room for a whole round.
+        if self.introductions.replies.is_empty()
+            && let Some(seed) = self.joining.take_due_seed()
+        {
+            self.send_first_hello(&seed);
+        }
         while let Some(QueuedReply { to, max_bytes, form, reply }) =
             self.introductions.replies.pop_front()
         {

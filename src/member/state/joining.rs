@@ -6,12 +6,16 @@ use crate::address::Address;
 use crate::limits::SEEDS;
 use crate::member::row::Slot;
 use crate::member::view::JoinError;
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 
 /// The pause between two attempts to join grows from `DELAY_FIRST` to `DELAY_MAX`. Both are averages, because each
 /// pause is random.
 pub(crate) const DELAY_FIRST: Duration = Duration::from_millis(100);
 pub(crate) const DELAY_MAX: Duration = Duration::from_secs(10);
+
+/// The least time between two rounds of hellos to all listed seeds. With the pause until a node's next turn, it is less
+/// than the 5 s for which a founder without seeds waits.
+const ROUND_INTERVAL: Duration = Duration::from_millis(2_500);
 
 /// One hello, in the unit of [`Joining::hello_credit`].
 pub(crate) const ONE_HELLO: u32 = 1_000_000;
@@ -30,6 +34,10 @@ pub(crate) struct Joining {
     replied: u32,
     /// The seeds that are not on the operator's list, one bit each. The application only remembers them as members.
     remembered: u32,
+    /// The seeds that are still to get a hello in the present round, one bit each.
+    due: u32,
+    /// No other round begins before this instant.
+    next_round_at: Instant,
     /// The operator's list also has this node, which is not among `seeds`.
     pub(crate) lists_own: bool,
     /// Whether the application still looks for seeds, for example by resolving names.
@@ -55,6 +63,8 @@ impl Joining {
         refused: 0,
         replied: 0,
         remembered: 0,
+        due: 0,
+        next_round_at: Instant::ZERO,
         lists_own: false,
         is_seeking: false,
         delay: Duration::ZERO,
@@ -82,7 +92,7 @@ impl Joining {
         self.seeds.remove(at);
         self.next_seed -= u8::from(usize::from(self.next_seed) > at);
         let before = (1 << at) - 1;
-        for bits in [&mut self.wanted, &mut self.replied, &mut self.remembered] {
+        for bits in [&mut self.wanted, &mut self.replied, &mut self.remembered, &mut self.due] {
             *bits = *bits & before | *bits >> 1 & !before;
         }
         self.refused = 0;
@@ -93,6 +103,21 @@ impl Joining {
         let at = usize::from(self.next_seed) % self.seeds.len().max(1);
         self.next_seed = (at + 1) as u8;
         at
+    }
+
+    /// Begins a round of hellos to those of these `seeds` that are on the operator's list, unless one has just begun.
+    pub(crate) fn start_round(&mut self, now: Instant, seeds: u32) {
+        if now >= self.next_round_at {
+            (self.due, self.next_round_at) =
+                (seeds & !self.remembered & !self.refused, now + ROUND_INTERVAL);
+        }
+    }
+
+    /// Returns the next seed of that round.
+    pub(crate) fn take_due_seed(&mut self) -> Option<Address> {
+        let seed = *self.seeds.get(self.due.trailing_zeros() as usize)?;
+        self.due &= self.due - 1;
+        Some(seed)
     }
 
     pub(crate) const fn is_wanted(&self, at: usize) -> bool {

@@ -463,6 +463,7 @@ fn first_seed_gets_a_hello_at_each_reconnect_even_if_many_seeds_are_dead() {
         }
     }
     assert_eq!(lone.swim.status().failed, 14);
+    lone.swim.joining.mark_remembered(&|seed| *seed != address(99));
     // After a minute, the calls of `join` cause no more hellos.
     lone.run_ms(60_000);
     // All other members have failed, so the node reconnects once a second. Each time, it sends at most 4 hellos: to the
@@ -475,6 +476,20 @@ fn first_seed_gets_a_hello_at_each_reconnect_even_if_many_seeds_are_dead() {
     }
     assert!(hellos[&address(99)] >= 19, "{hellos:?}");
     assert!(hellos.values().sum::<u32>() <= 80, "{hellos:?}");
+}
+
+/// A founder without seeds waits for 5 s, and may have the address of any seed on the operator's list.
+#[test]
+fn each_listed_seed_gets_a_hello_within_4_s() {
+    let mut lone = Lone::<32>::among(2..=2);
+    (100..132).for_each(|host| lone.swim.join(lone.now, address(host)).unwrap());
+    lone.run_ms(5_000);
+    for _ in 0..30 {
+        let sent = lone.run_ms(4_000);
+        let missed = (100..132).find(|host| sent.iter().all(|(to, _)| *to != address(*host)));
+        assert_eq!(missed, None);
+        assert!(sent.len() <= 100, "{}", sent.len());
+    }
 }
 
 /// The first seed may have been replaced by a new machine that knows no member of this cluster. If the new machine gets
