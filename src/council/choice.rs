@@ -3,6 +3,8 @@
 //! A bad choice can leave the council without a leader, but never with two: whatever the choice is, `reconfigure`
 //! changes the voters by rule 7 of `docs/council.md`.
 
+use core::cmp::Reverse;
+
 use heapless::Vec;
 
 use super::configuration::{Voter, Voters};
@@ -31,10 +33,23 @@ pub(crate) struct PossibleVoter {
     pub(crate) is_stopping: bool,
     /// Its program can grant locks, as far as this node knows.
     pub(crate) has_locks: bool,
+    /// Its vote would survive a crash, as far as this node knows.
+    pub(crate) has_disk: bool,
     /// Among the members that have been stable for long enough, those with a greater value are chosen first. Usually,
     /// all have 0. If many members have lately failed to become voters, the values are random, so that each member has
     /// its turn. While voters stop, members that may fail have lower values.
     pub(crate) turn: u64,
+}
+
+impl PossibleVoter {
+    /// What this member adds to the `others` as a voter; greater is better. A disk counts more than a zone with few
+    /// voters, because voters with disks are back when their zone is.
+    pub(crate) fn place_beside<'a>(
+        &self,
+        others: impl Iterator<Item = &'a Self>,
+    ) -> (bool, Reverse<usize>) {
+        (self.has_disk, Reverse(others.filter(|it| it.zone == self.zone).count()))
+    }
 }
 
 /// How long a member has to be stable before it can become a voter.
@@ -73,7 +88,8 @@ type PossibleVoters = Vec<PossibleVoter, VOTERS>;
 /// - A voter that leaves is removed, even without a replacement. [`keep_majority`] may keep it until the next choice.
 /// - A voter that does not answer may come back. So it stays until another member can replace it, or until the
 ///   voters that answer would be no majority.
-/// - Among new voters, members that can grant locks come first, and then members in zones without a voter.
+/// - Among new voters, members that can grant locks come first, and then those with the
+///   [best place](PossibleVoter::place_beside).
 #[must_use]
 pub(crate) fn choose_voters(
     me: u64,
@@ -87,7 +103,7 @@ pub(crate) fn choose_voters(
     // Whether the loss of one more voter would cost the majority.
     let is_urgent = chosen.len() <= current.len() / 2 + 1;
     while chosen.len() > target {
-        drop_youngest(&mut chosen, me);
+        drop_worst(&mut chosen, me);
     }
     while chosen.len() < target {
         let Some(next) = find_new_voter(current, &chosen, is_urgent, eligible, members) else {
@@ -105,7 +121,7 @@ pub(crate) fn choose_voters(
         let fresh = chosen.iter().rposition(|c| !current.contains(&c.voter));
         match fresh {
             Some(at) => drop(chosen.remove(at)),
-            None => drop_youngest(&mut chosen, me),
+            None => drop_worst(&mut chosen, me),
         }
     }
     keep_majority(&mut chosen, me, current, members);
@@ -113,8 +129,8 @@ pub(crate) fn choose_voters(
     let count_silent =
         |all: &PossibleVoters| all.iter().filter(|c| !c.answers && c.voter.id != me).count();
     while has_leaver && count_silent(&chosen) > chosen.len() / 2 {
-        drop_youngest(&mut chosen, me);
-        drop_youngest(&mut chosen, me);
+        drop_worst(&mut chosen, me);
+        drop_worst(&mut chosen, me);
     }
     let same = chosen.len() == current.len() && chosen.iter().all(|c| current.contains(&c.voter));
     (!same && !chosen.is_empty()).then(|| chosen.iter().map(|c| c.voter).collect())
@@ -178,6 +194,7 @@ fn remaining_voters(
         answers: false,
         is_stopping: false,
         has_locks: true,
+        has_disk: true,
         turn: 0,
     };
     let mut voters: PossibleVoters = current.iter().map(unknown).collect();
@@ -197,12 +214,14 @@ fn remaining_voters(
     (present, silent)
 }
 
-/// Removes a voter that does not answer. If all answer, removes one that stops, or else the one that has been stable
-/// for the shortest time.
+/// Removes a voter that does not answer. If all answer, removes one that stops, or else the one with the worst place,
+/// or the one that has been stable for the shortest time.
 #[inline(never)]
-fn drop_youngest(voters: &mut PossibleVoters, me: u64) {
+fn drop_worst(voters: &mut PossibleVoters, me: u64) {
+    let rank =
+        |c: &PossibleVoter| (c.answers, !c.is_stopping, c.place_beside(voters.iter()), c.stable);
     let others = voters.iter().enumerate().filter(|(_, c)| c.voter.id != me);
-    if let Some((at, _)) = others.min_by_key(|(_, c)| (c.answers, !c.is_stopping, c.stable)) {
+    if let Some((at, _)) = others.min_by_key(|(_, c)| rank(c)) {
         voters.remove(at);
     }
 }
@@ -224,8 +243,7 @@ fn find_new_voter(
         if taken || !c.is_suitable || !c.answers || !is_stable && !is_urgent {
             return;
         }
-        let other_zone = is_stable && chosen.iter().all(|o| o.zone != c.zone);
-        let rank = (is_stable, c.turn, c.has_locks, other_zone, c.stable, id);
+        let rank = (is_stable, c.turn, c.has_locks, c.place_beside(chosen.iter()), c.stable, id);
         if best.is_none_or(|(best, _)| rank > best) {
             best = Some((rank, *c));
         }
@@ -256,6 +274,7 @@ mod tests {
             answers: true,
             is_stopping: false,
             has_locks: true,
+            has_disk: true,
             turn: 0,
         }
     }

@@ -56,6 +56,7 @@ impl Council {
         if cluster != self.record.cluster
             || told.id <= self.known_constants().id.max(self.record.state.id)
             || told.promise_ms > PROMISE_MS_MAX
+            || !self.follows(Rule::RememberPromise)
         {
             return;
         }

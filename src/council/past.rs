@@ -2,7 +2,7 @@
 //! of `docs/council.md` has the rules.
 
 use super::{
-    AnnouncedPromise, Council, EndedCouncil, KnownConstants, NOBODY, Releases, ToldClaim,
+    AnnouncedPromise, Council, EndedCouncil, KnownConstants, NOBODY, Releases, Term, ToldClaim,
     has_origin_of_claim,
 };
 use crate::time::Instant;
@@ -58,6 +58,8 @@ pub struct Past {
     pub constants: KnownConstants,
     /// A promise of a later version than those constants.
     pub promise: AnnouncedPromise,
+    /// The cluster id and the term of a council that has replaced the one in the record, if a member has told of one.
+    pub successor: Option<(u64, Term)>,
 }
 
 impl Past {
@@ -71,12 +73,14 @@ impl Past {
         releases: Releases::Unknown,
         constants: KnownConstants::NONE,
         promise: AnnouncedPromise::NONE,
+        successor: None,
     };
 }
 
 impl Council {
-    pub(crate) fn past(&self, other: ToldClaim) -> Past {
+    pub(crate) fn past(&self, other: ToldClaim, successor: Option<(u64, Term)>) -> Past {
         Past {
+            successor,
             other_founder: other.founder,
             other_read_at: other.read_at,
             councils: self.participation.former,

@@ -23,6 +23,9 @@ const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
 /// minutes, and the successor needs three writes.
 const LONGEST_JOINT_AT_LEAVE: Duration = Duration::from_secs(60);
 
+/// That leader tries another member if the successor has not answered for this long.
+const SUCCESSOR_SILENCE: Duration = Duration::from_secs(5);
+
 /// After this much of its handover, that leader no longer waits for a slow successor. It must not exit while the
 /// configuration is joint.
 const LAST_ABANDONMENT: Duration = Duration::from_secs(165);
@@ -47,11 +50,14 @@ impl Council {
     /// # Errors
     /// A [`ChangeError`]; nothing has changed.
     pub fn change_voters(&mut self, now: &Now, target: &Voters) -> Result<(), ChangeError> {
-        self.check_may_propose(now)?;
+        self.check_may_change(now)?;
         let configuration = &self.record.state.configuration;
         // While the configuration is joint, no other change can begin. A change that still waits for its learners is
         // replaced by the new change.
-        if configuration.is_joint() || self.awaits_claim_for(now.mono, target) {
+        if configuration.is_joint()
+            || self.awaits_claim_for(now.mono, target)
+            || !self.may_send_to_learners()
+        {
             return Err(ChangeError::Busy);
         }
         if self.awaits_learners() && are_same_voters(self.change.target(), target) {
@@ -82,6 +88,16 @@ impl Council {
         self.repeat_heartbeat(now);
         self.advance_change(now);
         Ok(())
+    }
+
+    /// Whether nodes without a vote may have the newest version. If it removes voters, they get it only after the commit:
+    /// a candidate without this version may need their votes, and they would refuse that candidate. A mere check of the
+    /// disks removes none, and a leader that leaves has no time to wait for it.
+    pub(super) fn may_send_to_learners(&self) -> bool {
+        self.has_committed_all()
+            || self.participation.is_leaving
+                && self.leadership.renewal == self.record.state.id
+                && self.follows(Rule::LearnBeforeCommit)
     }
 
     /// Whether a learner has turned out to be [slow](Self::are_slow_successors). The change goes on only if the same
@@ -116,7 +132,9 @@ impl Council {
             self.has_other_successor && now.mono >= self.expects_slow_learners_until;
         if !is_passed_on {
             Constants::SHORTEST_CHANGE_TIMEOUT
-        } else if may_be_faster && self.has_stalled_successor() {
+        } else if may_be_faster
+            && (self.has_stalled_successor() || self.has_silent_successor(now.mono))
+        {
             Duration::ZERO
         } else if let Some(since) = self.participation.handover_since {
             self.joint_time_at_leave(now.mono, since)
@@ -149,8 +167,7 @@ impl Council {
             .clamp(LEARNER_TIMEOUT_AT_STOP, LONGEST_JOINT_AT_LEAVE)
     }
 
-    /// Whether a new voter has answered a late heartbeat, and still lacks the joint configuration. Silence would show
-    /// nothing, because the network may be slow or broken for a moment.
+    /// Whether a new voter has answered a late heartbeat, and still lacks the joint configuration.
     fn has_stalled_successor(&self) -> bool {
         let is_stalled = |voter: &Voter| {
             let peer = self.peers.get(voter.id);
@@ -159,6 +176,17 @@ impl Council {
                 && sent_at.is_some_and(|at| at >= self.joint_since + LONG_DISK_STALL)
         };
         self.record.state.configuration.new_set().iter().any(is_stalled)
+    }
+
+    /// Whether this leader leaves, and a new voter has stopped answering. Gossip does not show a link that is broken
+    /// only between the two. A node of the first release is also silent while it writes.
+    fn has_silent_successor(&self, now: Instant) -> bool {
+        let is_silent = |it: &Voter| {
+            !self.is_old_candidate(it.id) && !self.has_answered(now, it.id, SUCCESSOR_SILENCE)
+        };
+        self.participation.is_leaving
+            && self.record.state.configuration.new_set().iter().any(is_silent)
+            && self.follows(Rule::GiveUpSilentSuccessor)
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -212,6 +240,7 @@ impl Council {
     /// A [`ChangeError`]; nothing has changed.
     pub(crate) fn renew_version(&mut self, now: &Now) -> Result<(), ChangeError> {
         self.check_may_propose(now)?;
+        self.leadership.renewal = self.next_version();
         self.propose(now, &|_| {});
         Ok(())
     }
@@ -232,6 +261,12 @@ impl Council {
     }
 
     pub(super) fn check_may_propose(&self, now: &Now) -> Result<(), ChangeError> {
+        self.check_may_change(now)?;
+        if self.has_committed_all() { Ok(()) } else { Err(ChangeError::Busy) }
+    }
+
+    /// Like [`check_may_propose`](Self::check_may_propose), but the newest version need not be committed yet.
+    fn check_may_change(&self, now: &Now) -> Result<(), ChangeError> {
         // After a pause, a request may come before the timer that makes this leader step down.
         if self.role != Role::Leader
             || self.leadership.transfer().is_some()
@@ -243,11 +278,7 @@ impl Council {
         let cannot_wait = (self.is_any_voter_leaving() || self.is_any_voter_stopping())
             && (self.is_claim_late(now.mono) || self.has_reading())
             && self.follows(Rule::ChangeBeforeLateClaim);
-        if self.has_committed_all() && (!self.is_checking_end() || cannot_wait) {
-            Ok(())
-        } else {
-            Err(ChangeError::Busy)
-        }
+        if !self.is_checking_end() || cannot_wait { Ok(()) } else { Err(ChangeError::Busy) }
     }
 
     /// Takes the next step of a change of voters, or gives it up.
@@ -320,12 +351,16 @@ impl Council {
 
     /// Whether this leader waits for learners, and a voter that leaves or stops waits for that change.
     fn is_learning_urgent(&self, now: &Now) -> bool {
+        self.awaits_learners() && self.has_waiting_voter(now.mono)
+    }
+
+    /// Whether a voter leaves, or stops and has not exited yet.
+    pub(crate) fn has_waiting_voter(&self, now: Instant) -> bool {
         let waits = |it: &Voter| {
             self.peers.get(it.id).is_some_and(|peer| peer.gossip.is_stopping)
-                && self.is_answering(now.mono, it.id)
+                && self.is_answering(now, it.id)
         };
-        self.awaits_learners()
-            && (self.is_change_urgent() || self.record.state.configuration.voters().any(waits))
+        self.is_change_urgent() || self.record.state.configuration.voters().any(waits)
     }
 
     /// The learners that have not answered in time, while a voter waits for the change.
@@ -486,6 +521,12 @@ impl Council {
     fn end_change(&mut self) {
         self.change = VoterChange::NONE;
         self.update_peers();
+    }
+
+    /// Whether this leader has removed voters that do not know that yet.
+    pub(crate) fn tells_removed_voters(&self, is_there: &dyn Fn(&Voter) -> bool) -> bool {
+        let waits = |it: &Voter| is_there(it) && !self.has_newest(it.id);
+        self.role == Role::Leader && self.change.departing().iter().any(waits)
     }
 
     fn are_departing_told(&self) -> bool {

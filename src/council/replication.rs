@@ -249,10 +249,7 @@ impl Council {
         if self.role == Role::Candidate && !self.may_request_votes(now) {
             return None;
         }
-        // A version may remove voters. The leader sends this version to them only after the commit. Until then, a
-        // candidate without this version may need their votes. If they had the version, they would refuse that
-        // candidate.
-        let sends_to_all = self.role != Role::Leader || self.has_committed_all();
+        let sends_to_all = self.role != Role::Leader || self.may_send_to_learners();
         let state = &self.record.state;
         let may_send = |peer: &Peer| sends_to_all || state.configuration.contains(peer.voter.id);
         let to = self.peers.take_due(may_send)?;

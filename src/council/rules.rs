@@ -207,6 +207,22 @@ pub enum Rule {
     HoldDespiteNewerVoter,
     /// A voter leaves no trace if the claim shows its council in a later generation.
     NoTraceWhenOutrun,
+    /// The leader moves votes to members with disks, and spreads them over the zones.
+    ImprovePlacement,
+    /// While voters go, a leader that does not reach a learner chooses among the members that answer it.
+    SearchReachableMembers,
+    /// A voter that leaves during an outage waits for the members that its replacement needs.
+    OutlastOutage,
+    /// A node stores that its council has a successor.
+    RememberSuccessor,
+    /// A node keeps a longer promise that is announced without its constants.
+    RememberPromise,
+    /// If voters that the quorum needs leave beside slow disks, the leader removes all of them in one step.
+    HandOverInOneStep,
+    /// The successor of a leader that leaves need not wait until a check of the disks is committed.
+    LearnBeforeCommit,
+    /// Such a leader soon takes the joint configuration back if its successor falls silent.
+    GiveUpSilentSuccessor,
 }
 
 impl From<Rule> for u32 {

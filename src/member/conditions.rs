@@ -19,6 +19,15 @@ impl<const N: usize> Swim<N> {
         self.row_mut(Slot::OWN).condition = condition;
     }
 
+    /// Whether the details of this node or of another member say that it stores nothing.
+    pub(crate) fn is_diskless(&self, address: Address) -> bool {
+        self.find(&address).is_some_and(|slot| self.row(slot).is_diskless)
+    }
+
+    pub(crate) fn set_diskless(&mut self) {
+        self.row_mut(Slot::OWN).is_diskless = true;
+    }
+
     pub(super) fn receive_condition(&mut self, slot: Slot, condition: Condition) {
         let before = core::mem::replace(&mut self.row_mut(slot).condition, condition);
         if condition.is_stopping() && !before.is_stopping() {

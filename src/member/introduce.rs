@@ -110,6 +110,7 @@ impl<const N: usize> Swim<N> {
         let own = self.own_row();
         let Member { name, tags, .. } = self.view(Slot::OWN, own);
         let (first_tags, long) = LongDetails::split(name, tags);
+        let long = LongDetails { is_diskless: own.is_diskless, ..long };
         let has_long = own.protocol_high >= LONG_DETAILS_PROTOCOL;
         let details = Details {
             life: self.setup.life,
@@ -285,6 +286,7 @@ impl<const N: usize> Swim<N> {
         }
         row.life = Some(details.life);
         row.id = details.id;
+        row.is_diskless = long.is_diskless;
         let address = row.address;
         if is_news {
             self.introductions.last_with_new_details = Some(slot);

@@ -158,6 +158,8 @@ pub(crate) struct Row {
     pub(crate) flags: Flags,
     /// What the last datagram of the member has said.
     pub(crate) condition: Condition,
+    /// The details of the member say that it stores nothing.
+    pub(crate) is_diskless: bool,
     pub(crate) incarnation: Incarnation,
     /// The last change of state. For a suspect, the start of its time to refute.
     pub(crate) since: Instant,
@@ -223,6 +225,7 @@ impl Row {
         state: State::Alive,
         flags: Flags(0),
         condition: Condition::NONE,
+        is_diskless: false,
         incarnation: Incarnation::ZERO,
         since: Instant::ZERO,
         deadline: Instant::ZERO,

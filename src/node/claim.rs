@@ -70,7 +70,8 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn past(&self) -> Past {
         let council = &self.protocols.council;
-        council.past(self.claim_checks.reading_to_keep(council).unwrap_or(ToldClaim::NONE))
+        let reading = self.claim_checks.reading_to_keep(council).unwrap_or(ToldClaim::NONE);
+        council.past(reading, self.announcements.successor_to_keep(council))
     }
 
     /// Call this after a restart, with the stored [past](Self::past). The node then tells voters of its former councils
@@ -78,6 +79,9 @@ impl<const N: usize> Node<N> {
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
             self.claim_checks.inherit_reading(past.other_founder, past.other_read_at.min(now));
+            if let Some(successor) = past.successor {
+                self.announcements.restore_successor(&mut self.protocols.council, now, successor);
+            }
         }
     }
 

@@ -25,6 +25,14 @@ impl<const N: usize> Node<N> {
         }
     }
 
+    /// Tells the members that the driver stores nothing, so that a vote of this node ends with its process. The leader
+    /// then prefers other voters. Call this after each [`init`](Self::init), before the node sends a datagram.
+    pub fn set_diskless(&mut self) {
+        if self.is_started() {
+            self.protocols.swim.set_diskless();
+        }
+    }
+
     /// Whether the last datagram of the member at this address has said that it cannot vote now: its disk is writing,
     /// or it lacks the clock that it needs. A member of the first release never says so.
     #[must_use]

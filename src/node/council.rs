@@ -13,7 +13,9 @@ use super::{
     FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
 };
 use crate::address::Address;
-use crate::council::{Announcement, Constants, Council, LeaseEnd, Now, Role, Round, Voter};
+use crate::council::{
+    Announcement, Constants, Council, LONG_DISK_STALL, LeaseEnd, Now, Role, Round, Voter,
+};
 use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
 use crate::time::{Instant, TimeWindow};
@@ -64,6 +66,25 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn voter_counts(&self, now: Instant) -> Vec<VoterCounts, 2> {
         recovery::count_voters(&self.protocols, &self.announcements, &self.voters(now))
+    }
+
+    /// Whether this node knows that a voter would be of no use in an election, because its disk has failed or it is too
+    /// distant. The leader knows this of all voters after 30 s. Other nodes know only their own disks.
+    #[must_use]
+    pub fn is_voter_useless(&self, now: Instant, id: u64) -> bool {
+        let council = &self.protocols.council;
+        id == council.me().id && self.reports.unsaved_for(now) >= LONG_DISK_STALL
+            || council.role() == Role::Leader && self.tasks.watch.is_useless(now, id)
+    }
+
+    /// Whether the live voters that are not [useless](Self::is_voter_useless) can elect a leader after the loss of any
+    /// one of them.
+    #[must_use]
+    pub fn is_fault_tolerant(&self, now: Instant) -> bool {
+        let mut voters = self.voters(now);
+        voters.iter_mut().for_each(|it| it.is_live &= !self.is_voter_useless(now, it.id));
+        let counts = recovery::count_voters(&self.protocols, &self.announcements, &voters);
+        counts.iter().all(|set| set.live > set.majority())
     }
 
     /// Whether this node needs a bounded clock to vote, and has none that it can use.

@@ -4,7 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
-use super::protocols::{Protocols, RESTART_TIME};
+use super::protocols::{Protocols, RESTART_TIME, is_live};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::{must_not_vote, possible_voter};
@@ -54,7 +54,7 @@ pub(super) struct Progress {
     writing_since: Option<Instant>,
     /// How long the last write has taken.
     write_time: Duration,
-    /// Since when a disk has been busy that the council may need.
+    /// Since when the council has been waiting for a disk or for the network.
     busy_since: Option<Instant>,
     /// Until when this node stays, because only its seeds or its store may show that the council was replaced.
     seeks_until: Instant,
@@ -88,8 +88,8 @@ impl Progress {
         }
     }
 
-    /// A council that waits for a stalled disk is not stuck, because the disk may work again.
-    fn note_disks(&mut self, is_busy: bool, now: Instant) {
+    /// A council that waits for a disk or for the network is not stuck, because these may work again.
+    fn note_stall(&mut self, is_busy: bool, now: Instant) {
         self.busy_since = is_busy.then(|| self.busy_since.unwrap_or(now));
         if self.busy_since.is_some_and(|since| now.since(since) >= STALL) {
             self.stepped_at = now;
@@ -169,13 +169,18 @@ impl Shutdown {
         }
         // A leader that takes its change back can still try another member.
         let awaits_successor = is_leaving && council.may_abandon_change();
-        progress.note_disks(
-            awaits_successor || council.awaits_disks(now) || has_busy_disk(protocols, is_leaving),
+        let begun_at = until - TIMEOUT;
+        let awaits_members =
+            Departure { protocols, is_leaving, begun_at, now }.is_in_outage(ending);
+        progress.note_stall(
+            awaits_successor
+                || awaits_members
+                || council.awaits_disks(now)
+                || has_busy_disk(protocols, is_leaving),
             now,
         );
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
-        let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
         if let Self::Checking(_, check) = self {
@@ -339,7 +344,7 @@ impl<const N: usize> Departure<'_, N> {
             || self.is_leaving && may_have_vote
     }
 
-    /// Whether another node may still take over.
+    /// Whether another node may still take over, or waits for the news of its removal.
     fn may_get_successor(&self, id_conflicts: &IdConflicts) -> bool {
         let council = &self.protocols.council;
         if !self.is_leaving && council.has_uncommitted_change() {
@@ -354,6 +359,8 @@ impl<const N: usize> Departure<'_, N> {
             && (self.can_be_replaced()
                 || self.leaves_after_restart()
                 || council.awaits_learners()
+                || self.is_leaving
+                    && council.tells_removed_voters(&|it| is_live(&self.protocols.swim, it))
                 || self.can_member_take_over(id_conflicts))
     }
 
@@ -370,6 +377,24 @@ impl<const N: usize> Departure<'_, N> {
             leads && council.committed() != council.record().state.id
                 || council.can_transfer(&self.protocols.clocks(self.now))
         }
+    }
+
+    /// Whether this voter leaves, and its replacement needs members that have just failed. They may only be out of
+    /// reach. A last node that can give the founding claim back has to do so before it is killed.
+    fn is_in_outage(&self, ending: Ending) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        if !self.is_leaving || !council.has_vote() || !council.follows(Rule::OutlastOutage) {
+            return false;
+        }
+        if council.is_only_voter() {
+            let mut members = swim.members_with_last_change();
+            return ending == Ending::No
+                && !has_live_spare(self.protocols)
+                && members.any(|(it, since)| self.may_return(&it, since) && !must_not_vote(&it));
+        }
+        let configuration = &council.record().state.configuration;
+        let is_there = |id| configuration.voters().any(|it| it.id == id && is_live(swim, it));
+        !configuration.has_quorum(&is_there) && self.can_be_replaced()
     }
 
     /// Whether this node leaves so soon after a restart that it does not know yet which other members there are. A seed

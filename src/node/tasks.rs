@@ -33,7 +33,7 @@ pub(super) struct Tasks {
     /// How long a member has to be alive without a break before it can become a voter.
     pub(super) eligible: Eligible,
     pub(super) progress: Progress,
-    watch: VoterWatch,
+    pub(super) watch: VoterWatch,
     next_run: Instant,
     last_run: Instant,
     contact_seeds_at: Instant,

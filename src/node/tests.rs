@@ -41,6 +41,7 @@ mod new_part;
 mod node_ids;
 mod old_elections;
 mod old_voters;
+mod placement;
 mod predecessor_news;
 mod recovered_constants;
 mod recovered_councils;
@@ -135,7 +136,7 @@ struct Cluster {
     travelling: List<(Instant, Address, Address, List<u8>)>,
     /// The hosts whose nodes speak only the protocol of the first release.
     first_release: List<u8>,
-    /// The hosts whose nodes do not say that they keep their records.
+    /// The hosts whose nodes say that they store nothing.
     diskless: List<u8>,
     /// The id of each node that starts without a record. With `Some(0)`, each node draws a random id. With `None`, its
     /// id is made from `nodes_started`.
@@ -182,6 +183,9 @@ impl Cluster {
         node.init(&config, [self.nodes_started as u8; 32], self.nodes_started, self.now).unwrap();
         node.protocols.council.set_rules(rules);
         node.set_keeps_record(!self.diskless.contains(&host));
+        if self.diskless.contains(&host) {
+            node.set_diskless();
+        }
         if let Some(first) = self.hosts.first() {
             node.join(self.now, first.address).unwrap();
         }

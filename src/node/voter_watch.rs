@@ -7,6 +7,7 @@
 
 use heapless::Vec;
 
+use super::voters::Search;
 use crate::council::{Council, DISK_STALL, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
@@ -36,6 +37,9 @@ const REACH_TIME: Duration = Duration::from_millis(2_500);
 
 /// A leader that has given way to another voter, and was elected again, tries again after this time.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The leader looks for better placed voters only this often, because it has to read the tags of all members.
+const PLACEMENT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the leader has seen of a voter.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +76,8 @@ pub(super) struct VoterWatch {
     given_way_at: Option<Instant>,
     /// Until when all members that may stay count as within reach.
     reaches_all_until: Instant,
+    placement_checked_at: Instant,
+    pub(super) search: Search,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
 
@@ -87,6 +93,8 @@ impl VoterWatch {
         has_passed_on: false,
         given_way_at: None,
         reaches_all_until: Instant::ZERO,
+        placement_checked_at: Instant::ZERO,
+        search: Search::NONE,
         seen: Vec::new(),
     };
 
@@ -150,6 +158,16 @@ impl VoterWatch {
     /// Whether it is time to check the disks of the voters.
     pub(super) fn is_check_due(&self, now: Instant) -> bool {
         now.since(self.checked_at) >= CHECK_INTERVAL
+    }
+
+    /// Returns `true` once in each [`PLACEMENT_INTERVAL`], counted from the newest version.
+    pub(super) fn take_placement_check(&mut self, now: Instant) -> bool {
+        let is_due =
+            now.since(self.placement_checked_at.max(self.checked_at)) >= PLACEMENT_INTERVAL;
+        if is_due {
+            self.placement_checked_at = now;
+        }
+        is_due
     }
 
     /// All members that may stay have just answered this leader, which leaves.

@@ -76,12 +76,15 @@ impl<'a> Details<'a> {
             return Some(LongDetails::NONE);
         }
         let mut reader = Reader::new(self.later);
-        let long = LongDetails { name: reader.text(), tags: reader.text() };
-        // In protocol 3, these two fields are the last ones, and are left out if both are empty. Later protocols may
-        // add fields.
+        let (name, tags, rest) = (reader.text(), reader.text(), reader.take_all());
+        let long = LongDetails { name, tags, is_diskless: rest.first() == Some(&DISKLESS) };
+        // In protocol 3, these fields are the last ones, and are left out if they say nothing. Later protocols may add
+        // fields.
         let is_protocol_3 = self.protocol_high == LONG_DETAILS_PROTOCOL;
         let is_valid = if is_protocol_3 {
-            reader.is_whole() && long != LongDetails::NONE
+            reader.is_whole()
+                && rest.len() == usize::from(long.is_diskless)
+                && long != LongDetails::NONE
         } else {
             reader.failure().is_none()
         };
@@ -123,6 +126,9 @@ impl<'a> Details<'a> {
             b.put_text(long.name);
             b.put_text(long.tags);
         }
+        if long.is_diskless {
+            b.put(&[DISKLESS]);
+        }
     }
 
     /// Appends the section.
@@ -130,7 +136,7 @@ impl<'a> Details<'a> {
         self.encode_long(&LongDetails::NONE, builder)
     }
 
-    /// Appends the section, with `long` as the fields of protocol 3. If `long` has a name or tags,
+    /// Appends the section, with `long` as the fields of protocol 3. Unless it is [`LongDetails::NONE`],
     /// [`later`](Self::later) must be empty, because it would add the same fields again.
     pub(crate) fn encode_long(&self, long: &LongDetails<'_>, builder: &mut Builder<'_>) -> bool {
         builder.section(kind::DETAILS, |b| {
@@ -140,18 +146,23 @@ impl<'a> Details<'a> {
     }
 }
 
-/// What does not fit into the name and the tags of [`Details`]. Members with a protocol below 3 skip it.
+/// This byte stands for [`LongDetails::is_diskless`].
+const DISKLESS: u8 = 1;
+
+/// What has no place in the other fields of [`Details`]. Members with a protocol below 3 skip it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LongDetails<'a> {
     /// The name if it has more than 32 bytes, else empty.
     pub name: &'a str,
     /// The tags that follow those in [`Details::tags`].
     pub tags: &'a str,
+    /// The node stores nothing, so a vote would end with its process.
+    pub is_diskless: bool,
 }
 
 impl<'a> LongDetails<'a> {
     /// For a name and tags that fit into [`Details`].
-    pub const NONE: Self = Self { name: "", tags: "" };
+    pub const NONE: Self = Self { name: "", tags: "", is_diskless: false };
 
     /// Returns the tags for [`Details::tags`], and what has no room in [`Details`].
     #[must_use]
@@ -160,7 +171,7 @@ impl<'a> LongDetails<'a> {
         let (first, rest) = tags
             .split_at_checked(first_tags(tags.as_bytes(), SHORT_TAGS_BYTES).len())
             .unwrap_or_default();
-        (first, Self { name, tags: rest.strip_prefix(',').unwrap_or(rest) })
+        (first, Self { name, tags: rest.strip_prefix(',').unwrap_or(rest), is_diskless: false })
     }
 }
 

@@ -261,6 +261,9 @@ fn start_node<const N: usize>(
     node.set_checks_end(has_claim);
     // A node that leaves at SIGTERM is not expected to return. So it must not get the votes of those that are.
     node.set_keeps_record(settings.state_dir.is_some() && settings.leaves_on_sigterm != Some(true));
+    if settings.state_dir.is_none() {
+        node.set_diskless();
+    }
     Ok(())
 }
 

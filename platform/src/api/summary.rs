@@ -46,11 +46,6 @@ impl fmt::Display for NoClock {
 
 const SHOWN_SEEDS: usize = 3;
 
-/// Whether the live voters can elect a leader after the loss of any one of them.
-pub(super) fn is_fault_tolerant(counts: &[VoterCounts]) -> bool {
-    counts.iter().all(|set| set.live > set.majority())
-}
-
 pub(super) fn count_live(voters: &[VoterStatus]) -> usize {
     voters.iter().filter(|voter| voter.is_live).count()
 }
@@ -242,13 +237,22 @@ impl<const N: usize> Summary<'_, N> {
         self.write_names(f, &mut [leader].into_iter())?;
         let voters = self.node.voters(self.now.mono);
         let (all, live) = (voters.len(), count_live(&voters));
-        let is_tolerant = is_fault_tolerant(&self.node.voter_counts(self.now.mono));
+        let is_tolerant = self.node.is_fault_tolerant(self.now.mono);
         let how = if is_certain { "for certain" } else { "according to gossip" };
         write!(f, " leads {how}; voters: {all}")?;
         if live < all {
             write!(f, ", live: {live}")?;
         }
-        f.write_str(if is_tolerant { "" } else { ", not fault tolerant" })
+        f.write_str(if is_tolerant { "" } else { ", not fault tolerant" })?;
+        let me = self.node.council().me().id;
+        let is_useless = |it: &&VoterStatus| {
+            it.answers && it.id != me && self.node.is_voter_useless(self.now.mono, it.id)
+        };
+        let mut useless = voters.iter().filter(is_useless).map(|it| it.address).peekable();
+        if useless.peek().is_some() {
+            f.write_str("; check the disk and the network of ")?;
+        }
+        self.write_names(f, &mut useless)
     }
 
     /// Writes why this node does not lead, although it is elected.

@@ -5,7 +5,7 @@ use core::fmt::Write as _;
 use midge::council::{Constants, Version};
 use midge::node::VoterStatus;
 
-use super::summary::{has_majority, is_fault_tolerant};
+use super::summary::has_majority;
 use super::table::{Row, printable, write_titles};
 use super::{Api, members};
 use crate::http::{
@@ -139,7 +139,7 @@ impl<const N: usize> Api<'_, N> {
         } else {
             (record.cluster, record.term)
         };
-        let is_tolerant = is_fault_tolerant(&self.node.voter_counts(self.now));
+        let is_tolerant = self.node.is_fault_tolerant(self.now);
         let trouble = if is_plan { self.refusal_of_recovery() } else { None };
         let numbers = &[
             term.generation().into(),

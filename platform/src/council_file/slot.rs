@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 615 | 16 | the cluster id and the term of the council's [successor](Past::successor); or zeroes |
 //! | 631 | 20 | the [announced promise](Past::promise): term, `seq`, and 4 bytes of milliseconds; or zeroes |
 //! | 651 | 33 | the [newest constants](Past::constants): term, `seq`, 4 numbers of 4 bytes, voters; or zeroes |
 //! | 684 | 8 | with the time at 692: the [id](ClockId) of that clock, as a boot and an origin of 4 bytes each; or 0 |
@@ -67,6 +68,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const SUCCESSOR_AT: usize = PROMISE_AT - 16;
 const PROMISE_AT: usize = VERSION_AT - 20;
 const VERSION_AT: usize = CONSTANTS_AT - 16;
 const CONSTANTS_AT: usize = BOOT_AT - 17;
@@ -164,7 +166,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..PROMISE_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..SUCCESSOR_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -272,6 +274,9 @@ impl ClaimNotes {
             put(former_council_at(index), ended.cluster);
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
+        let (cluster, term) = self.past.successor.unwrap_or_default();
+        put(SUCCESSOR_AT, cluster);
+        put(SUCCESSOR_AT + 8, term.token());
         put(OTHER_FOUNDER_AT, self.past.other_founder);
         put(OTHER_READ_AT, self.past.other_read_at.as_micros());
         put(OFFER_AT, self.offer.id);
@@ -295,6 +300,7 @@ impl ClaimNotes {
                     id: decode_version(&slot[PROMISE_AT..]),
                     promise_ms: number(&slot[PROMISE_AT + 16..VERSION_AT]) as u32,
                 },
+                successor: council(SUCCESSOR_AT).map(|it| (it.cluster, it.term)),
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),

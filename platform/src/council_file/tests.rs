@@ -176,6 +176,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
         first_term: largest().term,
         predecessor,
         past: Past {
+            successor: Some((u64::MAX - 9, term(78))),
             promise: AnnouncedPromise {
                 id: Version { term: term(77), seq: 5 },
                 promise_ms: 90_000,

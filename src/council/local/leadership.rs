@@ -45,6 +45,8 @@ pub(crate) struct Leadership {
     elected_at: Instant,
     /// When this leader proposed its newest version.
     pub(crate) proposed_at: Instant,
+    /// The last version in which this leader has proposed the same state again.
+    pub(crate) renewal: Version,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
     /// When this leader could first say that it leads; [`Instant::FAR_FUTURE`] until then.
@@ -89,6 +91,7 @@ impl Leadership {
         lease: Lease::after(Promise::NONE, Promise::NONE),
         elected_at: Instant::ZERO,
         proposed_at: Instant::ZERO,
+        renewal: Version::ZERO,
         first_commit_at: Instant::ZERO,
         first_lease_at: Instant::ZERO,
         has_had_lease: false,

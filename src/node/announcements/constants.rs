@@ -49,7 +49,9 @@ impl Announcements {
         if known.id > before.id {
             // While this node was away, the constants may have changed and changed back. Only their version shows that.
             let was_away = swim.missed_ack_at().max(clock.awake_since) >= self.constants_at;
-            if was_away && before.is_valid() && !council.has_vote() {
+            // The record of a learner has that version, and another write would delay its vote.
+            let is_in_record = known.id <= council.record().state.id;
+            if was_away && before.is_valid() && !council.has_vote() && !is_in_record {
                 council.store_again();
             }
             self.constants_at = now;

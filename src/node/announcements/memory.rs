@@ -6,8 +6,8 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role, Rule, Term, Version,
-    has_origin_of_claim, is_of_other_claimant, is_recovered,
+    AnnouncedPromise, Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role,
+    Rule, Term, Version, has_origin_of_claim, is_of_other_claimant, is_recovered,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -369,7 +369,13 @@ impl Announcements {
         let Announcement { cluster, id, promise_ms, .. } = *announcement;
         let clocks = protocols.clocks(now);
         let council = &mut protocols.council;
-        match council.relation_to(cluster, id.term) {
+        let relation = council.relation_to(cluster, id.term);
+        if matches!(relation, Relation::Successor | Relation::Rival) {
+            // This node may restart, and then recover its own council, before the two have become one.
+            let undated = AnnouncedPromise { id: Version { seq: 0, ..id }, promise_ms };
+            council.keep_longer_promise(council.record().cluster, undated);
+        }
+        match relation {
             Relation::Successor => {
                 self.note_successor(protocols, now, from, announcement);
                 true

@@ -5,7 +5,7 @@ use super::Announcements;
 use super::memory::{ELECTION_TIME, Told, time_to_elect};
 use crate::address::Address;
 use crate::council::{
-    AnnouncedPromise, Announcement, Council, NOBODY, Relation, Role, Term, Version, Voter,
+    Announcement, Constants, Council, NOBODY, Relation, Role, Rule, Term, Version, Voter,
 };
 use crate::member::State;
 use crate::node::protocols::{INTRODUCTION_TIME, Protocols, may_be_live};
@@ -93,9 +93,6 @@ impl Announcements {
             }
         }
         let last_leader = council.last_leader();
-        // This node may restart, and then recover its own council, before it has changed over.
-        let undated = AnnouncedPromise { id: Version { seq: 0, ..id }, promise_ms };
-        protocols.council.keep_longer_promise(protocols.council.record().cluster, undated);
         protocols.council.set_successor(Some(successor.told.term));
         if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.
@@ -109,6 +106,30 @@ impl Announcements {
     /// The term and the longest promise (ms) of the successor of this council, if one is known.
     pub(in crate::node) fn told_of_successor(&self, council: &Council) -> Option<(Term, u32)> {
         self.successor.told_of(council).map(|told| (told.term, told.promise_ms))
+    }
+
+    /// See [`Past::successor`](crate::council::Past::successor). The member that has told of it may be gone after a
+    /// power cut.
+    pub(in crate::node) fn successor_to_keep(&self, council: &Council) -> Option<(u64, Term)> {
+        let told =
+            self.successor.told_of(council).filter(|_| council.follows(Rule::RememberSuccessor));
+        told.map(|told| (told.cluster, told.term))
+    }
+
+    /// After a restart, this node goes on as if a member had just told of that successor, without a leader.
+    pub(in crate::node) fn restore_successor(
+        &mut self,
+        council: &mut Council,
+        now: Instant,
+        (cluster, term): (u64, Term),
+    ) {
+        if council.relation_to(cluster, term) != Relation::Successor {
+            return;
+        }
+        let promise_ms = council.constants_for_recovery(Constants::NONE).promise_ms;
+        self.successor =
+            Successor { told: Told { cluster, term, promise_ms }, told_at: now, ..Successor::NONE };
+        council.set_successor(Some(term));
     }
 
     /// Returns an announcement of the successor, and its receiver: the leader of this node's own council. If that

@@ -55,3 +55,18 @@ fn leader_with_a_failed_disk_tells_its_successor_that_it_leaves() {
     assert_eq!(cluster.voters(cluster.leader().unwrap()).len(), 1);
     assert!(!cluster.hosts[0].node.council().has_vote());
 }
+
+#[test]
+fn council_with_a_failed_disk_and_no_spare_member_is_not_fault_tolerant() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.hosts[2].node.protocols.council.store_again();
+    for (hangs, ms, is_tolerant) in
+        [(true, 9_000, true), (true, 25_000, false), (false, 3_000, true)]
+    {
+        cluster.hosts[2].disk_hangs = hangs;
+        cluster.run(ms);
+        let answers = [0, 2].map(|at| cluster.hosts[at].node.is_fault_tolerant(cluster.now));
+        assert_eq!(answers, [is_tolerant; 2], "after {ms} ms");
+    }
+}

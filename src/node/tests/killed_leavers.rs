@@ -107,6 +107,11 @@ fn only_node_that_stays_takes_over_in_time_with_writes_of_10_s() {
 }
 
 #[test]
+fn mutant_that_hands_over_in_several_steps_is_found() {
+    assert_needed(Rule::HandOverInOneStep, member_takes_over_in_time_when_all_voters_leave);
+}
+
+#[test]
 fn one_of_many_slow_members_takes_over_in_time() {
     assert_outlasts_kill(&[Leaves, Leaves, Later(8_000)], &[Later(8_000); 17]);
 }
@@ -124,4 +129,115 @@ fn leader_that_loses_its_link_to_a_writing_voter_lets_another_one_lead() {
         cluster
             .run_until("the voter leads alone", |it| it.leader() == Some(2) && it.voters(2) == [3]);
     }
+}
+
+/// The first hosts vote, and host 1 leads. Then the `leaving` ones begin to leave, and all writes take this long.
+fn with_leavers(voters: u8, spares: u8, leaving: &[u8], write_ms: u64) -> Cluster {
+    let mut cluster = Cluster::founded_with(Constants { voters, ..Constants::DEFAULT }, voters - 1);
+    cluster.run(5_000);
+    (1..=spares).for_each(|it| _ = cluster.start(voters + it, None));
+    cluster.run(20_000);
+    for (number, host) in (1..).zip(&mut cluster.hosts) {
+        host.write_time = Duration::from_millis(write_ms);
+        if leaving.contains(&number) {
+            host.node.leave(cluster.now);
+        }
+    }
+    cluster
+}
+
+fn assert_leader_after_kill(mut cluster: Cluster, leaving: &[u8], after_ms: u64) {
+    cluster.run(after_ms);
+    cluster.hosts.retain(|host| leaving.iter().all(|it| address(*it) != host.address));
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::ZERO);
+    cluster.run(30_000);
+    assert!(cluster.leader().is_some(), "{leaving:?} have left");
+}
+
+#[test]
+fn council_outlasts_the_kill_although_all_disks_are_slow() {
+    for (voters, spares, leaving) in
+        [(3, 1, &[1, 2, 3][..]), (3, 4, &[1, 2, 3]), (5, 4, &[2, 3, 4, 5])]
+    {
+        for write_ms in [4_000, 7_000, 9_900] {
+            assert_leader_after_kill(
+                with_leavers(voters, spares, leaving, write_ms),
+                leaving,
+                30_000,
+            );
+        }
+    }
+}
+
+#[test]
+fn mutant_whose_successor_waits_for_the_check_of_the_disks_is_found() {
+    assert_needed(Rule::LearnBeforeCommit, council_outlasts_the_kill_although_all_disks_are_slow);
+}
+
+#[test]
+fn another_member_takes_over_if_the_link_to_the_successor_breaks_during_the_change() {
+    for leaving in [&[1][..], &[1, 2, 3]] {
+        let mut cluster = with_leavers(leaving.len() as u8, 2, leaving, 4_000);
+        let successor = |it: &Cluster| {
+            let voters = it.hosts[0].node.council().record().state.configuration.new_set();
+            voters.iter().map(|it| it.address.octets()[15]).max()
+        };
+        let ms = cluster.run_until("a joint configuration", |it| successor(it).is_some());
+        cluster.walls = [[1, successor(&cluster).unwrap()]].into();
+        assert_leader_after_kill(cluster, leaving, 30_000 - ms);
+    }
+}
+
+#[test]
+fn mutant_that_waits_for_a_silent_successor_is_found() {
+    assert_needed(
+        Rule::GiveUpSilentSuccessor,
+        another_member_takes_over_if_the_link_to_the_successor_breaks_during_the_change,
+    );
+}
+
+/// The leader reaches one of 13 members without a vote, or none.
+#[test]
+fn council_outlasts_the_kill_although_the_leader_reaches_few_members() {
+    for leaving in [&[1, 2, 3][..], &[2, 3]] {
+        for reached in [0, 4, 16] {
+            let mut cluster = with_leavers(3, 13, leaving, 0);
+            cluster.walls = (4..=16).filter(|it| *it != reached).map(|it| [1, it]).collect();
+            assert_leader_after_kill(cluster, leaving, 15_000);
+        }
+    }
+}
+
+#[test]
+fn mutant_that_tries_one_member_after_another_is_found() {
+    assert_needed(
+        Rule::SearchReachableMembers,
+        council_outlasts_the_kill_although_the_leader_reaches_few_members,
+    );
+}
+
+#[test]
+fn voters_that_are_not_killed_wait_for_the_end_of_an_outage() {
+    for (voters, leaving) in [(1, &[1][..]), (3, &[1, 2]), (3, &[2, 3]), (3, &[1, 2, 3])] {
+        let mut cluster = with_leavers(voters, 1, leaving, 0);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = true);
+        cluster.run(120_000);
+        cluster.hosts.iter_mut().for_each(|host| host.cut = host.node.has_left());
+        assert_leader_after_kill(cluster, leaving, 30_000);
+    }
+}
+
+#[test]
+fn mutant_that_gives_up_during_an_outage_is_found() {
+    assert_needed(Rule::OutlastOutage, voters_that_are_not_killed_wait_for_the_end_of_an_outage);
+}
+
+#[test]
+fn last_voter_tells_the_others_of_their_removal_before_it_exits() {
+    let mut cluster = with_leavers(3, 0, &[1, 2, 3], 2_000);
+    for _ in 0..150 {
+        cluster.run(100);
+        cluster.hosts.retain(|host| !host.node.has_left());
+    }
+    assert_eq!(cluster.hosts.len(), 0);
 }

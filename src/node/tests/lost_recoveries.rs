@@ -37,6 +37,23 @@ fn tokens_do_not_fall_when_voters_that_were_cut_off_meet_a_member_of_the_recover
     assert!(first_token(&mut cluster) > last.token());
 }
 
+/// Only host 1 meets that member, which does not return after a power cut.
+#[test]
+fn voter_remembers_the_recovered_council_after_a_restart() {
+    let (mut cluster, last) = with_member_of_lost_recovery();
+    cluster.hosts[0].cut = false;
+    cluster.run_until("news of the recovery", |it| has_heard_of_successor(&it.hosts[0]));
+    cluster.hosts.truncate(2);
+    [1, 2].into_iter().for_each(|host| cluster.restart_host(host));
+    cluster.run_without_leader(60_000);
+    assert!(recover_and_lose(&mut cluster, 1) > last);
+}
+
+#[test]
+fn mutant_that_forgets_the_recovered_council_is_found() {
+    assert_needed(Rule::RememberSuccessor, voter_remembers_the_recovered_council_after_a_restart);
+}
+
 /// Host 2 runs the first release, and does not reach the member of the recovered council. Host 1 does, and has missed a
 /// version, so only host 2 can win.
 #[test]

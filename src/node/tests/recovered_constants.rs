@@ -225,6 +225,14 @@ fn voter_keeps_an_announced_promise_until_it_learns_of_newer_constants() {
     }
 }
 
+#[test]
+fn mutant_that_forgets_an_announced_promise_is_found() {
+    assert_needed(
+        Rule::RememberPromise,
+        voter_keeps_an_announced_promise_until_it_learns_of_newer_constants,
+    );
+}
+
 /// A voter returns that has missed a lowered promise.
 #[test]
 fn leader_ignores_the_promise_of_a_member_that_knows_no_leader() {

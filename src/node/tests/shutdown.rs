@@ -415,7 +415,11 @@ fn node_that_is_told_to_leave_while_it_stops_leaves() {
     cluster.hosts[0].node.stop(now);
     assert!(!cluster.hosts[0].node.may_stop());
     cluster.hosts[0].node.leave(now);
-    cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
+    // They may return.
+    cluster.run(179_000);
+    assert!(!cluster.hosts[0].node.has_left());
+    cluster.run(5_000);
+    assert!(cluster.hosts[0].node.has_left());
 }
 
 #[test]

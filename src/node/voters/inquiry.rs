@@ -32,10 +32,7 @@ impl<const N: usize> Review<'_, N> {
 
     /// A member of a later release as the only voter, if that is allowed.
     fn later_successor(&self) -> Option<Voters> {
-        let members = |see: &mut dyn FnMut(&PossibleVoter)| {
-            let rows = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
-            rows.for_each(|it| see(&it));
-        };
+        let members = |see: &mut dyn FnMut(&PossibleVoter)| self.members().for_each(|it| see(&it));
         self.successors_among(1, &members, &|it| !self.is_old(it)).filter(|it| self.allows(it))
     }
 

@@ -103,6 +103,7 @@ fn describe_member<const N: usize>(
         answers: answers && (votes || !is_stopping) && !watch.is_useless(now, voter.id),
         is_stopping,
         has_locks: !protocols.swim.lacks_locks(member.address),
+        has_disk: !protocols.swim.is_diskless(member.address),
         turn: council.learner_turn(now, voter.id),
     }
 }

@@ -2,6 +2,8 @@
 
 mod inquiry;
 mod members;
+mod placement;
+mod search;
 mod stops;
 mod successors;
 
@@ -9,6 +11,7 @@ use heapless::Vec;
 
 use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
+pub(super) use self::search::Search;
 pub(super) use self::successors::probe_successors;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
@@ -154,6 +157,8 @@ pub(super) fn update_voters<const N: usize>(
     let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
     let has_slow_learners = council.has_slow_learners(now, leaving_since);
+    let is_placement_due = watch.take_placement_check(now);
+    watch.search.run(protocols, now);
     let mut review = Review {
         protocols,
         id_conflicts,
@@ -170,6 +175,7 @@ pub(super) fn update_voters<const N: usize>(
         stopping_voter: None,
         has_enough_ready: false,
         adds_old_voters: false,
+        is_placement_due,
         now,
     };
     review.plan_for_stops();
@@ -263,6 +269,8 @@ struct Review<'a, const N: usize> {
     /// The only voter adds members of the first release, and no others. A successor that returns should get the only
     /// vote, so that it depends on none of them.
     adds_old_voters: bool,
+    /// It is time to look for a [better placement](Self::better_placement).
+    is_placement_due: bool,
     now: Instant,
 }
 
@@ -287,7 +295,7 @@ impl<const N: usize> Review<'_, N> {
             return Some(Step::CheckDisks);
         }
         if are_well && self.voters().len() == target(self.protocols) {
-            return None;
+            return self.better_placement().map(Step::Change);
         }
         if let Some(successor) = self.next_leader().filter(|_| !self.replaces_voter_first()) {
             return Some(Step::Transfer(successor));
@@ -311,7 +319,8 @@ impl<const N: usize> Review<'_, N> {
                 Some(Step::CheckDisks)
             }
             Some(next) => Some(Step::Change(next)),
-            None => needs_successor().then_some(Step::RetryLearners),
+            None if needs_successor() => Some(Step::RetryLearners),
+            None => self.better_placement().map(Step::Change),
         }
     }
 
@@ -343,9 +352,10 @@ impl<const N: usize> Review<'_, N> {
     /// The voters that should replace the present ones, if there are better ones.
     fn next_voters(&self) -> Option<Voters> {
         let (me, voters, only_removes) = (self.me(), self.voters(), self.only_removes());
-        let rows = || self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
         let members = |see: &mut dyn FnMut(&PossibleVoter)| {
-            rows().filter(|c| !only_removes || voters.contains(&c.voter)).for_each(|c| see(&c));
+            self.members()
+                .filter(|c| !only_removes || voters.contains(&c.voter))
+                .for_each(|c| see(&c));
         };
         let successors = |target| self.successors(target, &members);
         if self.gives_up_vote && self.is_only_voter() {
@@ -358,8 +368,8 @@ impl<const N: usize> Review<'_, N> {
         if let Some(only) = self.only_successor(&members) {
             return Some(only);
         }
-        if self.hands_over_in_one_step()
-            && let Some(only) = self.successors(1, &|see| rows().for_each(|c| see(&c)))
+        if self.is_leaving && self.hands_over_in_one_step()
+            && let Some(only) = self.successors(1, &|see| self.members().for_each(|c| see(&c)))
             // An old member does not tell of a failed disk, so trying one after another would take too long.
             && !only.iter().any(|it| {
                 self.is_old(it) && !voters.contains(it) && self.can_wait_for_later_member()
@@ -386,9 +396,13 @@ impl<const N: usize> Review<'_, N> {
     /// Whether the leader removes the voters that leave, without a replacement. These voters give up after a while. If
     /// the other voters are no majority, there is no time to try one slow learner after another.
     fn only_removes(&self) -> bool {
+        // A leader that goes, too, may need a learner as its successor.
+        let stays = !self.gives_up_vote && !self.protocols.council.is_stopping();
         self.is_urgent
             && !self.is_only_voter()
-            && (self.has_slow_learners || self.has_late_learners())
+            && (self.has_slow_learners
+                || self.has_late_learners()
+                || stays && self.hands_over_in_one_step())
             && self.are_too_few_staying(&|_| false)
     }
 
@@ -435,6 +449,11 @@ impl<const N: usize> Review<'_, N> {
             .is_some_and(|c| c.voter == *voter && c.is_suitable && c.answers)
     }
 
+    /// All members, this node included.
+    fn members(&self) -> impl Iterator<Item = PossibleVoter> {
+        self.protocols.swim.members_with_last_change().map(|row| self.describe(row))
+    }
+
     fn describe(&self, row: (Member<'_>, Instant)) -> PossibleVoter {
         let Self { protocols, id_conflicts, watch, is_leaving, now, .. } = *self;
         let mut member = if self.is_at_stop {
@@ -444,6 +463,11 @@ impl<const N: usize> Review<'_, N> {
         };
         if self.needs_old_members() && self.is_old(&member.voter) {
             member.turn = member.turn.max(1);
+        }
+        if watch.search.rules_out(now, protocols.swim.last_received(member.voter.address)) {
+            // A voter that only stops rather waits for such a member than takes one that may not keep its record.
+            member.answers &= !self.is_urgent || self.voters().contains(&member.voter);
+            member.turn = 0;
         }
         if self.has_enough_ready {
             member.is_suitable &= self.voters().contains(&member.voter) || self.is_ready(&member);

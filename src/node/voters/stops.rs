@@ -55,8 +55,7 @@ impl<const N: usize> Review<'_, N> {
 
     /// The members that could get a vote.
     pub(super) fn spares(&self) -> impl Iterator<Item = PossibleVoter> {
-        let members = self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
-        members.filter(|c| c.is_suitable && c.answers && !self.voters().contains(&c.voter))
+        self.members().filter(|c| c.is_suitable && c.answers && !self.voters().contains(&c.voter))
     }
 
     /// Whether nothing suggests that this member would fail as a learner.

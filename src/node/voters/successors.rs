@@ -217,18 +217,21 @@ impl<const N: usize> Review<'_, N> {
     /// [refuses](Self::refuses_successor). The voters should stay as they are meanwhile, because a new version would
     /// cost that member another write.
     pub(super) fn delays_last_choice(&self) -> bool {
-        let rows = || self.protocols.swim.members_with_last_change().map(|row| self.describe(row));
         let awaits_write = self.leaving_for < TIME_FOR_WRITE
             && self.watch.reaches_all(self.now)
             && !self.is_old_voter_leaving();
         self.is_leaving
-            && (awaits_write || rows().any(|c| c.answers && self.refuses_successor(&c.voter)))
+            && (awaits_write
+                || self.members().any(|c| c.answers && self.refuses_successor(&c.voter)))
     }
 
-    /// Whether this leader leaves, the voters that stay are no majority, and disks have taken long. A new
-    /// only voter then needs two writes, and each step on the way to it would take two more.
+    /// Whether voters leave, those that stay are no majority, and disks have taken long. The last change then needs two
+    /// writes, and each step on the way to it would take two more.
     pub(super) fn hands_over_in_one_step(&self) -> bool {
-        self.is_leaving && self.leaving_for >= DISK_STALL && self.are_too_few_staying(&|_| false)
+        self.is_urgent
+            && self.leaving_for >= DISK_STALL
+            && self.are_too_few_staying(&|_| false)
+            && self.protocols.council.follows(Rule::HandOverInOneStep)
     }
 
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.
@@ -309,7 +312,6 @@ impl<const N: usize> Review<'_, N> {
         // A node of the first release bears a slower disk as the only voter than among several, but not a very slow
         // one. So one that has not shown that it can lead is the last resort, while a member of a later release may
         // still end its write.
-
         let takes_old = self.is_leaving && !self.can_wait_for_later_member()
             || have_disks_failed && self.are_too_few_staying(&stops);
         let takes_fit = takes_old || self.is_leaving || have_old_ones_failed;
@@ -338,7 +340,7 @@ fn choose_successors(
         });
     };
     let rank = |c: &PossibleVoter| {
-        (!c.is_stopping, current.contains(&c.voter), c.turn, c.has_locks, c.stable)
+        (!c.is_stopping, current.contains(&c.voter), c.turn, c.has_locks, c.has_disk, c.stable)
     };
     let mut best: Option<PossibleVoter> = None;
     others(&mut |c| {

@@ -455,7 +455,7 @@ fn long_details_have_only_one_encoding() {
         accepted(kind::DETAILS, &long_details(3, texts, &[]));
         accepted(kind::DETAILS, &long_details(4, texts, &[7]));
         accepted(kind::HELLO, &join(&[&[1; 4], &[0, 9], &long_details(3, texts, &[])]));
-        // Nothing may follow the tags in protocol 1, or the two texts in protocol 3.
+        // Nothing may follow the tags in protocol 1, and no other byte than 1 the two texts in protocol 3.
         malformed(kind::DETAILS, &long_details(1, texts, &[]));
         malformed(kind::DETAILS, &long_details(3, texts, &[7]));
     }
@@ -479,6 +479,16 @@ fn long_details_have_only_one_encoding() {
     // Protocol 3 leaves out the two texts if both are empty. A later protocol keeps them if its own fields follow.
     malformed(kind::DETAILS, &long_details(3, ["a", "", "", ""], &[]));
     accepted(kind::DETAILS, &long_details(4, ["a", "", "", ""], &[7]));
+}
+
+#[test]
+fn details_of_a_node_without_a_disk_end_with_a_1() {
+    let texts = ["a", "", "", ""];
+    accepted(kind::DETAILS, &long_details(3, texts, &[1]));
+    accepted(kind::DETAILS, &long_details(4, texts, &[1, 7]));
+    for rest in [&[0][..], &[2], &[1, 1]] {
+        malformed(kind::DETAILS, &long_details(3, texts, rest));
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use midge::council::{Constants, Council, Past, Record, Term};
 use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
-use self::moves::with_constants;
+use self::moves::past_with_news;
 use super::clock::ClockWatch;
 use super::former_voters::FormerVoters;
 use super::founding_claim::FoundingClaim;
@@ -291,7 +291,7 @@ impl Voting {
             // record is not stored. It confirms no record, because no record has the number 0.
             node.handle_persisted(now, 0);
             let notes = file.notes();
-            file.set_notes(now, ClaimNotes { past: with_constants(notes.past, node), ..notes });
+            file.set_notes(now, ClaimNotes { past: past_with_news(notes.past, node), ..notes });
         } else {
             file.set_former(now, former);
             let notes = ClaimNotes {
@@ -413,10 +413,15 @@ fn new_id(bootstrap: Bootstrap) -> Result<u64, StartError> {
     Ok(node_id(u64::from_le_bytes(random), bootstrap == Bootstrap::Alone))
 }
 
-/// Warns if this node has left with its vote, while other members remain.
+/// Warns if this node has left with its vote, while other members may remain. Those that seem to have failed may only
+/// be out of reach.
 pub(super) fn warn_of_kept_vote<const N: usize>(node: &Node<N>) {
-    let has_others = node.members(0).any(|(_, member)| !member.own && member.is_live());
-    if has_others && node.council().has_vote() {
+    let has_others =
+        node.members(0).any(|(_, member)| !member.own && member.state != midge::State::Left);
+    let council = node.council();
+    if (has_others || council.record().state.configuration.voters().count() > 1)
+        && council.has_vote()
+    {
         // A council in doubt may have ended, and then must not be recovered.
         let doubts_end = node.past().doubts_end;
         let other_way =

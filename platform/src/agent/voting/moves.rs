@@ -78,7 +78,7 @@ impl Voting {
         if let Some(past) = &self.unstored_past {
             node.restore_past(now, past);
         }
-        self.unstored_past = self.is_away.then(|| with_constants(Past::NONE, node));
+        self.unstored_past = self.is_away.then(|| past_with_news(Past::NONE, node));
         if let Some((_, voter)) = &mut self.unstored_voter
             && let Some(updated) = with_news(voter.clone(), node.council().record())
         {
@@ -210,10 +210,10 @@ fn with_news(mut voter: Record, node: &Record) -> Option<Record> {
     Some(voter)
 }
 
-/// The `past` of a voter, with what the `node` at another address knows of the constants.
-pub(super) fn with_constants<const N: usize>(past: Past, node: &Node<N>) -> Past {
-    let Past { constants, promise, .. } = node.past();
-    Past { constants, promise, ..past }
+/// The `past` of a voter, with what the `node` at another address knows of the constants and of a successor.
+pub(super) fn past_with_news<const N: usize>(past: Past, node: &Node<N>) -> Past {
+    let Past { constants, promise, successor, .. } = node.past();
+    Past { constants, promise, successor, ..past }
 }
 
 /// Whether no leader can be elected without this voter. While the only voter adds others, this is still so.

@@ -203,12 +203,15 @@ fn details(output: &mut Output<'_>, details: &Details<'_>) {
     output.number("period_ms", u64::from(details.period_ms));
     output.quoted("name", details.name);
     output.quoted("tags", details.tags);
-    let LongDetails { name, tags } = details.long();
+    let LongDetails { name, tags, is_diskless } = details.long();
     if !name.is_empty() {
         output.quoted("long_name", name);
     }
     if !tags.is_empty() {
         output.quoted("more_tags", tags);
+    }
+    if is_diskless {
+        output.number("diskless", 1);
     }
     if !details.later.is_empty() {
         output.number("later_bytes", details.later.len() as u64);
