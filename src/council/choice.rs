@@ -42,13 +42,23 @@ pub(crate) struct PossibleVoter {
 }
 
 impl PossibleVoter {
-    /// What this member adds to the `others` as a voter; greater is better. A disk counts more than a zone with few
-    /// voters, because voters with disks are back when their zone is.
-    pub(crate) fn place_beside<'a>(
+    /// What this member adds to these voters, `without` the one with that id; greater is better. Until a majority has
+    /// disks, a disk counts more than a zone with few voters, because voters with disks are back when their zone is.
+    pub(crate) fn place_among(
         &self,
-        others: impl Iterator<Item = &'a Self>,
-    ) -> (bool, Reverse<usize>) {
-        (self.has_disk, Reverse(others.filter(|it| it.zone == self.zone).count()))
+        voters: &[Self],
+        without: u64,
+    ) -> (bool, Reverse<usize>, bool) {
+        let others = voters.iter().filter(|it| it.voter.id != without);
+        let disks = others.clone().filter(|it| it.has_disk).count();
+        let have_enough_disks = disks > others.clone().count().div_ceil(2);
+        let in_zone = |zone| others.clone().filter(|it| it.zone == zone).count();
+        let neighbours = match self.zone {
+            // An unknown zone may be the fullest one.
+            0 => others.clone().map(|it| in_zone(it.zone)).max().unwrap_or(0),
+            zone => in_zone(zone),
+        };
+        (self.has_disk || have_enough_disks, Reverse(neighbours), self.has_disk)
     }
 }
 
@@ -89,7 +99,7 @@ type PossibleVoters = Vec<PossibleVoter, VOTERS>;
 /// - A voter that does not answer may come back. So it stays until another member can replace it, or until the
 ///   voters that answer would be no majority.
 /// - Among new voters, members that can grant locks come first, and then those with the
-///   [best place](PossibleVoter::place_beside).
+///   [best place](PossibleVoter::place_among).
 #[must_use]
 pub(crate) fn choose_voters(
     me: u64,
@@ -218,8 +228,9 @@ fn remaining_voters(
 /// or the one that has been stable for the shortest time.
 #[inline(never)]
 fn drop_worst(voters: &mut PossibleVoters, me: u64) {
-    let rank =
-        |c: &PossibleVoter| (c.answers, !c.is_stopping, c.place_beside(voters.iter()), c.stable);
+    let rank = |c: &PossibleVoter| {
+        (c.answers, !c.is_stopping, c.place_among(voters, c.voter.id), c.stable)
+    };
     let others = voters.iter().enumerate().filter(|(_, c)| c.voter.id != me);
     if let Some((at, _)) = others.min_by_key(|(_, c)| rank(c)) {
         voters.remove(at);
@@ -243,7 +254,7 @@ fn find_new_voter(
         if taken || !c.is_suitable || !c.answers || !is_stable && !is_urgent {
             return;
         }
-        let rank = (is_stable, c.turn, c.has_locks, c.place_beside(chosen.iter()), c.stable, id);
+        let rank = (is_stable, c.turn, c.has_locks, c.place_among(chosen, id), c.stable, id);
         if best.is_none_or(|(best, _)| rank > best) {
             best = Some((rank, *c));
         }
@@ -433,6 +444,20 @@ mod tests {
             zoned(5, 50, 9),
         ];
         assert_eq!(chosen(&[1], 3, &all), Some([1, 4, 5].to_vec()));
+    }
+
+    #[test]
+    fn member_without_a_zone_comes_after_one_in_another_zone() {
+        let zoned = |id, zone| PossibleVoter { zone, ..member(id, 100 - id) };
+        let all = [zoned(1, 7), zoned(2, 0), zoned(3, 8), zoned(4, 9)];
+        assert_eq!(chosen(&[1], 3, &all), Some([1, 3, 4].to_vec()));
+    }
+
+    #[test]
+    fn disks_count_more_than_zones_until_a_majority_has_them() {
+        let placed = |id, zone| PossibleVoter { zone, has_disk: zone == 7, ..member(id, 100 - id) };
+        let all = [placed(1, 7), placed(2, 8), placed(3, 9), placed(4, 7), placed(5, 7)];
+        assert_eq!(chosen(&[1], 3, &all), Some([1, 2, 4].to_vec()));
     }
 
     #[test]

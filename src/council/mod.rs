@@ -62,6 +62,7 @@ mod mark;
 mod membership;
 mod old_election;
 mod old_race;
+mod optional_change;
 mod reconfigure;
 mod recovery;
 mod replication;

@@ -60,7 +60,8 @@ impl Council {
         {
             return Err(ChangeError::Busy);
         }
-        if self.awaits_learners() && are_same_voters(self.change.target(), target) {
+        let is_under_way = self.awaits_learners() && !self.change.is_optional();
+        if is_under_way && are_same_voters(self.change.target(), target) {
             if self.awaits_second_choice() {
                 self.change.take_slow();
                 self.advance_change(now);
@@ -74,7 +75,7 @@ impl Council {
             return Ok(());
         }
         // Gossip may change the target again and again. A learner that stays in it must still time out.
-        let keeps_learner = self.awaits_learners() && self.learners().any(|it| target.contains(it));
+        let keeps_learner = is_under_way && self.learners().any(|it| target.contains(it));
         let until = if keeps_learner && self.is_learning_urgent(now) {
             self.change.poll_timeout()
         } else {
@@ -312,6 +313,8 @@ impl Council {
                 let until = now.mono + Constants::SHORTEST_CHANGE_TIMEOUT;
                 self.end_learning(now, until, &|council, id| council.is_leaving(id));
             }
+            // This learner may still be good enough when a voter has to be replaced.
+            Stage::Learning if is_overdue && self.change.is_optional() => self.end_change(),
             Stage::Learning if is_overdue => {
                 let until = passed_over_until(now, self.record.state.constants.change_timeout());
                 // A learner that has declined is among the failed ones already.
@@ -518,7 +521,7 @@ impl Council {
         self.failed_learners.turn(now, id)
     }
 
-    fn end_change(&mut self) {
+    pub(super) fn end_change(&mut self) {
         self.change = VoterChange::NONE;
         self.update_peers();
     }
@@ -557,7 +560,11 @@ impl Council {
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
         let new_agree = staying + joining > target.len() / 2;
-        learners().all(is_ready) && old_agree && new_agree && !self.awaits_second_choice()
+        learners().all(is_ready)
+            && old_agree
+            && new_agree
+            && !self.awaits_second_choice()
+            && !self.awaits_links()
     }
 
     /// Rule 7, step 2.

@@ -209,6 +209,8 @@ pub enum Rule {
     NoTraceWhenOutrun,
     /// The leader moves votes to members with disks, and spreads them over the zones.
     ImprovePlacement,
+    /// It moves a vote for that only to a member that writes fast, and reaches the other voters.
+    TestOptionalLearner,
     /// While voters go, a leader that does not reach a learner chooses among the members that answer it.
     SearchReachableMembers,
     /// A voter that leaves during an outage waits for the members that its replacement needs.

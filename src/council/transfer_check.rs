@@ -35,6 +35,7 @@ impl Council {
             if !self.follows(Rule::CheckDisksBeforeTransfer) {
                 return Ok(Some(successor));
             }
+            self.end_optional_change();
             self.renew_version(now)?;
             let (version, at) = (self.record.state.id, now.mono);
             let last = self.leadership.disk_check;
@@ -104,7 +105,7 @@ impl Council {
             && self.has_quorum(&|id| self.is_answering(now, id))
     }
 
-    fn open_check(&self, now: Instant) -> Option<DiskCheck> {
+    pub(super) fn open_check(&self, now: Instant) -> Option<DiskCheck> {
         let check = self.leadership.disk_check;
         let is_open = self.role == Role::Leader
             && check.version == self.record.state.id
@@ -113,9 +114,12 @@ impl Council {
     }
 
     /// The version of the check and the node id of the successor, while the disk of this leader lacks that version.
+    /// Otherwise the same for the learner of an optional change.
     pub(crate) fn links_to_check(&self, now: Instant) -> Option<(Version, u64)> {
-        let check = self.open_check(now).filter(|_| !self.is_durable())?;
-        Some((check.version, check.successor))
+        match self.open_check(now) {
+            Some(check) => (!self.is_durable()).then_some((check.version, check.successor)),
+            None => self.optional_learner().map(|id| (self.record.state.id, id)),
+        }
     }
 
     /// That successor has reached the voter `id`.

@@ -69,7 +69,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether this node knows that a voter would be of no use in an election, because its disk has failed or it is too
-    /// distant. The leader knows this of all voters after 30 s. Other nodes know only their own disks.
+    /// distant. The leader knows this of all voters after 30 s, and other nodes know only their own disks. A disk shows
+    /// its failure only in a write, which may be 10 minutes away.
     #[must_use]
     pub fn is_voter_useless(&self, now: Instant, id: u64) -> bool {
         let council = &self.protocols.council;

@@ -1,5 +1,6 @@
 //! A leader whose disk has failed cannot vote for its successor, nor be elected again. So before a transfer, it finds
 //! out which voters the successor reaches: it asks the successor to ping them, as for a member that does not answer.
+//! A leader checks the learner of an optional change of voters in the same way.
 
 use super::protocols::Protocols;
 use crate::council::{NOBODY, Version};

@@ -15,7 +15,7 @@
 //! - `ending`: how the last node ends the council
 //! - `claim`, `forgetting`: what the founding claim means for a council, and how a node forgets one
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
-//! - `link_check`: which voters the successor of a leader with a failed disk reaches
+//! - `link_check`: which voters a successor or a learner reaches
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `predecessor_news`: how the members learn which council has given the claim back before theirs
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network

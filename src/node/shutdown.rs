@@ -379,8 +379,9 @@ impl<const N: usize> Departure<'_, N> {
         }
     }
 
-    /// Whether this voter leaves, and its replacement needs members that have just failed. They may only be out of
-    /// reach. A last node that can give the founding claim back has to do so before it is killed.
+    /// Whether this voter leaves, and may lack only the network for its replacement. Gossip does not show links that are
+    /// broken between some members only. A last node that can give the founding claim back has to do so before it is
+    /// killed.
     fn is_in_outage(&self, ending: Ending) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
         if !self.is_leaving || !council.has_vote() || !council.follows(Rule::OutlastOutage) {
@@ -388,13 +389,14 @@ impl<const N: usize> Departure<'_, N> {
         }
         if council.is_only_voter() {
             let mut members = swim.members_with_last_change();
-            return ending == Ending::No
-                && !has_live_spare(self.protocols)
-                && members.any(|(it, since)| self.may_return(&it, since) && !must_not_vote(&it));
+            return has_live_spare(self.protocols)
+                || ending == Ending::No
+                    && members
+                        .any(|(it, since)| self.may_return(&it, since) && !must_not_vote(&it));
         }
-        let configuration = &council.record().state.configuration;
-        let is_there = |id| configuration.voters().any(|it| it.id == id && is_live(swim, it));
-        !configuration.has_quorum(&is_there) && self.can_be_replaced()
+        let lease = council.record().state.constants.lease();
+        let hears_leader = council.last_leader().is_some_and(|(.., at)| self.now.since(at) < lease);
+        council.role() != Role::Leader && !hears_leader && self.can_be_replaced()
     }
 
     /// Whether this node leaves so soon after a restart that it does not know yet which other members there are. A seed

@@ -213,7 +213,10 @@ impl<const N: usize> Api<'_, N> {
 
     pub(super) fn write_council(&self, page: &mut TextBuffer<'_>, in_json: bool) {
         let council = self.node.council();
-        let expects_council = self.node.is_founding() || council.ended().is_some();
+        let expects_council = self.node.is_founding()
+            || council.ended().is_some()
+            || council.awaits_state()
+            || self.node.remembering_member().is_some();
         if in_json && !has_council(self.node) && !expects_council {
             return none(page, in_json);
         }

@@ -43,7 +43,7 @@ enum Topic {
 pub(super) struct Leadership {
     requests: Requests,
     topic: Topic,
-    /// A quorum has confirmed the leadership since this node last did not lead.
+    /// A quorum has confirmed the leadership for the next start of the command.
     is_confirmed: bool,
     lease_ms: u32,
     /// The agent has learned of its council at this instant, or earlier.
@@ -136,7 +136,7 @@ impl Leadership {
             self.trouble.clear();
         }
         match self.topic {
-            Topic::LeadsFor(ms) if leads => {
+            Topic::LeadsFor(ms) if leads && self.is_confirmed => {
                 // The agent has already allowed for the drift of the clock, so the whole span counts.
                 let span = Duration::from_millis(ms.into());
                 let token = number_after(body, b"\"token\":")?;
@@ -245,6 +245,15 @@ impl Lease for Leadership {
 
     /// The end of the command does not end the leadership of the node.
     fn release(&mut self) {}
+
+    fn forget(&mut self) {
+        self.is_confirmed = false;
+    }
+
+    fn confirm_again(&mut self) -> bool {
+        self.forget();
+        true
+    }
 }
 
 #[cfg(test)]
@@ -317,7 +326,8 @@ mod tests {
 
     #[test]
     fn length_of_the_lease_is_read_again_after_some_certificates() {
-        let mut leadership = Leadership { topic: Topic::LeadsFor(1_250), ..new_leadership() };
+        let mut leadership =
+            Leadership { topic: Topic::LeadsFor(1_250), is_confirmed: true, ..new_leadership() };
         for _ in 0..CERTIFICATES_PER_CONFIG {
             assert_eq!(leadership.topic, Topic::LeadsFor(1_250));
             assert!(matches!(handle_answer(&mut leadership, YES), Some(Answer::Held(7, _))));

@@ -112,6 +112,7 @@ impl LeasedCommand {
             if delayed_token.replace(held.0) != Some(held.0) {
                 start_at = self.earliest_start(lease) + self.start_delay();
             }
+            let is_delayed = os::now() < start_at;
             let Some(held) = self.renew_until(start_at, lease, held) else {
                 if !core::mem::replace(&mut has_been_late, true) {
                     complain(format_args!(
@@ -121,6 +122,9 @@ impl LeasedCommand {
                 }
                 continue;
             };
+            if is_delayed && lease.confirm_again() {
+                continue;
+            }
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };

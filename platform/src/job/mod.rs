@@ -160,6 +160,12 @@ pub(crate) trait Lease {
         (false, Instant::FAR_FUTURE)
     }
 
+    /// The command has waited for its start, and the machine may have been paused meanwhile. Returns `true` if the
+    /// command needs another [`Answer::Held`].
+    fn confirm_again(&mut self) -> bool {
+        false
+    }
+
     /// Gives the lease back. All processes of the command must have ended.
     fn release(&mut self);
 

@@ -47,11 +47,17 @@ fn command_is_killed_at_once_when_another_node_certainly_leads() {
 /// After such a pause, the agent takes its lease for valid, but no quorum confirms that.
 #[test]
 fn command_does_not_start_on_a_leader_without_a_quorum() {
-    let agent = MockAgent::start(|request| {
-        answer(200, &leader(1_000, !request.start.contains("confirm=1"), true))
-    });
-    let output = midge(&["lead", "--api", &agent.api(), "--wait", "0", "--", "echo", "run"]);
-    assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(124), ""));
+    // In the second case, the pause is in the start delay.
+    for (mut confirmations, delay) in [(0, "--start-delay=0"), (1, "--start-delay=1")] {
+        let agent = MockAgent::start(move |request| {
+            let asks_quorum = request.start.contains("confirm=1");
+            confirmations -= i32::from(asks_quorum);
+            answer(200, &leader(10_000, !asks_quorum || confirmations >= 0, true))
+        });
+        let output =
+            midge(&["lead", "--api", &agent.api(), "--wait=0", delay, "--", "echo", "run"]);
+        assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(124), ""), "{delay}");
+    }
 }
 
 #[test]

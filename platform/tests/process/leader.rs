@@ -254,3 +254,24 @@ fn deleted_seeds_are_published_again() {
         fs::remove_file(&seeds).unwrap();
     }
 }
+
+/// The members have never voted, so they only remember the council after their restart.
+#[test]
+fn check_fails_on_members_that_return_without_the_voter() {
+    let mut council = Council::found(1, DURABLE);
+    let seed = council.agents[0].addr().to_string();
+    let member =
+        || Options { join: vec![seed.clone()], ..voter(&["--state-dir=STATE", "--voter=never"]) };
+    council.join(vec![member(), member()]);
+    council.agents[1..].iter().for_each(|it| _ = it.wait_for_log(&["event=leader ", "self=false"]));
+    council.agents[0].crash();
+    for agent in &mut council.agents[1..] {
+        agent.signal(Signal::SIGTERM);
+        assert!(agent.wait_for_end().success());
+    }
+    council.restart(&[1, 2]);
+    let other = council.agents[2].addr().to_string();
+    assert!(council.agents[1].client(&["join", &other]).status.success());
+    let check = council.agents[1].client(&["status", "--check"]);
+    assert_eq!(check.status.code(), Some(3), "{check:?}");
+}

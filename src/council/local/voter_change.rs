@@ -19,6 +19,8 @@ pub(crate) struct VoterChange {
     chosen_at: Instant,
     /// The leader has chosen `target` although it knew that a learner is slow.
     takes_slow: bool,
+    /// The council can do without this change.
+    is_optional: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -46,6 +48,7 @@ impl VoterChange {
         until: Instant::ZERO,
         chosen_at: Instant::ZERO,
         takes_slow: false,
+        is_optional: false,
     };
 
     pub(crate) const fn learning(target: Voters, chosen_at: Instant, until: Instant) -> Self {
@@ -56,6 +59,7 @@ impl VoterChange {
             until,
             chosen_at,
             takes_slow: false,
+            is_optional: false,
         }
     }
 
@@ -69,6 +73,7 @@ impl VoterChange {
             until: Instant::FAR_FUTURE,
             chosen_at: Instant::ZERO,
             takes_slow: false,
+            is_optional: false,
         }
     }
 
@@ -102,6 +107,15 @@ impl VoterChange {
         if let Stage::Joint { latest, is_extended, .. } = &mut self.stage {
             (self.until, *is_extended) = (until.min(*latest), true);
         }
+    }
+
+    /// The learner has `until` this instant.
+    pub(crate) const fn make_optional(&mut self, until: Instant) {
+        (self.is_optional, self.until) = (true, until);
+    }
+
+    pub(crate) const fn is_optional(&self) -> bool {
+        self.is_optional
     }
 
     pub(crate) const fn take_slow(&mut self) {

@@ -63,7 +63,7 @@ impl Announcements {
         out: &mut Outgoing<'_>,
     ) -> bool {
         let mut direct = self.poll_answer(protocols).or_else(|| self.poll_voter_to_tell(protocols));
-        if direct.is_none() && self.successor.leader_to_tell.is_some() {
+        if direct.is_none() && self.successor.member_to_tell.is_some() {
             direct = self.poll_successor_news(protocols);
         }
         if let Some((member, announcement)) = direct.or_else(|| self.passed_on.take()) {

@@ -432,6 +432,10 @@ impl Announcements {
     ) {
         let council = &protocols.council;
         let relation = council.relation_to(announcement.cluster, announcement.id.term);
+        if relation == Relation::Same && self.told_of_successor(council).is_some() {
+            // That member may be elected or recovered next, when this node is gone.
+            self.successor.member_to_tell = Some(member);
+        }
         // A new node may have heard of a lost council first. Without its state, that node can still change over.
         let may_change_over = relation == Relation::Unrelated && announcement.id.seq == 0;
         if (matches!(relation, Relation::Same | Relation::Predecessor) || may_change_over)

@@ -21,8 +21,8 @@ pub(super) struct Successor {
     /// no more.
     leader: Address,
     leader_id: u64,
-    /// The leader of this node's own council, if this node still has to tell it of the successor.
-    pub(super) leader_to_tell: Option<Address>,
+    /// The member of its own council that this node still has to tell of the successor.
+    pub(super) member_to_tell: Option<Address>,
 }
 
 impl Successor {
@@ -31,7 +31,7 @@ impl Successor {
         told_at: Instant::ZERO,
         leader: Address::NONE,
         leader_id: NOBODY,
-        leader_to_tell: None,
+        member_to_tell: None,
     };
 
     /// What members have told of the successor of `council`. The answer is `None` again when this node has switched to
@@ -97,7 +97,7 @@ impl Announcements {
         if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.
             if let Some((own_leader, ..)) = last_leader.filter(|it| it.0.address != from) {
-                self.successor.leader_to_tell = Some(own_leader.address);
+                self.successor.member_to_tell = Some(own_leader.address);
             }
             self.ask_successor(protocols);
         }
@@ -132,14 +132,14 @@ impl Announcements {
         council.set_successor(Some(term));
     }
 
-    /// Returns an announcement of the successor, and its receiver: the leader of this node's own council. If that
-    /// leader cannot reach the members of the successor, it may not have heard of the successor.
+    /// Returns an announcement of the successor, and its receiver: the leader of this node's own council, or a member
+    /// that knows no leader. They may not reach the members of the successor.
     pub(super) fn poll_successor_news<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
     ) -> Option<(Address, Announcement)> {
         let to =
-            self.successor.leader_to_tell.take().filter(|to| *to != protocols.own_address())?;
+            self.successor.member_to_tell.take().filter(|to| *to != protocols.own_address())?;
         let Told { cluster, term, promise_ms } = self.successor.told_of(&protocols.council)?;
         let Successor { leader, leader_id, .. } = self.successor;
         // This node knows only the leader of the successor, not the other voters. With the lowest version of the term,

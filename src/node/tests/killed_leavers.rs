@@ -227,6 +227,23 @@ fn voters_that_are_not_killed_wait_for_the_end_of_an_outage() {
     }
 }
 
+/// A member that must not vote reaches all others, so gossip shows them as alive.
+#[test]
+fn voters_that_are_not_killed_wait_until_their_links_work_again() {
+    for (voters, spares, leaving) in [(1, 1, &[1][..]), (3, 0, &[2, 3]), (3, 0, &[1, 2])] {
+        let mut cluster = with_leavers(voters, spares, &[], 0);
+        let relay = cluster.start(9, None);
+        cluster.hosts[relay].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run(5_000);
+        cluster.walls = [[1, 2], [1, 3], [2, 3]].into();
+        leaving.iter().for_each(|it| cluster.hosts[usize::from(*it) - 1].node.leave(cluster.now));
+        cluster.run(120_000);
+        cluster.walls.clear();
+        cluster.hosts.retain(|host| !host.node.has_left());
+        assert_leader_after_kill(cluster, leaving, 30_000);
+    }
+}
+
 #[test]
 fn mutant_that_gives_up_during_an_outage_is_found() {
     assert_needed(Rule::OutlastOutage, voters_that_are_not_killed_wait_for_the_end_of_an_outage);

@@ -49,6 +49,25 @@ fn voter_remembers_the_recovered_council_after_a_restart() {
     assert!(recover_and_lose(&mut cluster, 1) > last);
 }
 
+/// Host 6 has no vote, and has missed the recovery. It meets the member of the recovered council, and later a voter.
+#[test]
+fn member_tells_a_returning_voter_of_the_recovered_council() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    (4..=6).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    let member = cluster.remove(5);
+    cluster.lose_voters();
+    let last = recover_and_lose(&mut cluster, 4);
+    let voter = cluster.hosts.drain(..3).next().unwrap();
+    cluster.start_with_disk_of(&member, 6);
+    cluster.run(20_000);
+    cluster.remove(0);
+    cluster.restart_host(6);
+    cluster.start_with_disk_of(&voter, 1);
+    cluster.run(20_000);
+    assert!(cluster.hosts[1].node.council().record().term >= last);
+}
+
 #[test]
 fn mutant_that_forgets_the_recovered_council_is_found() {
     assert_needed(Rule::RememberSuccessor, voter_remembers_the_recovered_council_after_a_restart);

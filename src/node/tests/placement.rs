@@ -7,7 +7,7 @@ fn three_voters(diskless: &[u8]) -> Cluster {
     let mut cluster = Cluster { diskless: diskless.into(), ..Cluster::new() };
     (1..=3).for_each(|host| _ = cluster.start(host, None));
     cluster.found_at_once(0);
-    cluster.run(10_000);
+    cluster.run(35_000);
     assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].into()));
     cluster
 }
@@ -47,7 +47,8 @@ fn only_voter_without_a_disk_leads_on_until_a_member_can_store_its_vote() {
     assert_eq!(cluster.hosts[0].node.council().record().term, term);
     cluster.hosts[1].cut = true;
     cluster.hosts[spare].disk_hangs = false;
-    cluster.run(90_000);
+    // The next trial follows the next check of the disks.
+    cluster.run(600_000);
     assert_eq!((cluster.leader(), cluster.voters(spare)), (Some(spare), [4].into()));
 }
 
@@ -123,4 +124,45 @@ fn zone_gets_its_votes_back_after_an_outage() {
 #[test]
 fn mutant_that_leaves_the_votes_in_one_zone_is_found() {
     assert_needed(Rule::ImprovePlacement, zone_gets_its_votes_back_after_an_outage);
+}
+
+#[test]
+fn healthy_voter_keeps_its_vote_if_the_member_in_another_zone_is_worse() {
+    let flaws: [fn(&mut Cluster); 4] = [
+        |it| it.walls = [[4, 2], [4, 3]].into(),
+        |it| it.hosts[3].write_time = Duration::from_secs(4),
+        |it| it.hosts[3].node.set_keeps_record(false),
+        |it| it.hosts[3].node.set_tags(it.now, "zone=b,locks=no").unwrap(),
+    ];
+    for (number, add_flaw) in flaws.into_iter().enumerate() {
+        let mut cluster = in_zones(3, 3, 1);
+        cluster.start(4, None);
+        cluster.hosts[3].node.set_tags(cluster.now, "zone=b").unwrap();
+        add_flaw(&mut cluster);
+        cluster.run(150_000);
+        assert_eq!(cluster.voters(0), [1, 2, 3], "flaw {number}");
+        // The member is still better than none.
+        cluster.remove(2);
+        cluster.run(20_000);
+        assert_eq!(cluster.voters(0), [1, 2, 4], "flaw {number}");
+    }
+}
+
+#[test]
+fn mutant_that_moves_a_vote_without_a_trial_is_found() {
+    assert_needed(
+        Rule::TestOptionalLearner,
+        healthy_voter_keeps_its_vote_if_the_member_in_another_zone_is_worse,
+    );
+}
+
+#[test]
+fn only_voter_without_a_disk_waits_until_its_successor_is_stable() {
+    let mut cluster = Cluster { diskless: [1].into(), ..Cluster::new() };
+    (1..=2).for_each(|host| _ = cluster.start(host, None));
+    cluster.found_at_once(0);
+    for (ms, voter) in [(29_000, 1), (5_000, 2)] {
+        cluster.run(ms);
+        assert_eq!(cluster.voters(0), [voter]);
+    }
 }

@@ -11,7 +11,7 @@ impl<const N: usize> Review<'_, N> {
         let (council, now) = (&self.protocols.council, self.now);
         let step = self.next_step()?;
         let is_allowed = match &step {
-            Step::Change(voters) => self.allows(voters),
+            Step::Change(voters) | Step::Try(voters) => self.allows(voters),
             Step::PassOn => {
                 !council.delays_old_successor(now)
                     || council.can_transfer(&self.protocols.clocks(now))

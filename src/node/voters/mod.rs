@@ -143,7 +143,12 @@ pub(super) fn update_voters<const N: usize>(
         // its council for another one only while the council is in its first version. See "After the first version" in
         // `docs/council.md`.
         watch.note_check(now);
-        council.store_again();
+        if swim.is_diskless(council.me().address) {
+            // It has no disk to check. With a new version, the members get another trial for its vote.
+            let _ = council.renew_version(&clocks);
+        } else {
+            council.store_again();
+        }
     }
     if gives_up_vote
         && *shutdown == Shutdown::None
@@ -197,6 +202,7 @@ pub(super) fn update_voters<const N: usize>(
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(_) if raise(council) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
+        Step::Try(voters) => council.try_voters(&clocks, &voters),
         Step::PassOver(learner) => {
             council.pass_over(&clocks, learner);
             Ok(())
@@ -231,6 +237,8 @@ enum Step {
     /// It leaves, and has found no successor. It lets another voter lead, which may reach more members.
     PassOn,
     Change(Voters),
+    /// It makes a change that the council can do without, if the learner passes a trial.
+    Try(Voters),
     /// It tries another member instead of the learner with this id.
     PassOver(u64),
     /// It leaves as the only voter, and has found no successor. It passes over members that have lately failed to
@@ -295,7 +303,7 @@ impl<const N: usize> Review<'_, N> {
             return Some(Step::CheckDisks);
         }
         if are_well && self.voters().len() == target(self.protocols) {
-            return self.better_placement().map(Step::Change);
+            return self.better_placement().map(Step::Try);
         }
         if let Some(successor) = self.next_leader().filter(|_| !self.replaces_voter_first()) {
             return Some(Step::Transfer(successor));
@@ -320,7 +328,7 @@ impl<const N: usize> Review<'_, N> {
             }
             Some(next) => Some(Step::Change(next)),
             None if needs_successor() => Some(Step::RetryLearners),
-            None => self.better_placement().map(Step::Change),
+            None => self.better_placement().map(Step::Try),
         }
     }
 

@@ -11,29 +11,50 @@ impl<const N: usize> Review<'_, N> {
     /// Voters that would survive more than the present ones. Call this if the leader has nothing else to change.
     pub(super) fn better_placement(&self) -> Option<Voters> {
         let Self { protocols, .. } = self;
-        if !protocols.council.follows(Rule::ImprovePlacement) {
+        if protocols.is_any_voter_going() || !protocols.council.follows(Rule::ImprovePlacement) {
             None
         } else if self.is_only_voter() {
             self.successor_with_disk()
-        } else if self.is_placement_due && !protocols.is_any_voter_going() {
+        } else if self.is_placement_due {
             self.with_better_follower()
         } else {
             None
         }
     }
 
-    /// A crash of an only voter without a disk ends the council, so that voter waits for no member to become stable.
+    /// The members that may get a trial. One of the first release does not say whether it has a disk.
+    fn untried_spares(&self) -> impl Iterator<Item = PossibleVoter> {
+        self.spares().filter(|it| {
+            it.stable >= self.eligible.after
+                && !self.is_old(&it.voter)
+                && !self.protocols.council.has_tried(it.voter.id)
+        })
+    }
+
+    /// Whether a spare member lacks nothing that this voter has. One that leaves at SIGTERM may be on a machine that
+    /// comes and goes.
+    fn is_no_worse(&self, spare: &PossibleVoter, voter: &PossibleVoter) -> bool {
+        let keeps_record =
+            |it: &PossibleVoter| self.protocols.swim.condition(it.voter.address).keeps_record();
+        spare.has_locks >= voter.has_locks
+            && spare.has_disk >= voter.has_disk
+            && keeps_record(spare) >= keeps_record(voter)
+    }
+
+    /// A crash of an only voter without a disk ends the council.
     fn successor_with_disk(&self) -> Option<Voters> {
-        if !self.protocols.swim.is_diskless(self.protocols.own_address()) {
+        let own = self
+            .describe(self.protocols.swim.member_with_last_change(self.protocols.own_address())?);
+        if own.has_disk {
             return None;
         }
-        let spares = self.spares().filter(|it| it.has_disk && !self.is_old(&it.voter));
+        let spares = self.untried_spares().filter(|it| it.has_disk && self.is_no_worse(it, &own));
         let best = spares.max_by_key(|it| (it.turn, it.has_locks, it.stable))?;
         Some([best.voter].into_iter().collect())
     }
 
-    /// Replaces one follower by a member with a [better place](PossibleVoter::place_beside). Each such change brings
-    /// more disks, or as many disks and fewer pairs of voters in one zone. So the changes come to an end.
+    /// Replaces one follower by a member with a [better place](PossibleVoter::place_among). Each such change brings
+    /// more disks, more known zones, or fewer pairs of voters in one zone. So the changes come to an end.
     fn with_better_follower(&self) -> Option<Voters> {
         let swim = &self.protocols.swim;
         let rows = self.voters().iter().filter_map(|it| swim.member_with_last_change(it.address));
@@ -43,17 +64,13 @@ impl<const N: usize> Review<'_, N> {
         {
             return None;
         }
-        // A member of the first release does not say whether it has a disk.
-        let is_eligible =
-            |it: &PossibleVoter| it.stable >= self.eligible.after && !self.is_old(&it.voter);
         let mut best: Option<(_, Voter, Voter)> = None;
-        for spare in self.spares().filter(is_eligible) {
+        for spare in self.untried_spares() {
             for follower in voters.iter().filter(|it| it.voter.id != self.me()) {
-                let others = || voters.iter().filter(|it| it.voter != follower.voter);
-                let place = spare.place_beside(others());
+                let place = spare.place_among(&voters, follower.voter.id);
                 let rank = (spare.turn, !follower.has_disk, place, spare.stable);
-                if place > follower.place_beside(others())
-                    && spare.has_locks >= follower.has_locks
+                if place > follower.place_among(&voters, follower.voter.id)
+                    && self.is_no_worse(&spare, follower)
                     && best.is_none_or(|(best, ..)| rank > best)
                 {
                     best = Some((rank, follower.voter, spare.voter));
