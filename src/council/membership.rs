@@ -32,7 +32,8 @@ impl Council {
 
     /// Whether this node may still be needed as a voter, although its newest version has another one in its place. This
     /// is so until it knows that this version is committed.
-    pub(crate) fn may_still_have_vote(&self) -> bool {
+    #[must_use]
+    pub fn may_still_have_vote(&self) -> bool {
         let is_committed = self.committed == self.record.state.id || self.is_replaced();
         self.participation.has_removed_itself && !is_committed
     }

@@ -45,6 +45,7 @@ mod request;
 mod rules;
 
 mod answers;
+mod change_timeouts;
 mod claim;
 mod confirm;
 mod constant_changes;
@@ -79,6 +80,7 @@ mod tests;
 
 pub use announcement::Announcement;
 pub(crate) use answers::{Answers, DISK_CHECK_TIME, SentRequest, Work};
+pub(crate) use change_timeouts::{DISK_STALL, LONG_DISK_STALL};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
 pub use doubt::{ClaimCheck, ClaimStep};
@@ -99,7 +101,6 @@ pub use message::{Ack, Append, Body, Message};
 pub(crate) use pace::Pace;
 pub use past::{Exit, FORMER_COUNCILS, FormerCouncil, Past};
 pub use promise::{Promise, Promises, RemainingPromise, Report};
-pub(crate) use reconfigure::{DISK_STALL, LONG_DISK_STALL};
 pub use record::Record;
 pub use relation::{LostCouncil, Relation, is_recovered, relation};
 pub use replicated::{Constants, PROMISE_MS_MAX, Release, State};

@@ -3,8 +3,8 @@
 //! vote in advance. A founder raises the term of such a candidate. The sections "The inquiry", "Slow disks" and "With a
 //! list" of `docs/council.md` have the rules.
 
+use super::change_timeouts::LONG_DISK_STALL;
 use super::local::{Answer, NEWS_TIME, OwnVote, Peer};
-use super::reconfigure::LONG_DISK_STALL;
 use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version, Voter, Voters};
 use crate::time::{Duration, Instant};
 

@@ -21,9 +21,10 @@ impl Council {
         self.change_voters(now, target)?;
         let learner = self.learners().next().map(|it| it.id);
         if let Some(id) = learner.filter(|_| self.follows(Rule::TestOptionalLearner)) {
-            self.leadership.tried.insert(id);
             self.peers.start_links(id);
             self.change.make_optional(now.mono + TRIAL_TIME);
+            // The learner may have the present version already, and would not have to write.
+            self.renew_version(now)?;
         }
         Ok(())
     }
@@ -33,11 +34,6 @@ impl Council {
         if self.optional_learner().is_some() {
             self.end_change();
         }
-    }
-
-    /// Whether this member may have had its trial with the newest version. A second one would need no write.
-    pub(crate) fn has_tried(&self, id: u64) -> bool {
-        self.leadership.tried.contains(id)
     }
 
     /// The node id of the learner of an optional change.

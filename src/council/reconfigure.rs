@@ -1,5 +1,6 @@
 //! Rule 7 of `docs/council.md`: how voters change.
 
+use super::change_timeouts::DISTANT_LEARNER_TIMEOUT;
 use super::configuration::is_majority;
 use super::leader::LONGEST_WRITE;
 use super::local::{FailedLearners, Stage};
@@ -10,31 +11,6 @@ use crate::time::{Duration, Instant};
 
 /// How long the leader passes over a learner that has failed to become a voter, in multiples of a step's timeout.
 const FAILED_LEARNER_TIMEOUTS: u32 = 6;
-
-/// While a voter leaves or stops, a learner has this long for a sign of life, and one that has the state but seems too
-/// distant has this long for a faster answer.
-const DISTANT_LEARNER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// While a voter stops, and none leaves, a learner has this long. Its disk may stall for 10 s, and the voter does not
-/// stay until the leader tries that learner again. The successor of an only voter has as long for the next step.
-const LEARNER_TIMEOUT_AT_STOP: Duration = Duration::from_secs(15);
-
-/// The successor of an only voter that leaves has at most this long for the joint configuration. The leader stays for 3
-/// minutes, and the successor needs three writes.
-const LONGEST_JOINT_AT_LEAVE: Duration = Duration::from_secs(60);
-
-/// That leader tries another member if the successor has not answered for this long.
-const SUCCESSOR_SILENCE: Duration = Duration::from_secs(5);
-
-/// After this much of its handover, that leader no longer waits for a slow successor. It must not exit while the
-/// configuration is joint.
-const LAST_ABANDONMENT: Duration = Duration::from_secs(165);
-
-/// A disk that stores nothing for this long has stalled. While a voter leaves, the leader does not wait for it.
-pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
-
-/// A slow disk stalls for up to 10 s. One that stalls for this long may have failed.
-pub(crate) const LONG_DISK_STALL: Duration = Duration::from_millis(10_300);
 
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
@@ -91,12 +67,12 @@ impl Council {
         Ok(())
     }
 
-    /// Whether nodes without a vote may have the newest version. If it removes voters, they get it only after the commit:
-    /// a candidate without this version may need their votes, and they would refuse that candidate. A mere check of the
-    /// disks removes none, and a leader that leaves has no time to wait for it.
+    /// Whether nodes without a vote may have the newest version. If it removes voters, they get it only after the
+    /// commit: a candidate without this version may need their votes, and they would refuse that candidate. A mere
+    /// check of the disks removes none, and neither a leader that leaves nor a trial has time to wait for it.
     pub(super) fn may_send_to_learners(&self) -> bool {
         self.has_committed_all()
-            || self.participation.is_leaving
+            || (self.participation.is_leaving || self.change.is_optional())
                 && self.leadership.renewal == self.record.state.id
                 && self.follows(Rule::LearnBeforeCommit)
     }
@@ -105,89 +81,6 @@ impl Council {
     /// voters are chosen again.
     fn awaits_second_choice(&self) -> bool {
         !self.change.takes_slow() && self.are_slow_successors(self.change.target())
-    }
-
-    /// Learners have this long if the change is urgent, and no less otherwise.
-    fn least_learning_time(&self) -> Duration {
-        if self.is_any_voter_stopping() && !self.is_any_voter_leaving() {
-            LEARNER_TIMEOUT_AT_STOP
-        } else {
-            Constants::SHORTEST_CHANGE_TIMEOUT
-        }
-    }
-
-    fn is_any_voter_stopping(&self) -> bool {
-        let stops = |it: &Voter| self.peers.get(it.id).is_some_and(|peer| peer.gossip.is_stopping);
-        self.is_stopping() || self.record.state.configuration.voters().any(stops)
-    }
-
-    /// How long the joint configuration may take while a node that leaves or stops waits for it.
-    fn least_joint_time(&self, now: &Now) -> Duration {
-        let target = self.change.target();
-        let is_passed_on = self.record.state.configuration.old_set().len() == 1
-            && self.is_change_urgent()
-            || self.participation.is_leaving
-                && target.len() == 1
-                && !target.contains(&self.settings.me);
-        let may_be_faster =
-            self.has_other_successor && now.mono >= self.expects_slow_learners_until;
-        if !is_passed_on {
-            Constants::SHORTEST_CHANGE_TIMEOUT
-        } else if may_be_faster
-            && (self.has_stalled_successor() || self.has_silent_successor(now.mono))
-        {
-            Duration::ZERO
-        } else if let Some(since) = self.participation.handover_since {
-            self.joint_time_at_leave(now.mono, since)
-        } else {
-            LEARNER_TIMEOUT_AT_STOP
-        }
-    }
-
-    /// The same for the successor of an only voter that has been handing over `since` this instant. It gets more time
-    /// than at a stop, while it may be writing.
-    fn joint_time_at_leave(&self, now: Instant, since: Instant) -> Duration {
-        let waited = now.since(self.joint_since);
-        // An old node acknowledges nothing meanwhile, but could not lead with longer writes.
-        let may_be_writing = |it: &Voter| {
-            if self.is_old_candidate(it.id) {
-                waited < self.record.state.constants.lease()
-            } else {
-                self.has_answered(now, it.id, DISTANT_LEARNER_TIMEOUT)
-            }
-        };
-        let is_hopeful =
-            now.since(since) < LAST_ABANDONMENT && self.change.target().iter().any(may_be_writing);
-        if waited >= LEARNER_TIMEOUT_AT_STOP && !is_hopeful {
-            return Duration::ZERO;
-        }
-        // The write of the learner has taken no longer than the whole handover so far.
-        self.joint_since
-            .since(since)
-            .scale(3, 2)
-            .clamp(LEARNER_TIMEOUT_AT_STOP, LONGEST_JOINT_AT_LEAVE)
-    }
-
-    /// Whether a new voter has answered a late heartbeat, and still lacks the joint configuration.
-    fn has_stalled_successor(&self) -> bool {
-        let is_stalled = |voter: &Voter| {
-            let peer = self.peers.get(voter.id);
-            let sent_at = peer.and_then(|it| self.leadership.lease.sent_at(it.number));
-            !self.has_newest(voter.id)
-                && sent_at.is_some_and(|at| at >= self.joint_since + LONG_DISK_STALL)
-        };
-        self.record.state.configuration.new_set().iter().any(is_stalled)
-    }
-
-    /// Whether this leader leaves, and a new voter has stopped answering. Gossip does not show a link that is broken
-    /// only between the two. A node of the first release is also silent while it writes.
-    fn has_silent_successor(&self, now: Instant) -> bool {
-        let is_silent = |it: &Voter| {
-            !self.is_old_candidate(it.id) && !self.has_answered(now, it.id, SUCCESSOR_SILENCE)
-        };
-        self.participation.is_leaving
-            && self.record.state.configuration.new_set().iter().any(is_silent)
-            && self.follows(Rule::GiveUpSilentSuccessor)
     }
 
     /// Whether these nodes can replace the voters: see [`ChangeError::Voters`].
@@ -476,8 +369,8 @@ impl Council {
         self.awaits_learners() && !self.change.target().contains(&self.settings.me)
     }
 
-    /// Tells this node for how long its disk has stored nothing, although a record is waiting. After [`DISK_STALL`], it
-    /// asks leaders not to make it a voter.
+    /// Tells this node for how long its disk has stored nothing, although a record is waiting. After a
+    /// [stall](super::DISK_STALL), it asks leaders not to make it a voter.
     pub(crate) const fn set_unsaved_for(&mut self, time: Duration) {
         self.participation.unsaved_for = time;
     }

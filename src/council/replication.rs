@@ -25,7 +25,6 @@ impl Council {
             record.state.id = next;
         });
         self.leadership.proposed_at = now.mono;
-        self.leadership.tried.clear();
         self.forget_slow_members();
         self.update_peers();
         self.send_heartbeat(now);

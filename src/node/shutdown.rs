@@ -34,8 +34,7 @@ const STALL: Duration = Duration::from_secs(5);
 /// Between two steps of the council, the leader may wait for this many writes of one learner after another.
 const WRITES_A_STEP: u32 = 4;
 
-/// A node whose vote the council still needs goes on waiting while the council makes [`Progress`], or
-/// waits for disks. But it waits at most this long in all, because the steps may lead nowhere.
+/// A node whose vote the council still needs waits at most this long, because its replacement may never succeed.
 const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
@@ -54,7 +53,7 @@ pub(super) struct Progress {
     writing_since: Option<Instant>,
     /// How long the last write has taken.
     write_time: Duration,
-    /// Since when the council has been waiting for a disk or for the network.
+    /// Since when a disk has been busy that the council may need.
     busy_since: Option<Instant>,
     /// Until when this node stays, because only its seeds or its store may show that the council was replaced.
     seeks_until: Instant,
@@ -88,8 +87,8 @@ impl Progress {
         }
     }
 
-    /// A council that waits for a disk or for the network is not stuck, because these may work again.
-    fn note_stall(&mut self, is_busy: bool, now: Instant) {
+    /// A council that waits for a stalled disk is not stuck, because the disk may work again.
+    fn note_disks(&mut self, is_busy: bool, now: Instant) {
         self.busy_since = is_busy.then(|| self.busy_since.unwrap_or(now));
         if self.busy_since.is_some_and(|since| now.since(since) >= STALL) {
             self.stepped_at = now;
@@ -169,18 +168,13 @@ impl Shutdown {
         }
         // A leader that takes its change back can still try another member.
         let awaits_successor = is_leaving && council.may_abandon_change();
-        let begun_at = until - TIMEOUT;
-        let awaits_members =
-            Departure { protocols, is_leaving, begun_at, now }.is_in_outage(ending);
-        progress.note_stall(
-            awaits_successor
-                || awaits_members
-                || council.awaits_disks(now)
-                || has_busy_disk(protocols, is_leaving),
+        progress.note_disks(
+            awaits_successor || council.awaits_disks(now) || has_busy_disk(protocols, is_leaving),
             now,
         );
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
+        let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
         if let Self::Checking(_, check) = self {
@@ -196,6 +190,9 @@ impl Shutdown {
         }
         let departure = Departure { protocols, is_leaving, begun_at, now };
         let deadline = match (departure.is_needed(), is_leaving) {
+            (true, true) if departure.may_strand_members(ending) => {
+                while_needed.max(begun_at + LONGEST_LEAVE)
+            }
             (true, true) => while_needed,
             (true, false) => until + extra,
             (false, _) => until,
@@ -379,24 +376,19 @@ impl<const N: usize> Departure<'_, N> {
         }
     }
 
-    /// Whether this voter leaves, and may lack only the network for its replacement. Gossip does not show links that are
-    /// broken between some members only. A last node that can give the founding claim back has to do so before it is
-    /// killed.
-    fn is_in_outage(&self, ending: Ending) -> bool {
+    /// Whether members may remain that need the vote of this node. Then it waits for as long as it may, whatever delays
+    /// its replacement. But a last node that can give the founding claim back has to do so before it is killed, and so
+    /// does not wait for failed members.
+    fn may_strand_members(&self, ending: Ending) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
-        if !self.is_leaving || !council.has_vote() || !council.follows(Rule::OutlastOutage) {
-            return false;
-        }
-        if council.is_only_voter() {
-            let mut members = swim.members_with_last_change();
-            return has_live_spare(self.protocols)
-                || ending == Ending::No
-                    && members
-                        .any(|(it, since)| self.may_return(&it, since) && !must_not_vote(&it));
-        }
-        let lease = council.record().state.constants.lease();
-        let hears_leader = council.last_leader().is_some_and(|(.., at)| self.now.since(at) < lease);
-        council.role() != Role::Leader && !hears_leader && self.can_be_replaced()
+        let has_failed_spare = || {
+            swim.members_with_last_change()
+                .any(|(it, since)| self.may_return(&it, since) && !must_not_vote(&it))
+        };
+        council.follows(Rule::OutlastOutage)
+            && (!council.is_only_voter()
+                || has_live_spare(self.protocols)
+                || ending == Ending::No && has_failed_spare())
     }
 
     /// Whether this node leaves so soon after a restart that it does not know yet which other members there are. A seed

@@ -10,6 +10,7 @@ use heapless::Vec;
 use super::voters::Search;
 use crate::council::{Council, DISK_STALL, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
+use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::Condition;
 
@@ -40,6 +41,9 @@ const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The leader looks for better placed voters only this often, because it has to read the tags of all members.
 const PLACEMENT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A trial costs each voter a write. So each one that fails doubles that interval, up to this many times.
+const PLACEMENT_DOUBLINGS: u32 = 5;
 
 /// What the leader has seen of a voter.
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +81,8 @@ pub(super) struct VoterWatch {
     /// Until when all members that may stay count as within reach.
     reaches_all_until: Instant,
     placement_checked_at: Instant,
+    /// How many trials of better placed members there have been since the last new voter.
+    trials: u32,
     pub(super) search: Search,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
@@ -94,6 +100,7 @@ impl VoterWatch {
         given_way_at: None,
         reaches_all_until: Instant::ZERO,
         placement_checked_at: Instant::ZERO,
+        trials: 0,
         search: Search::NONE,
         seen: Vec::new(),
     };
@@ -128,6 +135,9 @@ impl VoterWatch {
         for voter in state.configuration.voters() {
             let (id, version) = (voter.id, accepted(voter.id));
             let known = before.iter().find(|known| known.id == id);
+            if known.is_none() {
+                self.trials = 0;
+            }
             // A leader is also unready if other voters fail it.
             let is_own = id == council.me().id;
             let is_busy = if is_own {
@@ -162,12 +172,22 @@ impl VoterWatch {
 
     /// Returns `true` once in each [`PLACEMENT_INTERVAL`], counted from the newest version.
     pub(super) fn take_placement_check(&mut self, now: Instant) -> bool {
-        let is_due =
-            now.since(self.placement_checked_at.max(self.checked_at)) >= PLACEMENT_INTERVAL;
+        let interval = PLACEMENT_INTERVAL.times(1 << self.trials.min(PLACEMENT_DOUBLINGS));
+        let is_due = now.since(self.placement_checked_at.max(self.checked_at)) >= interval;
         if is_due {
             self.placement_checked_at = now;
         }
         is_due
+    }
+
+    pub(super) const fn note_trial(&mut self) {
+        self.trials = self.trials.saturating_add(1);
+    }
+
+    /// The member with the greatest value gets the next trial. After a failed one, the order is random, so that each
+    /// member has its turn.
+    pub(super) fn trial_turn(&self, id: u64) -> u64 {
+        if self.trials == 0 { 0 } else { mix(id ^ mix(self.trials.into())) }
     }
 
     /// All members that may stay have just answered this leader, which leaves.

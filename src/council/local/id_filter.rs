@@ -4,27 +4,23 @@ use crate::rng::mix;
 
 /// A hash of each id chooses one of `64 * WORDS` bits. So the set also contains each other id with the same bit.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct IdFilter<const WORDS: usize>([u64; WORDS]);
+pub(super) struct IdFilter<const WORDS: usize>([u64; WORDS]);
 
 impl<const WORDS: usize> IdFilter<WORDS> {
-    pub(crate) const EMPTY: Self = Self([0; _]);
+    pub(super) const EMPTY: Self = Self([0; _]);
 
-    pub(crate) fn insert(&mut self, id: u64) {
+    pub(super) fn insert(&mut self, id: u64) {
         let (at, bit) = Self::place(id);
         self.0[at] |= bit;
     }
 
-    pub(crate) const fn clear(&mut self) {
-        *self = Self::EMPTY;
-    }
-
-    pub(crate) fn contains(&self, id: u64) -> bool {
+    pub(super) fn contains(&self, id: u64) -> bool {
         let (at, bit) = Self::place(id);
         self.0[at] & bit != 0
     }
 
     /// How many ids were inserted. Those with the same bit count once.
-    pub(crate) fn count(&self) -> u32 {
+    pub(super) fn count(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
     }
 

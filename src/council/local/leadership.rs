@@ -1,6 +1,5 @@
 //! The state of a leader: its lease, its timers, and to whom it transfers its leadership.
 
-use super::id_filter::IdFilter;
 use crate::council::lease::Lease;
 use crate::council::promise::Promise;
 use crate::council::replicated::Constants;
@@ -48,8 +47,6 @@ pub(crate) struct Leadership {
     pub(crate) proposed_at: Instant,
     /// The last version in which this leader has proposed the same state again.
     pub(crate) renewal: Version,
-    /// The learners of the optional changes since the newest version.
-    pub(crate) tried: IdFilter<4>,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
     /// When this leader could first say that it leads; [`Instant::FAR_FUTURE`] until then.
@@ -95,7 +92,6 @@ impl Leadership {
         elected_at: Instant::ZERO,
         proposed_at: Instant::ZERO,
         renewal: Version::ZERO,
-        tried: IdFilter::EMPTY,
         first_commit_at: Instant::ZERO,
         first_lease_at: Instant::ZERO,
         has_had_lease: false,

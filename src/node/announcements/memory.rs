@@ -432,7 +432,7 @@ impl Announcements {
     ) {
         let council = &protocols.council;
         let relation = council.relation_to(announcement.cluster, announcement.id.term);
-        if relation == Relation::Same && self.told_of_successor(council).is_some() {
+        if relation == Relation::Same && self.successor_to_keep(council).is_some() {
             // That member may be elected or recovered next, when this node is gone.
             self.successor.member_to_tell = Some(member);
         }

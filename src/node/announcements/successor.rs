@@ -21,6 +21,9 @@ pub(super) struct Successor {
     /// no more.
     leader: Address,
     leader_id: u64,
+    /// The own council has gone on leading since `told_at`. So its voters are not the lost ones, and must not give it
+    /// up after a power cut.
+    is_outlived: bool,
     /// The member of its own council that this node still has to tell of the successor.
     pub(super) member_to_tell: Option<Address>,
 }
@@ -31,6 +34,7 @@ impl Successor {
         told_at: Instant::ZERO,
         leader: Address::NONE,
         leader_id: NOBODY,
+        is_outlived: false,
         member_to_tell: None,
     };
 
@@ -94,6 +98,7 @@ impl Announcements {
         }
         let last_leader = council.last_leader();
         protocols.council.set_successor(Some(successor.told.term));
+        self.check_if_outlived(protocols, now);
         if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.
             if let Some((own_leader, ..)) = last_leader.filter(|it| it.0.address != from) {
@@ -101,6 +106,21 @@ impl Announcements {
             }
             self.ask_successor(protocols);
         }
+    }
+
+    /// Notes whether this council leads in spite of its successor. A leader that was new when it heard of the successor
+    /// overtakes that first, unless it runs the first release.
+    pub(super) fn check_if_outlived<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) {
+        let Successor { told, told_at, .. } = self.successor;
+        let goes_on = told_at.since(self.term_known_at) >= ELECTION_TIME
+            || now.since(told_at.max(self.term_known_at)) >= time_to_elect(told.promise_ms);
+        let leader = self.known_leader(protocols, now);
+        self.successor.is_outlived |=
+            goes_on && leader.is_some_and(|(_, term)| term == self.latest.id.term);
     }
 
     /// The term and the longest promise (ms) of the successor of this council, if one is known.
@@ -111,8 +131,10 @@ impl Announcements {
     /// See [`Past::successor`](crate::council::Past::successor). The member that has told of it may be gone after a
     /// power cut.
     pub(in crate::node) fn successor_to_keep(&self, council: &Council) -> Option<(u64, Term)> {
-        let told =
-            self.successor.told_of(council).filter(|_| council.follows(Rule::RememberSuccessor));
+        let told = self
+            .successor
+            .told_of(council)
+            .filter(|_| !self.successor.is_outlived && council.follows(Rule::RememberSuccessor));
         told.map(|told| (told.cluster, told.term))
     }
 

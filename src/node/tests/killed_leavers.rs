@@ -245,6 +245,34 @@ fn voters_that_are_not_killed_wait_until_their_links_work_again() {
 }
 
 #[test]
+fn voters_that_are_paused_during_their_leave_go_on_with_it() {
+    let mut cluster = with_leavers(3, 2, &[2, 3], 0);
+    let paused: List<Host> = cluster.hosts.drain(1..3).collect();
+    cluster.run(40_000);
+    cluster.hosts.extend(paused);
+    for _ in 0..200 {
+        cluster.run(100);
+        cluster.hosts.retain(|host| !host.node.has_left());
+    }
+    assert_leader_after_kill(cluster, &[2, 3], 0);
+}
+
+/// The successor has the joint configuration, and misses the last version.
+#[test]
+fn only_voter_waits_for_a_successor_that_is_cut_off_before_the_last_step() {
+    let mut cluster = with_leavers(1, 1, &[1], 500);
+    cluster.hosts[1].write_time = Duration::ZERO;
+    let is_joint = |disk: &Record| disk.state.configuration.is_joint();
+    cluster
+        .run_until("the joint configuration", |it| it.hosts[1].disk.as_ref().is_some_and(is_joint));
+    cluster.hosts[1].cut = true;
+    cluster.run(60_000);
+    assert!(!cluster.hosts[0].node.council().has_vote() && !cluster.hosts[0].node.has_left());
+    cluster.hosts[1].cut = false;
+    assert_leader_after_kill(cluster, &[1], 30_000);
+}
+
+#[test]
 fn mutant_that_gives_up_during_an_outage_is_found() {
     assert_needed(Rule::OutlastOutage, voters_that_are_not_killed_wait_for_the_end_of_an_outage);
 }

@@ -68,6 +68,25 @@ fn member_tells_a_returning_voter_of_the_recovered_council() {
     assert!(cluster.hosts[1].node.council().record().term >= last);
 }
 
+/// An operator has recovered a member that was only cut off. The power fails before the leader has overtaken that.
+#[test]
+fn council_that_has_gone_on_leading_survives_a_power_cut_after_the_news() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.run(20_000);
+    let mut lost = cluster.hosts[0].node.announcement().clone();
+    (lost.cluster, lost.leader_id) = (lost.cluster + 1, crate::council::NOBODY);
+    lost.id.term = Term::from_token(lost.id.term.token() + (1 << 40)).unwrap();
+    lost.addresses = [address(9)].into_iter().collect();
+    for host in &mut cluster.hosts {
+        host.node.handle_announcement(cluster.now, address(9), lost.clone(), None);
+        assert!(has_heard_of_successor(host));
+    }
+    cluster.run(5_000);
+    (1..=4).for_each(|host| cluster.restart_host(host));
+    cluster.run_until("a leader", |it| it.leader().is_some());
+}
+
 #[test]
 fn mutant_that_forgets_the_recovered_council_is_found() {
     assert_needed(Rule::RememberSuccessor, voter_remembers_the_recovered_council_after_a_restart);

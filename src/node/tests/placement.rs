@@ -19,7 +19,7 @@ fn only_vote_goes_to_the_member_with_a_disk() {
     {
         let mut cluster = three_voters(&[diskless]);
         cluster.hosts[usize::from(leaving) - 1].node.leave(cluster.now);
-        cluster.run(5_000);
+        cluster.run(15_000);
         cluster.hosts.retain(|it| it.address == address(durable));
         cluster.restart_host(durable);
         cluster.run_until("a leader after the power cut", |it| it.leader().is_some());
@@ -47,8 +47,7 @@ fn only_voter_without_a_disk_leads_on_until_a_member_can_store_its_vote() {
     assert_eq!(cluster.hosts[0].node.council().record().term, term);
     cluster.hosts[1].cut = true;
     cluster.hosts[spare].disk_hangs = false;
-    // The next trial follows the next check of the disks.
-    cluster.run(600_000);
+    cluster.run(180_000);
     assert_eq!((cluster.leader(), cluster.voters(spare)), (Some(spare), [4].into()));
 }
 
@@ -56,7 +55,7 @@ fn only_voter_without_a_disk_leads_on_until_a_member_can_store_its_vote() {
 fn council_that_is_set_to_one_voter_gets_one_with_a_disk() {
     let mut cluster = three_voters(&[1, 2]);
     cluster.ask(0, LeaderRequest::Change(Constants { voters: 1, ..Constants::DEFAULT }));
-    cluster.run(5_000);
+    cluster.run(15_000);
     assert_eq!((cluster.leader(), cluster.voters(2)), (Some(2), [3].into()));
 }
 
@@ -161,8 +160,39 @@ fn only_voter_without_a_disk_waits_until_its_successor_is_stable() {
     let mut cluster = Cluster { diskless: [1].into(), ..Cluster::new() };
     (1..=2).for_each(|host| _ = cluster.start(host, None));
     cluster.found_at_once(0);
-    for (ms, voter) in [(29_000, 1), (5_000, 2)] {
+    for (ms, voter) in [(29_000, 1), (15_000, 2)] {
         cluster.run(ms);
         assert_eq!(cluster.voters(0), [voter]);
     }
+}
+
+/// The former voter has the newest version when its disk fails.
+#[test]
+fn vote_returns_to_a_zone_only_when_the_disk_there_works_again() {
+    let mut cluster = in_zones(3, 4, 3);
+    cluster.hosts[2].cut = true;
+    cluster.run_until("a replacement", |it| it.voters(0) == [1, 2, 4]);
+    cluster.hosts[2].cut = false;
+    cluster.run(9_000);
+    let version = cluster.hosts[0].node.council().committed();
+    assert_eq!(cluster.hosts[2].disk.as_ref().unwrap().state.id, version);
+    cluster.hosts[2].disk_hangs = true;
+    for _ in 0..100 {
+        cluster.run(1_000);
+        assert_eq!(cluster.voters(0), [1, 2, 4]);
+    }
+    assert!(cluster.hosts[0].node.council().committed().seq <= version.seq + 3);
+    cluster.hosts[2].disk_hangs = false;
+    cluster.run(90_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+}
+
+#[test]
+fn no_vote_moves_while_the_voters_are_getting_their_tags() {
+    let mut cluster = three_voters(&[]);
+    cluster.start(4, None);
+    cluster.hosts[0].node.set_tags(cluster.now, "zone=a").unwrap();
+    cluster.hosts[3].node.set_tags(cluster.now, "zone=c").unwrap();
+    cluster.run(60_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
 }

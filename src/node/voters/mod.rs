@@ -143,12 +143,7 @@ pub(super) fn update_voters<const N: usize>(
         // its council for another one only while the council is in its first version. See "After the first version" in
         // `docs/council.md`.
         watch.note_check(now);
-        if swim.is_diskless(council.me().address) {
-            // It has no disk to check. With a new version, the members get another trial for its vote.
-            let _ = council.renew_version(&clocks);
-        } else {
-            council.store_again();
-        }
+        council.store_again();
     }
     if gives_up_vote
         && *shutdown == Shutdown::None
@@ -202,7 +197,7 @@ pub(super) fn update_voters<const N: usize>(
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(_) if raise(council) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
-        Step::Try(voters) => council.try_voters(&clocks, &voters),
+        Step::Try(voters) => council.try_voters(&clocks, &voters).map(|()| watch.note_trial()),
         Step::PassOver(learner) => {
             council.pass_over(&clocks, learner);
             Ok(())
@@ -376,7 +371,8 @@ impl<const N: usize> Review<'_, N> {
         if let Some(only) = self.only_successor(&members) {
             return Some(only);
         }
-        if self.is_leaving && self.hands_over_in_one_step()
+        if self.is_leaving
+            && self.hands_over_in_one_step()
             && let Some(only) = self.successors(1, &|see| self.members().for_each(|c| see(&c)))
             // An old member does not tell of a failed disk, so trying one after another would take too long.
             && !only.iter().any(|it| {

@@ -11,24 +11,21 @@ impl<const N: usize> Review<'_, N> {
     /// Voters that would survive more than the present ones. Call this if the leader has nothing else to change.
     pub(super) fn better_placement(&self) -> Option<Voters> {
         let Self { protocols, .. } = self;
-        if protocols.is_any_voter_going() || !protocols.council.follows(Rule::ImprovePlacement) {
+        if !self.is_placement_due
+            || protocols.is_any_voter_going()
+            || !protocols.council.follows(Rule::ImprovePlacement)
+        {
             None
         } else if self.is_only_voter() {
             self.successor_with_disk()
-        } else if self.is_placement_due {
-            self.with_better_follower()
         } else {
-            None
+            self.with_better_follower()
         }
     }
 
     /// The members that may get a trial. One of the first release does not say whether it has a disk.
-    fn untried_spares(&self) -> impl Iterator<Item = PossibleVoter> {
-        self.spares().filter(|it| {
-            it.stable >= self.eligible.after
-                && !self.is_old(&it.voter)
-                && !self.protocols.council.has_tried(it.voter.id)
-        })
+    fn stable_spares(&self) -> impl Iterator<Item = PossibleVoter> {
+        self.spares().filter(|it| it.stable >= self.eligible.after && !self.is_old(&it.voter))
     }
 
     /// Whether a spare member lacks nothing that this voter has. One that leaves at SIGTERM may be on a machine that
@@ -43,13 +40,14 @@ impl<const N: usize> Review<'_, N> {
 
     /// A crash of an only voter without a disk ends the council.
     fn successor_with_disk(&self) -> Option<Voters> {
-        let own = self
-            .describe(self.protocols.swim.member_with_last_change(self.protocols.own_address())?);
+        let row = self.protocols.swim.member_with_last_change(self.protocols.own_address())?;
+        let own = self.describe(row);
         if own.has_disk {
             return None;
         }
-        let spares = self.untried_spares().filter(|it| it.has_disk && self.is_no_worse(it, &own));
-        let best = spares.max_by_key(|it| (it.turn, it.has_locks, it.stable))?;
+        let spares = self.stable_spares().filter(|it| it.has_disk && self.is_no_worse(it, &own));
+        let best = spares
+            .max_by_key(|it| (self.watch.trial_turn(it.voter.id), it.has_locks, it.stable))?;
         Some([best.voter].into_iter().collect())
     }
 
@@ -65,11 +63,19 @@ impl<const N: usize> Review<'_, N> {
             return None;
         }
         let mut best: Option<(_, Voter, Voter)> = None;
-        for spare in self.untried_spares() {
+        for spare in self.stable_spares() {
             for follower in voters.iter().filter(|it| it.voter.id != self.me()) {
                 let place = spare.place_among(&voters, follower.voter.id);
-                let rank = (spare.turn, !follower.has_disk, place, spare.stable);
-                if place > follower.place_among(&voters, follower.voter.id)
+                let rank = (
+                    self.watch.trial_turn(spare.voter.id),
+                    !follower.has_disk,
+                    place,
+                    spare.stable,
+                );
+                // A voter that stays may be in the zone of the spare member, although it lacks the tag.
+                let are_zones_known = voters.iter().all(|it| it == follower || it.zone != 0);
+                if (are_zones_known || spare.has_disk && !follower.has_disk)
+                    && place > follower.place_among(&voters, follower.voter.id)
                     && self.is_no_worse(&spare, follower)
                     && best.is_none_or(|(best, ..)| rank > best)
                 {

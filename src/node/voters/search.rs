@@ -1,6 +1,6 @@
 //! Gossip shows a member as alive although only others reach it. Voters that leave or stop have no time to wait for one
-//! such learner after another. So after the first one, the leader asks the members at once, and chooses among those that
-//! answer.
+//! such learner after another. So after the first one, the leader asks the members at once, and chooses among those
+//! that answer.
 
 use heapless::Vec;
 

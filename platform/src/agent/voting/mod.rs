@@ -6,7 +6,7 @@ mod moves;
 use log::Level;
 use midge::council::{Constants, Council, Past, Record, Term};
 use midge::node::FoundError;
-use midge::{Address, Instant, Node, node_id};
+use midge::{Address, Instant, Node, State, node_id};
 
 use self::moves::past_with_news;
 use super::clock::ClockWatch;
@@ -416,12 +416,10 @@ fn new_id(bootstrap: Bootstrap) -> Result<u64, StartError> {
 /// Warns if this node has left with its vote, while other members may remain. Those that seem to have failed may only
 /// be out of reach.
 pub(super) fn warn_of_kept_vote<const N: usize>(node: &Node<N>) {
-    let has_others =
-        node.members(0).any(|(_, member)| !member.own && member.state != midge::State::Left);
     let council = node.council();
-    if (has_others || council.record().state.configuration.voters().count() > 1)
-        && council.has_vote()
-    {
+    let has_others = node.members(0).any(|(_, it)| !it.own && it.state != State::Left)
+        || council.record().state.configuration.voters().any(|it| it.id != council.me().id);
+    if has_others && (council.has_vote() || council.may_still_have_vote()) {
         // A council in doubt may have ended, and then must not be recovered.
         let doubts_end = node.past().doubts_end;
         let other_way =
