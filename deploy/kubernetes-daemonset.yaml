@@ -51,7 +51,7 @@ spec:
       labels: {app: midge}
     spec:
       serviceAccountName: midge
-      terminationGracePeriodSeconds: 200 # with slow disks, a voter that leaves waits up to 3 minutes for its replacement
+      terminationGracePeriodSeconds: 200 # a voter that leaves waits up to 3 minutes for its replacement
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       securityContext:

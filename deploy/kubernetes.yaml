@@ -49,7 +49,7 @@ spec:
       labels: {app: midge}
     spec:
       serviceAccountName: midge
-      terminationGracePeriodSeconds: 200 # with slow disks, a voter waits up to 3 minutes until another one has replaced it
+      terminationGracePeriodSeconds: 200 # a voter waits up to 3 minutes until another one has replaced it
       securityContext:
         runAsUser: 65534
         runAsNonRoot: true

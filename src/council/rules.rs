@@ -213,7 +213,7 @@ pub enum Rule {
     TestOptionalLearner,
     /// While voters go, a leader that does not reach a learner chooses among the members that answer it.
     SearchReachableMembers,
-    /// A voter that leaves during an outage waits for the members that its replacement needs.
+    /// A voter that leaves waits for minutes if members need its vote, even if the council makes no progress.
     OutlastOutage,
     /// A node stores that its council has a successor.
     RememberSuccessor,

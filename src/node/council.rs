@@ -375,7 +375,7 @@ impl<const N: usize> Node<N> {
 impl<const N: usize> Node<N> {
     /// Leaves the cluster. [`Event::Left`](crate::Event::Left) says when the process may exit.
     ///
-    /// A voter first waits until the leader has replaced it: for 30 s at most, or for a lease and 25 s if that is
+    /// A voter first waits until the leader has replaced it: for 3 minutes at most, or a lease and 25 s if that is
     /// longer. If most voters had been gone for 5 minutes by this call, and this node does not lead, the limit is 5 s.
     ///
     /// After [`stop`](Self::stop), a node can still leave until [`may_stop`](Self::may_stop) returns true.

@@ -34,7 +34,8 @@ const STALL: Duration = Duration::from_secs(5);
 /// Between two steps of the council, the leader may wait for this many writes of one learner after another.
 const WRITES_A_STEP: u32 = 4;
 
-/// A node whose vote the council still needs waits at most this long, because its replacement may never succeed.
+/// A node whose vote the council still needs waits this long, unless the lease is even longer. Its replacement may
+/// never succeed.
 const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
@@ -166,12 +167,7 @@ impl Shutdown {
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);
         }
-        // A leader that takes its change back can still try another member.
-        let awaits_successor = is_leaving && council.may_abandon_change();
-        progress.note_disks(
-            awaits_successor || council.awaits_disks(now) || has_busy_disk(protocols, is_leaving),
-            now,
-        );
+        progress.note_disks(council.awaits_disks(now) || has_busy_disk(protocols, is_leaving), now);
         let extra =
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
@@ -240,20 +236,15 @@ impl Shutdown {
     }
 }
 
-/// Whether a disk may be writing that the replacement of this voter needs. Voters that leave can be removed without a
-/// replacement, so they need a member without a vote only if there is no other voter.
+/// Whether a disk may be writing that the replacement of this voter needs.
 fn has_busy_disk<const N: usize>(protocols: &Protocols<N>, is_leaving: bool) -> bool {
     let Protocols { council, swim, .. } = protocols;
-    let needs_spare = !is_leaving || council.is_only_voter();
     let leader = council.last_leader().map(|(leader, ..)| leader.address);
     let is_busy = |(_, it): (usize, Member<'_>)| {
-        let is_needed = council.record().state.configuration.contains(it.id)
-            || needs_spare && !must_not_vote(&it);
-        // At a stop, a leader is also unready while it lacks voters that stay. The first release never says that it
-        // writes.
+        let is_needed = council.record().state.configuration.contains(it.id) || !must_not_vote(&it);
+        // At a stop, a leader is also unready while it lacks voters that stay.
         let is_writing = swim.condition(it.address).is_unready()
-            && (is_leaving || leader != Some(it.address) || has_live_spare(protocols))
-            || is_leaving && council.is_only_voter() && swim.runs_first_release(it.address);
+            && (is_leaving || leader != Some(it.address) || has_live_spare(protocols));
         !it.own && it.is_live() && is_needed && is_writing
     };
     council.poll_persist().is_some() || swim.members(0).any(is_busy)

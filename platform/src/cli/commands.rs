@@ -485,7 +485,7 @@ pub(super) static COMMANDS: [Command; 26] = [
         notes: text!(
             "The other members see the node as left, not as failed. The command returns when the agent has \
              stopped. This takes up to 4 seconds, or 14 if a program of --on-leader runs. A voter first waits until \
-             another member has replaced it: up to 30 seconds, or longer if the lease is longer than 5 seconds. \
+             another member has replaced it: mostly a few seconds, and 3 minutes with slow disks or an outage. \
              After 50 seconds, the command fails, but the agent goes on leaving.\n\n\
              example: midge leave"
         ),

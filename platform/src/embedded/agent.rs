@@ -180,8 +180,8 @@ impl Agent {
         Ok(())
     }
 
-    /// Leaves the cluster. A voter first waits until the leader has replaced it. It waits for at most 30 s, or for half
-    /// a lease plus 5 s if that is longer.
+    /// Leaves the cluster. A voter first waits until the leader has replaced it. It waits for at most 3 minutes, or for
+    /// a lease and 25 s if that is longer.
     pub fn leave(&self) -> Shutdown {
         Shutdown::new(&self.0, Ending::Leave)
     }

@@ -12,6 +12,8 @@ use crate::wire::Outgoing;
 const BATCH: u16 = 4;
 /// The time between two batches.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The time between two broadcasts of the same announcement.
+const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 
 /// In a large cluster, a founder announces its intention to all members in about this many batches, which take 2 s.
 /// A founder that gives way to another one founds no council for 3 s. The next announcement has to reach it within this
@@ -34,6 +36,13 @@ impl Broadcast {
 
     pub(super) const fn start(now: Instant) -> Self {
         Self { is_running: true, next_slot: 0, left: BATCH, next_at: now }
+    }
+
+    /// Starts another broadcast after [`REPEAT_PAUSE`], unless one is under way.
+    pub(super) fn repeat(&mut self, now: Instant) {
+        if !self.is_running {
+            *self = Self::start(now + REPEAT_PAUSE);
+        }
     }
 
     pub(super) fn stop(&mut self) {

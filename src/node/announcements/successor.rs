@@ -87,6 +87,7 @@ impl Announcements {
         // Announcements may arrive in any order, so the longest promise counts.
         successor.told.promise_ms = successor.told.promise_ms.max(promise_ms);
         if known.is_none_or(|known| id.term >= known.term) {
+            successor.is_outlived &= cluster == successor.told.cluster;
             successor.told = Told { cluster, term: id.term, ..successor.told };
             if let Some(leader) = announcement.leader() {
                 (successor.leader, successor.leader_id) = (leader, leader_id);
@@ -98,29 +99,27 @@ impl Announcements {
         }
         let last_leader = council.last_leader();
         protocols.council.set_successor(Some(successor.told.term));
-        self.check_if_outlived(protocols, now);
+        if let Some((_, term)) = super::heard_leader(protocols, now) {
+            self.note_own_leader(now, term);
+        }
         if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.
             if let Some((own_leader, ..)) = last_leader.filter(|it| it.0.address != from) {
                 self.successor.member_to_tell = Some(own_leader.address);
             }
             self.ask_successor(protocols);
+        } else if known.is_none() {
+            self.successor.member_to_tell = self.live_leader(protocols).filter(|it| *it != from);
         }
     }
 
-    /// Notes whether this council leads in spite of its successor. A leader that was new when it heard of the successor
-    /// overtakes that first, unless it runs the first release.
-    pub(super) fn check_if_outlived<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        now: Instant,
-    ) {
+    /// Call this for a sign from the leader of this `term` itself, because gossip may name one that is lost. A leader
+    /// that was new when it heard of the successor overtakes that first, unless it runs the first release.
+    pub(super) fn note_own_leader(&mut self, now: Instant, term: Term) {
         let Successor { told, told_at, .. } = self.successor;
         let goes_on = told_at.since(self.term_known_at) >= ELECTION_TIME
             || now.since(told_at.max(self.term_known_at)) >= time_to_elect(told.promise_ms);
-        let leader = self.known_leader(protocols, now);
-        self.successor.is_outlived |=
-            goes_on && leader.is_some_and(|(_, term)| term == self.latest.id.term);
+        self.successor.is_outlived |= goes_on && term == self.latest.id.term;
     }
 
     /// The term and the longest promise (ms) of the successor of this council, if one is known.
@@ -220,6 +219,9 @@ impl Announcements {
                 };
                 if council.elected_at().is_some_and(is_new) {
                     council.wait_for_longest_promise(&clocks);
+                } else if is_elected {
+                    // Members without a vote get no other sign that this council goes on leading.
+                    self.broadcast.repeat(now);
                 }
                 return;
             }

@@ -81,8 +81,10 @@ fn council_that_has_gone_on_leading_survives_a_power_cut_after_the_news() {
     for host in &mut cluster.hosts {
         host.node.handle_announcement(cluster.now, address(9), lost.clone(), None);
         assert!(has_heard_of_successor(host));
+        // The member without a vote cannot know yet whether its leader is still there.
+        assert_eq!(host.node.past().successor.is_none(), host.node.council().has_vote());
     }
-    cluster.run(5_000);
+    cluster.run(1_500);
     (1..=4).for_each(|host| cluster.restart_host(host));
     cluster.run_until("a leader", |it| it.leader().is_some());
 }

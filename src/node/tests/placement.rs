@@ -196,3 +196,13 @@ fn no_vote_moves_while_the_voters_are_getting_their_tags() {
     cluster.run(60_000);
     assert_eq!(cluster.voters(0), [1, 2, 3]);
 }
+
+#[test]
+fn vote_leaves_a_zone_with_two_although_the_leader_has_no_tag() {
+    let mut cluster = three_voters(&[]);
+    cluster.start(4, None);
+    for (host, tags) in cluster.hosts[1..].iter_mut().zip(["zone=a", "zone=a", "zone=b"]) {
+        host.node.set_tags(cluster.now, tags).unwrap();
+    }
+    cluster.run_until("a vote in the other zone", |it| it.voters(0).contains(&4));
+}

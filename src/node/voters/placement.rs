@@ -74,7 +74,9 @@ impl<const N: usize> Review<'_, N> {
                 );
                 // A voter that stays may be in the zone of the spare member, although it lacks the tag.
                 let are_zones_known = voters.iter().all(|it| it == follower || it.zone != 0);
-                if (are_zones_known || spare.has_disk && !follower.has_disk)
+                let is_crowded = follower.zone != 0
+                    && voters.iter().any(|it| it != follower && it.zone == follower.zone);
+                if (are_zones_known || is_crowded || spare.has_disk && !follower.has_disk)
                     && place > follower.place_among(&voters, follower.voter.id)
                     && self.is_no_worse(&spare, follower)
                     && best.is_none_or(|(best, ..)| rank > best)
