@@ -186,7 +186,7 @@ impl Shutdown {
         }
         let departure = Departure { protocols, is_leaving, begun_at, now };
         let deadline = match (departure.is_needed(), is_leaving) {
-            (true, true) if departure.may_strand_members(ending) => {
+            (true, true) if departure.may_strand_members() => {
                 while_needed.max(begun_at + LONGEST_LEAVE)
             }
             (true, true) => while_needed,
@@ -368,18 +368,11 @@ impl<const N: usize> Departure<'_, N> {
     }
 
     /// Whether members may remain that need the vote of this node. Then it waits for as long as it may, whatever delays
-    /// its replacement. But a last node that can give the founding claim back has to do so before it is killed, and so
-    /// does not wait for failed members.
-    fn may_strand_members(&self, ending: Ending) -> bool {
-        let Protocols { council, swim, .. } = self.protocols;
-        let has_failed_spare = || {
-            swim.members_with_last_change()
-                .any(|(it, since)| self.may_return(&it, since) && !must_not_vote(&it))
-        };
+    /// its replacement. An only voter whose members have all failed is more likely the last node of its fleet.
+    fn may_strand_members(&self) -> bool {
+        let council = &self.protocols.council;
         council.follows(Rule::OutlastOutage)
-            && (!council.is_only_voter()
-                || has_live_spare(self.protocols)
-                || ending == Ending::No && has_failed_spare())
+            && (!council.is_only_voter() || has_live_spare(self.protocols))
     }
 
     /// Whether this node leaves so soon after a restart that it does not know yet which other members there are. A seed

@@ -218,8 +218,8 @@ fn mutant_that_tries_one_member_after_another_is_found() {
 
 #[test]
 fn voters_that_are_not_killed_wait_for_the_end_of_an_outage() {
-    for (voters, leaving) in [(1, &[1][..]), (3, &[1, 2]), (3, &[2, 3]), (3, &[1, 2, 3])] {
-        let mut cluster = with_leavers(voters, 1, leaving, 0);
+    for leaving in [&[1, 2][..], &[2, 3], &[1, 2, 3]] {
+        let mut cluster = with_leavers(3, 1, leaving, 0);
         cluster.hosts.iter_mut().for_each(|host| host.cut = true);
         cluster.run(120_000);
         cluster.hosts.iter_mut().for_each(|host| host.cut = host.node.has_left());

@@ -244,9 +244,8 @@ fn last_node_tells_its_driver_that_it_may_be_cut_off() {
         node.set_ends_council(true);
         node.leave(now);
         assert!(node.last_of_council(now).is_some() && node.may_be_cut_off());
-        // The driver keeps the founding claim. The node waits longer for a member that it has seen fail.
+        // The driver keeps the founding claim.
         node.set_ends_council(false);
-        cluster.run(if restarts { 0 } else { 150_000 });
         let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
         assert!((30_000..31_000).contains(&ms), "it waits for the member to return: {ms} ms");
     }
