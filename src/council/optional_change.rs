@@ -5,7 +5,7 @@ use super::local::Stage;
 use super::{ChangeError, Council, Now, Rule, Voters};
 use crate::time::Duration;
 
-/// The learner of an optional change has this long. With writes of this length, an election takes up to 6 s.
+/// The learner of an optional change has this long. A slower disk would delay each election that needs it.
 const TRIAL_TIME: Duration = Duration::from_millis(2_500);
 
 impl Council {
