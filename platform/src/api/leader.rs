@@ -6,7 +6,6 @@ use midge::{Address, Duration, Leadership, Validity};
 
 use super::arguments::{content_type, read_switch};
 use super::confirmation::ROUND;
-use super::summary::has_council;
 use super::{Api, members};
 use crate::http::{
     Basis, ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values, fill_form,
@@ -215,9 +214,8 @@ impl<const N: usize> Api<'_, N> {
         let council = self.node.council();
         let expects_council = self.node.is_founding()
             || council.ended().is_some()
-            || council.awaits_state()
             || self.node.remembering_member().is_some();
-        if in_json && !has_council(self.node) && !expects_council {
+        if in_json && !self.node.knows_council() && !expects_council {
             return none(page, in_json);
         }
         let Leadership { leader, term, valid } = self.leadership();

@@ -5,6 +5,7 @@
 mod away_voters;
 mod bad_input;
 mod changed_address;
+mod claim_store;
 mod clients;
 mod clock;
 mod clock_faults;

@@ -6,12 +6,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use nix::sys::signal::Signal;
 
+use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery};
 use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Agent, eventually, released, request, run};
 use crate::removed_claim::new_node;
-use crate::scaled_to_zero::{
-    REPLACING_COMMAND, Store, claim_of_recovery, join_next_cluster, leave, voter_and_member,
-};
+use crate::scaled_to_zero::{join_next_cluster, leave, voter_and_member};
 
 pub(crate) fn cluster_id(agent: &Agent) -> String {
     agent.get("/v1/voters").unwrap()["cluster"].as_str().unwrap().into()

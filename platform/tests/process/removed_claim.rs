@@ -5,13 +5,11 @@ use std::fs;
 use midge::council::ClaimMark;
 use nix::sys::signal::Signal;
 
+use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, run, stdout};
 use crate::marked_claim::{cluster_id, own_claim};
-use crate::scaled_to_zero::{
-    KEEPING_COMMAND, REPLACING_COMMAND, Store, join_next_cluster, leave_all, marked_claim,
-    wait_for_three_voters,
-};
+use crate::scaled_to_zero::{join_next_cluster, leave_all, wait_for_three_voters};
 
 /// All nodes fail. The operator waits until the last lease has ended, and removes the claim.
 fn lose_all(store: &Store, council: &mut Council) {

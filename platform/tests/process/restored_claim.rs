@@ -3,9 +3,10 @@
 
 use std::fs;
 
+use crate::claim_store::{REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, wait_for_probes};
 use crate::harness::{Agent, eventually, midge, run};
-use crate::scaled_to_zero::{REPLACING_COMMAND, Store, leave, leave_all, marked_claim};
+use crate::scaled_to_zero::{leave, leave_all};
 
 /// A claim from long ago, whose founder no node knows.
 const UNKNOWN_FOUNDER: &str = "8000000200000007 ended-8000000100000000-0000010000000001";

@@ -11,11 +11,11 @@ use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
+use crate::claim_store::{REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{
     Directory, Options, eventually, midge, released, request, run, skip, stderr, stdout,
 };
-use crate::scaled_to_zero::{REPLACING_COMMAND, Store};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.

@@ -5,6 +5,7 @@
 mod broadcast;
 mod confirmation;
 mod constants;
+mod gossip;
 mod intention;
 mod memory;
 mod old_voters;
@@ -26,7 +27,6 @@ use crate::council::{
 use crate::event::Event;
 use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
-use crate::wire::{Outgoing, kind};
 use broadcast::Broadcast;
 use confirmation::Confirmation;
 use intention::Intention;
@@ -35,12 +35,6 @@ use memory::{RememberedCouncil, StateHolder, Told};
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
-
-/// The member that made an announcement repeats it in every fourth datagram.
-const REMINDER_INTERVAL: u8 = 4;
-
-/// Each other voter repeats it once in this many datagrams, for nodes that have missed it and do not hear its maker.
-const SLOW_REMINDER_INTERVAL: u8 = 16;
 
 /// At most once in this time, this node announces its own council to the leader of another one, or to a member that
 /// knows no leader.
@@ -448,74 +442,6 @@ impl Announcements {
         let broadcast = self.broadcast;
         self.replace(protocols, now, announcement);
         self.broadcast = if is_new_leader { Broadcast::start(now) } else { broadcast };
-    }
-
-    /// Adds an announcement, if one is due, to a datagram that is sent anyway.
-    pub(super) fn add_to_datagram<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        now: Instant,
-        out: &mut Outgoing<'_>,
-    ) {
-        self.retract_own_leadership(protocols, now);
-        let is_known = self.latest.is_some();
-        if !is_known && !self.expects_leader(protocols, now) {
-            return;
-        }
-        let council = &protocols.council;
-        let is_new = self.sent < protocols.swim.transmit_limit();
-        self.skipped = self.skipped.saturating_add(1);
-        // A leader makes announcements. While there is no leader, a member announces the council that it remembers.
-        // All members repeat that a leadership is over, because some may not hear the former leader.
-        let is_source = council.role() == Role::Leader
-            || self.is_leadership_over
-                && self.latest.leader().is_some_and(|it| self.memory.is_of(it))
-            || self.memory.is_of(protocols.own_address()) && (!is_known || self.is_leadership_over);
-        // A node that has taken over the address of a lost voter has to learn that a voter had this address.
-        let is_to_voter = self.is_leadership_over && self.latest.addresses.contains(&out.to);
-        // A member that has missed a change of the constants may have to recover the council.
-        let shares_constants =
-            is_known && council.role() != Role::Leader && !has_live_leader(protocols, &self.latest);
-        let is_reminder = (is_source || is_to_voter || shares_constants)
-            && self.skipped >= REMINDER_INTERVAL
-            || is_known
-                && self.skipped >= SLOW_REMINDER_INTERVAL
-                && council.has_vote()
-                && council.follows(Rule::RetractLeadership);
-        let is_introduction = out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE);
-        // A challenge or a refusal must not be longer than the datagram that it answers.
-        let is_limited = out.builder.has(kind::CHALLENGE) || out.builder.has(kind::REFUSED);
-        if !(is_new || is_reminder || is_introduction) || is_limited {
-            return;
-        }
-        // If a former leader sent `latest`, receivers would believe that it still leads.
-        let is_former_leader = self.is_former_leader(council);
-        if is_former_leader && !self.is_leadership_over {
-            return;
-        }
-        // When the leadership is over, only the addresses in `latest` still get `latest`. Otherwise, a voter of a
-        // predecessor would leave its council for a leader that leads no more.
-        let names_leader = is_to_voter || !self.is_leadership_over;
-        // The remembered council may be another one than that in `latest`.
-        let is_of_council = |it: &&Announcement| !is_known || it.cluster == self.latest.cluster;
-        let of_record;
-        let announcement = if is_known && !is_former_leader && names_leader {
-            Some(&self.latest)
-        } else if let Some(remembered) = self.memory(protocols).filter(is_of_council) {
-            Some(remembered)
-        } else {
-            // Members of earlier councils have to learn of this council, even while it has no leader.
-            of_record = own_memory(protocols);
-            Some(&of_record).filter(|it| is_known && it.is_some())
-        };
-        if announcement.is_some_and(|it| self.encode_with_constants(protocols, it, out)) {
-            self.sent = self.sent.saturating_add(1);
-            // A hello does not count as a reminder. Otherwise, a leader that sends a hello to a lost seed each second
-            // might never remind its members.
-            if !is_introduction {
-                self.skipped = 0;
-            }
-        }
     }
 
     /// Returns the leader and its term, as far as this node knows. The node names itself only while it has a valid
