@@ -204,7 +204,7 @@ impl World {
         self.await_council(what, within, 50 * MS, Self::is_council_complete)
     }
 
-    fn await_council(
+    pub(crate) fn await_council(
         &mut self,
         what: &str,
         within: Micros,

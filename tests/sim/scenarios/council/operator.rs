@@ -32,8 +32,11 @@ const ACTIONS: usize = 40;
 /// before that. Otherwise, each part might have a leader.
 const KNOWN_WITHIN: Micros = 20 * SECOND;
 
-/// The longest time that a node needs to leave.
+/// A node needs at most this long to leave, unless it waits for voters that are off.
 const LEFT_WITHIN: Micros = 45 * SECOND;
+
+/// It waits at most this long for those.
+const LONGEST_LEAVE: Micros = 180 * SECOND;
 
 /// Within this time, nodes notice that voters have failed or were replaced.
 const NOTICED_WITHIN: Micros = 60 * SECOND;
@@ -156,6 +159,9 @@ impl Operator {
         let stalls =
             world.hosts.iter().map(|host| host.disk.stalled_until.saturating_sub(world.now));
         world.run_for(stalls.max().unwrap_or(0) + LEFT_WITHIN)?;
+        world.await_council("the end of all leaves", LONGEST_LEAVE, SECOND, |world| {
+            world.processes_that_run().into_iter().all(|it| !world.processes[it].leaving)
+        })?;
         for host in 0..world.hosts.len() {
             self.start(world, host);
             if let Some(&process) = world.hosts[host].running.first() {
