@@ -547,7 +547,7 @@ impl Council {
     }
 
     /// Whether a node has answered within the shortest election timeout.
-    fn is_answering(&self, now: Instant, id: u64) -> bool {
+    pub(crate) fn is_answering(&self, now: Instant, id: u64) -> bool {
         let election = self.record.state.constants.election_timeout();
         let has_answered = |peer: &local::Peer| now.since(peer.heard_at) < election;
         id == self.settings.me.id || self.peers.get(id).is_some_and(has_answered)

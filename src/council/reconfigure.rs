@@ -95,7 +95,7 @@ impl Council {
 
     /// How long the node `id` took to answer the newest heartbeat that it has acknowledged. `None` if this leader
     /// remembers no such heartbeat.
-    pub(super) fn round_trip(&self, id: u64) -> Option<Duration> {
+    pub(crate) fn round_trip(&self, id: u64) -> Option<Duration> {
         if id == self.settings.me.id {
             return Some(Duration::ZERO);
         }
@@ -453,11 +453,7 @@ impl Council {
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
         let new_agree = staying + joining > target.len() / 2;
-        learners().all(is_ready)
-            && old_agree
-            && new_agree
-            && !self.awaits_second_choice()
-            && !self.awaits_links()
+        learners().all(is_ready) && old_agree && new_agree && !self.awaits_second_choice()
     }
 
     /// Rule 7, step 2.

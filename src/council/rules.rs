@@ -225,6 +225,8 @@ pub enum Rule {
     LearnBeforeCommit,
     /// Such a leader soon takes the joint configuration back if its successor falls silent.
     GiveUpSilentSuccessor,
+    /// The leader replaces followers that could not elect its successor, because they do not reach each other.
+    KeepFollowersLinked,
 }
 
 impl From<Rule> for u32 {

@@ -147,7 +147,7 @@ impl Council {
     /// Returns the voter `to`, or any voter if `to` is [`NOBODY`]. The voter must answer, and must have stored the
     /// newest version of the replicated state. This node prefers a voter that is alive, then one whose check has not
     /// failed lately, then one that is not about to stop or to leave, then one to which no transfer has failed, then
-    /// one that is not old and slow, and then one that can grant locks.
+    /// one that reaches the most followers, then one that is not old and slow, and then one that can grant locks.
     fn choose_successor(&self, now: &Now, to: u64) -> Option<u64> {
         let is_ready = |id: u64| {
             id != self.settings.me.id
@@ -160,13 +160,14 @@ impl Council {
         let ready = voters.filter(|id| (to == NOBODY || to == *id) && is_ready(*id));
         ready.min_by_key(|id| {
             self.peers.get(*id).map(|peer| {
-                let Gossip { seems_dead, is_stopping, lacks_locks } = peer.gossip;
+                let Gossip { seems_dead, failing_links, is_stopping, lacks_locks } = peer.gossip;
                 let is_going = (is_stopping, peer.is_leaving);
                 (
                     seems_dead,
                     self.failed_check_at(now.mono, *id),
                     is_going,
                     peer.transfers,
+                    failing_links,
                     !self.can_elect_alone(*id),
                     lacks_locks,
                 )

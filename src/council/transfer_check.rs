@@ -114,12 +114,8 @@ impl Council {
     }
 
     /// The version of the check and the node id of the successor, while the disk of this leader lacks that version.
-    /// Otherwise the same for the learner of an optional change.
     pub(crate) fn links_to_check(&self, now: Instant) -> Option<(Version, u64)> {
-        match self.open_check(now) {
-            Some(check) => (!self.is_durable()).then_some((check.version, check.successor)),
-            None => self.optional_learner().map(|id| (self.record.state.id, id)),
-        }
+        self.open_check(now).filter(|_| !self.is_durable()).map(|it| (it.version, it.successor))
     }
 
     /// That successor has reached the voter `id`.

@@ -6,7 +6,7 @@ use super::swim::{Phase, Swim};
 use super::view::{Member, Stats, Status};
 use crate::address::Address;
 use crate::names::tag;
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
 use crate::wire::{LOCKS_PROTOCOL, LONG_DETAILS_PROTOCOL};
 
 impl<const N: usize> Swim<N> {
@@ -47,6 +47,10 @@ impl<const N: usize> Swim<N> {
     pub(crate) fn present_id(&self, address: Address) -> Option<u64> {
         let row = self.row(self.find(&address)?);
         row.flags.has(Flags::DETAILS_KNOWN).then_some(row.id)
+    }
+
+    pub(crate) const fn period(&self) -> Duration {
+        self.setup.period
     }
 
     /// See [`Node::members`](crate::Node::members).

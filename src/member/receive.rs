@@ -310,7 +310,7 @@ impl<const N: usize> Swim<N> {
                 self.queue_datagram(slot, Flags::SEND_ACK);
             }
             Section::Ack(number) => {
-                self.probing.last_ack = *number;
+                self.probing.last_answers.0 = *number;
                 self.receive_ack(from, *number);
                 self.relays.receive_ack(from, *number);
             }
@@ -319,7 +319,10 @@ impl<const N: usize> Swim<N> {
                     self.receive_ping_request(from, request);
                 }
             }
-            Section::Nack(number) => self.receive_nack(from, *number),
+            Section::Nack(number) => {
+                self.probing.last_answers.1 = *number;
+                self.receive_nack(from, *number);
+            }
             Section::Rumours(rumours) => {
                 for rumour in *rumours {
                     self.receive_rumour(slot, &rumour, false);

@@ -5,9 +5,10 @@ use crate::address::Address;
 use crate::wire::{PingReq, Token};
 
 impl<const N: usize> Swim<N> {
-    /// The number in the last ack of a member. Other parts of a node may send requests for pings of their own.
-    pub(crate) const fn last_ack(&self) -> Token {
-        self.probing.last_ack
+    /// The numbers in the last ack and the last nack since the previous call, or zeros. Other parts of a node may send
+    /// requests for pings of their own.
+    pub(crate) const fn take_last_answers(&mut self) -> (Token, Token) {
+        core::mem::replace(&mut self.probing.last_answers, (Token([0; 4]), Token([0; 4])))
     }
 
     pub(super) fn receive_ping_request(&mut self, requester: &Address, request: &PingReq) {

@@ -90,8 +90,9 @@ impl<const N: usize> Node<N> {
     }
 
     /// Tells the voters that this node is shutting down, and members that may get their votes. Otherwise a voter that
-    /// stops would count on this node, and wait for it.
+    /// stops would count on this node, and wait for it. A leader also checks the links between its followers.
     pub(super) fn tell_of_shutdown(&mut self, now: Instant) {
+        self.protocols.links.check_again();
         let voters = self.voters(now);
         let swim = &mut self.protocols.swim;
         let live = swim.members(0).filter(|(_, member)| member.is_live());

@@ -4,7 +4,8 @@ use heapless::Vec;
 
 use super::founding::{self, Founders};
 use super::leadership::{find_leader, find_voters};
-use super::protocols::may_be_live;
+use super::links::are_followers_split;
+use super::protocols::{Protocols, may_be_live};
 use super::recovery;
 use super::requests::{Changes, LeaderRequest, Reply, Request};
 use super::shutdown::Shutdown;
@@ -79,13 +80,23 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether the live voters that are not [useless](Self::is_voter_useless) can elect a leader after the loss of any
-    /// one of them.
+    /// one of them. The leader also considers [broken links](Self::is_link_broken).
     #[must_use]
     pub fn is_fault_tolerant(&self, now: Instant) -> bool {
         let mut voters = self.voters(now);
         voters.iter_mut().for_each(|it| it.is_live &= !self.is_voter_useless(now, it.id));
         let counts = recovery::count_voters(&self.protocols, &self.announcements, &voters);
+        let Protocols { council, links, .. } = &self.protocols;
+        let is_useful = |voter: &Voter| voters.iter().any(|it| it.id == voter.id && it.is_live);
         counts.iter().all(|set| set.live > set.majority())
+            && !are_followers_split(council, &is_useful, &|a, b| links.is_broken(a, b))
+    }
+
+    /// Whether this node leads, and knows that the followers with these node ids do not reach each other. With the
+    /// default period, it notices that within 25 s.
+    #[must_use]
+    pub fn is_link_broken(&self, a: u64, b: u64) -> bool {
+        self.protocols.council.role() == Role::Leader && self.protocols.links.is_broken(a, b)
     }
 
     /// Whether this node needs a bounded clock to vote, and has none that it can use.

@@ -15,7 +15,7 @@
 //! - `ending`: how the last node ends the council
 //! - `claim`, `forgetting`: what the founding claim means for a council, and how a node forgets one
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
-//! - `link_check`: which voters a successor or a learner reaches
+//! - `links`: which followers reach each other
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `predecessor_news`: how the members learn which council has given the claim back before theirs
 //! - `voter_watch`: how the leader notices voters with a failed disk or a slow network
@@ -44,7 +44,7 @@ mod keys;
 mod last_resort;
 mod last_term;
 mod leadership;
-mod link_check;
+mod links;
 mod locks;
 mod membership;
 mod messages;
@@ -90,7 +90,6 @@ pub use founding::FoundError;
 use id_conflicts::IdConflicts;
 use inquiry::InquiryRounds;
 pub use leadership::{Leadership, Validity, VoterStatus};
-use link_check::LinkCheck;
 pub use locks::WithLocks;
 pub use messages::WithMessages;
 pub use parts::WithParts;
@@ -130,7 +129,6 @@ pub struct Node<const N: usize> {
     abstentions: Abstentions,
     removal_news: RemovalNews,
     predecessor_news: PredecessorNews<N>,
-    link_check: LinkCheck,
     requests: Requests,
     answers: Answers,
     tasks: Tasks,
@@ -163,7 +161,6 @@ impl<const N: usize> Node<N> {
         abstentions: Abstentions::NONE,
         removal_news: RemovalNews::NONE,
         predecessor_news: PredecessorNews::NONE,
-        link_check: LinkCheck::NONE,
         requests: Requests::NONE,
         answers: Answers::NONE,
         tasks: Tasks::EMPTY,

@@ -1,6 +1,7 @@
 //! The membership, the council and the clocks of a node. All other parts of the node use them.
 
 use super::clock::Clock;
+use super::links::Links;
 use super::seed_wait::SeedWait;
 use crate::address::Address;
 use crate::config::{Config, ConfigError, node_id};
@@ -22,6 +23,7 @@ pub(super) struct Protocols<const N: usize> {
     pub(super) council: Council,
     pub(super) swim: Swim<N>,
     pub(super) seed_wait: SeedWait,
+    pub(super) links: Links,
 }
 
 impl<const N: usize> Protocols<N> {
@@ -30,6 +32,7 @@ impl<const N: usize> Protocols<N> {
         council: Council::EMPTY,
         swim: Swim::EMPTY,
         seed_wait: SeedWait::NONE,
+        links: Links::NONE,
     };
 
     /// Starts the membership and the council. The node belongs to a council only if `config` has a record with the
@@ -44,6 +47,7 @@ impl<const N: usize> Protocols<N> {
         self.swim.init(config, entropy, seed, now)?;
         self.clock = Clock::new(now, config.epoch);
         self.seed_wait = SeedWait::NONE;
+        self.links = Links::NONE;
         let settings = Settings {
             me: Voter { id: config.id, address: config.advertise },
             require_clock: config.require_clock,

@@ -8,6 +8,7 @@ use heapless::Vec;
 
 use super::id_conflicts::IdConflicts;
 use super::last_resort::LastResort;
+use super::links::are_followers_split;
 use super::protocols::{Protocols, RESTART_TIME, may_be_live};
 use super::voter_watch::VoterWatch;
 use super::voters::{possible_voter_at_stop, target};
@@ -89,7 +90,7 @@ impl QuorumCheck {
             return false;
         }
         if !helps_election && self.round_ends_at != Instant::ZERO {
-            if others.are_quorum(&|voter| others.can_vote(voter), false) {
+            if others.are_quorum(&|voter| others.can_vote(voter), false) && !others.may_be_split() {
                 return false;
             }
             // A new leader forgets the answers, too. So they count as soon as they arrive.
@@ -257,6 +258,13 @@ impl<const N: usize> Others<'_, N> {
             && !swim.condition(voter.address).is_leaving()
             && !swim.condition(voter.address).is_unready()
             && (council.role() != Role::Leader || helps_leader())
+    }
+
+    /// Whether this node leads, has not seen that the followers reach each other, and could replace one of them.
+    fn may_be_split(&self) -> bool {
+        let Protocols { council, links, .. } = self.protocols;
+        are_followers_split(council, &|it| self.can_vote(it), &|a, b| links.is_in_doubt(a, b))
+            && self.spares(Count::Live, true) > 0
     }
 
     /// Whether the voters that `count` are a quorum, with or without this node.

@@ -41,7 +41,11 @@ impl<const N: usize> Node<N> {
         self.handle_introduction(now);
         self.handle_stop(now);
         self.handle_left_voter(now);
-        self.link_check.note_ack(&mut self.protocols, now);
+        self.protocols.links.handle_answers(
+            &mut self.protocols.council,
+            &mut self.protocols.swim,
+            now,
+        );
         let Some(received) = received else { return Ok(None) };
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {

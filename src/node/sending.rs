@@ -41,7 +41,7 @@ impl<const N: usize> Node<N> {
             || self.encode_kept_reading(now, out)
             || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
             || self.predecessor_news.encode_next(&mut self.protocols, self.announcements.latest(), now, out)
-            || self.link_check.encode_next(&mut self.protocols, now, out)
+            || self.protocols.links.encode_next(&self.protocols.council, &mut self.protocols.swim, now, out)
     }
 
     fn encode_message(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {

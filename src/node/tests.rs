@@ -60,6 +60,7 @@ mod shutdown;
 mod shutdown_faults;
 mod slow_disks;
 mod slow_elections;
+mod split_followers;
 mod tokens;
 mod told_claims;
 mod traces;

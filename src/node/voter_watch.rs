@@ -7,10 +7,9 @@
 
 use heapless::Vec;
 
-use super::voters::Search;
+use super::voters::{Search, Trials};
 use crate::council::{Council, DISK_STALL, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
-use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::Condition;
 
@@ -38,12 +37,6 @@ const REACH_TIME: Duration = Duration::from_millis(2_500);
 
 /// A leader that has given way to another voter, and was elected again, tries again after this time.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
-
-/// The leader looks for better placed voters only this often, because it has to read the tags of all members.
-const PLACEMENT_INTERVAL: Duration = Duration::from_secs(10);
-
-/// A trial costs each voter a write. So each one that fails doubles that interval, up to this many times.
-const PLACEMENT_DOUBLINGS: u32 = 5;
 
 /// What the leader has seen of a voter.
 #[derive(Clone, Copy, Debug)]
@@ -80,9 +73,7 @@ pub(super) struct VoterWatch {
     given_way_at: Option<Instant>,
     /// Until when all members that may stay count as within reach.
     reaches_all_until: Instant,
-    placement_checked_at: Instant,
-    /// How many trials of better placed members there have been since the last new voter.
-    trials: u32,
+    pub(super) trials: Trials,
     pub(super) search: Search,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
@@ -99,8 +90,7 @@ impl VoterWatch {
         has_passed_on: false,
         given_way_at: None,
         reaches_all_until: Instant::ZERO,
-        placement_checked_at: Instant::ZERO,
-        trials: 0,
+        trials: Trials::NONE,
         search: Search::NONE,
         seen: Vec::new(),
     };
@@ -120,6 +110,7 @@ impl VoterWatch {
         }
         if state.id != self.newest {
             (self.newest, self.checked_at) = (state.id, now);
+            self.trials.note_version(now);
         }
         let heartbeats = state.constants.heartbeat().times(HEARTBEATS);
         let has_stop = state.configuration.voters().any(|voter| condition(voter).is_stopping());
@@ -136,7 +127,7 @@ impl VoterWatch {
             let (id, version) = (voter.id, accepted(voter.id));
             let known = before.iter().find(|known| known.id == id);
             if known.is_none() {
-                self.trials = 0;
+                self.trials.note_new_voter();
             }
             // A leader is also unready if other voters fail it.
             let is_own = id == council.me().id;
@@ -168,26 +159,6 @@ impl VoterWatch {
     /// Whether it is time to check the disks of the voters.
     pub(super) fn is_check_due(&self, now: Instant) -> bool {
         now.since(self.checked_at) >= CHECK_INTERVAL
-    }
-
-    /// Returns `true` once in each [`PLACEMENT_INTERVAL`], counted from the newest version.
-    pub(super) fn take_placement_check(&mut self, now: Instant) -> bool {
-        let interval = PLACEMENT_INTERVAL.times(1 << self.trials.min(PLACEMENT_DOUBLINGS));
-        let is_due = now.since(self.placement_checked_at.max(self.checked_at)) >= interval;
-        if is_due {
-            self.placement_checked_at = now;
-        }
-        is_due
-    }
-
-    pub(super) const fn note_trial(&mut self) {
-        self.trials = self.trials.saturating_add(1);
-    }
-
-    /// The member with the greatest value gets the next trial. After a failed one, the order is random, so that each
-    /// member has its turn.
-    pub(super) fn trial_turn(&self, id: u64) -> u64 {
-        if self.trials == 0 { 0 } else { mix(id ^ mix(self.trials.into())) }
     }
 
     /// All members that may stay have just answered this leader, which leaves.

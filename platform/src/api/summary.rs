@@ -251,8 +251,16 @@ impl<const N: usize> Summary<'_, N> {
         let mut useless = voters.iter().filter(is_useless).map(|it| it.address).peekable();
         if useless.peek().is_some() {
             f.write_str("; check the disk and the network of ")?;
+            return self.write_names(f, &mut useless);
         }
-        self.write_names(f, &mut useless)
+        let answering = || voters.iter().filter(|it| it.answers);
+        let is_cut =
+            |it: &&VoterStatus| answering().any(|other| self.node.is_link_broken(it.id, other.id));
+        let mut cut = answering().filter(is_cut).map(|it| it.address).peekable();
+        if cut.peek().is_some() {
+            f.write_str("; check the network between ")?;
+        }
+        self.write_names(f, &mut cut)
     }
 
     /// Writes why this node does not lead, although it is elected.

@@ -65,6 +65,8 @@ pub(crate) struct Cluster {
     pause: Duration,
     /// The positions of the nodes whose disks store nothing.
     hanging_disks: Vec<usize>,
+    /// The positions of a sender and a receiver between which all datagrams are lost.
+    broken_way: Option<(usize, usize)>,
 }
 
 impl App for Cluster {
@@ -163,6 +165,7 @@ impl Cluster {
         let voting = VotingStatus::default();
         Self {
             hanging_disks: Vec::new(),
+            broken_way: None,
             nodes,
             seeds,
             locks,
@@ -205,7 +208,7 @@ impl Cluster {
                 let mut buffer = [0; MTU_BYTES];
                 while let Some(sent) = self.parts(at).poll_transmit(now, &mut buffer) {
                     let to = (0..self.nodes.len()).find(|&to| address(to) == sent.to);
-                    if let Some(to) = to {
+                    if let Some(to) = to.filter(|to| self.broken_way != Some((at, *to))) {
                         let bytes = &buffer[..sent.len];
                         let _ = self.parts(to).handle_datagram(now, address(at), bytes);
                         self.run_messages(to);

@@ -71,6 +71,8 @@ pub(crate) struct Gossip {
     /// The peer is not alive, or another node has its address. With a long lease, the leader would miss its answers
     /// much later.
     pub(crate) seems_dead: bool,
+    /// How many other followers the peer does not seem to reach.
+    pub(crate) failing_links: u8,
     /// The peer is about to stop.
     pub(crate) is_stopping: bool,
     /// The peer cannot grant locks: it runs an earlier version of midge, or has the tag `locks=no`.
@@ -106,7 +108,12 @@ impl Peer {
             records_true_time: false,
             shortest_lease_ms: 0,
             is_leaving: false,
-            gossip: Gossip { seems_dead: false, is_stopping: false, lacks_locks: false },
+            gossip: Gossip {
+                seems_dead: false,
+                failing_links: 0,
+                is_stopping: false,
+                lacks_locks: false,
+            },
             runs_first_release: false,
             runs_later_release: false,
             may_be_slewed: false,

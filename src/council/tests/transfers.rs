@@ -17,6 +17,7 @@ fn rule_12_leader_prefers_a_successor_that_can_grant_locks() {
     for (without_locks, successor) in [(2, 3), (3, 2)] {
         let mut cluster = Cluster::with_three_voters(3);
         cluster.node(1).note_gossip(|voter| Gossip {
+            failing_links: 0,
             is_stopping: false,
             seems_dead: false,
             lacks_locks: voter.id == without_locks,

@@ -98,10 +98,10 @@ impl Relays {
         true
     }
 
+    /// The requester gets an ack even after the nack, because the target may only be distant.
     pub(crate) fn receive_ack(&mut self, from: &Address, number: Token) {
         for relay in &mut self.places {
-            let waiting = matches!(relay.stage, RelayStage::PingQueued | RelayStage::Waiting);
-            if waiting && relay.number == number && relay.target == *from {
+            if relay.stage != RelayStage::Free && relay.number == number && relay.target == *from {
                 relay.stage = RelayStage::AckQueued;
                 self.has_queued = true;
             }

@@ -6,6 +6,7 @@ mod placement;
 mod search;
 mod stops;
 mod successors;
+mod trials;
 
 use heapless::Vec;
 
@@ -13,6 +14,7 @@ use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
 pub(super) use self::search::Search;
 pub(super) use self::successors::probe_successors;
+pub(super) use self::trials::Trials;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
 use super::shutdown::Shutdown;
@@ -84,6 +86,7 @@ pub(super) fn update_voters<const N: usize>(
     shutdown: &Shutdown,
     now: Instant,
 ) {
+    protocols.links.update(&protocols.council, now);
     if protocols.council.keeps_voters_in_doubt(now, protocols.is_any_voter_going()) {
         return;
     }
@@ -103,10 +106,12 @@ pub(super) fn update_voters<const N: usize>(
     };
     let peers = protocols.council.peers().map(|peer| peer.voter);
     let gone: Vec<u64, COUNCIL_PEERS> = peers.filter(|it| !is_there(it)).map(|it| it.id).collect();
-    let Protocols { council, swim, .. } = protocols;
+    let Protocols { council, swim, links, .. } = protocols;
+    let voters = council.record().state.configuration.old_set().clone();
     council.note_gossip(|voter| Gossip {
         seems_dead: !may_be_live(swim, voter)
             || swim.member(voter.address).is_none_or(|it| it.state != State::Alive),
+        failing_links: voters.iter().map(|it| u8::from(links.is_failing(voter.id, it.id))).sum(),
         is_stopping: swim.condition(voter.address).is_stopping(),
         lacks_locks: swim.lacks_locks(voter.address),
     });
@@ -157,7 +162,6 @@ pub(super) fn update_voters<const N: usize>(
     let is_urgent = council.is_any_voter_leaving();
     let leaving_since = watch.note_leaving(now, is_urgent || gives_up_vote);
     let has_slow_learners = council.has_slow_learners(now, leaving_since);
-    let is_placement_due = watch.take_placement_check(now);
     watch.search.run(protocols, now);
     let mut review = Review {
         protocols,
@@ -175,13 +179,12 @@ pub(super) fn update_voters<const N: usize>(
         stopping_voter: None,
         has_enough_ready: false,
         adds_old_voters: false,
-        is_placement_due,
         now,
     };
     review.plan_for_stops();
     let Some(step) = review.next_allowed_step() else { return };
     let is_at_stop = review.is_at_stop;
-    let council = &mut protocols.council;
+    let Protocols { council, links, .. } = protocols;
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
@@ -197,7 +200,19 @@ pub(super) fn update_voters<const N: usize>(
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(_) if raise(council) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
-        Step::Try(voters) => council.try_voters(&clocks, &voters).map(|()| watch.note_trial()),
+        Step::Try(voters) => council.try_voters(&clocks, &voters).map(|()| links.end_spare()),
+        Step::CheckSpare(spare) => {
+            watch.trials.note_look(now, spare.is_some());
+            if let Some(spare) = spare {
+                links.check_spare(council, now, spare);
+            }
+            Ok(())
+        }
+        Step::SearchSpare(spare) => {
+            watch.trials.note_search(now, spare.id);
+            links.check_spare(council, now, spare);
+            Ok(())
+        }
         Step::PassOver(learner) => {
             council.pass_over(&clocks, learner);
             Ok(())
@@ -234,6 +249,10 @@ enum Step {
     Change(Voters),
     /// It makes a change that the council can do without, if the learner passes a trial.
     Try(Voters),
+    /// It has looked for a member that is worth such a trial, and first checks the links of this one.
+    CheckSpare(Option<Voter>),
+    /// Its followers are split, and it checks whether this member reaches them.
+    SearchSpare(Voter),
     /// It tries another member instead of the learner with this id.
     PassOver(u64),
     /// It leaves as the only voter, and has found no successor. It passes over members that have lately failed to
@@ -272,8 +291,6 @@ struct Review<'a, const N: usize> {
     /// The only voter adds members of the first release, and no others. A successor that returns should get the only
     /// vote, so that it depends on none of them.
     adds_old_voters: bool,
-    /// It is time to look for a [better placement](Self::better_placement).
-    is_placement_due: bool,
     now: Instant,
 }
 
@@ -298,7 +315,7 @@ impl<const N: usize> Review<'_, N> {
             return Some(Step::CheckDisks);
         }
         if are_well && self.voters().len() == target(self.protocols) {
-            return self.better_placement().map(Step::Try);
+            return self.improve_placement();
         }
         if let Some(successor) = self.next_leader().filter(|_| !self.replaces_voter_first()) {
             return Some(Step::Transfer(successor));
@@ -323,7 +340,7 @@ impl<const N: usize> Review<'_, N> {
             }
             Some(next) => Some(Step::Change(next)),
             None if needs_successor() => Some(Step::RetryLearners),
-            None => self.better_placement().map(Step::Try),
+            None => self.improve_placement(),
         }
     }
 
@@ -372,7 +389,7 @@ impl<const N: usize> Review<'_, N> {
             return Some(only);
         }
         if self.is_leaving
-            && self.hands_over_in_one_step()
+            && (self.hands_over_in_one_step() || self.has_split_prevented_transfer())
             && let Some(only) = self.successors(1, &|see| self.members().for_each(|c| see(&c)))
             // An old member does not tell of a failed disk, so trying one after another would take too long.
             && !only.iter().any(|it| {
@@ -448,9 +465,13 @@ impl<const N: usize> Review<'_, N> {
 
     /// Whether a voter can stay one.
     fn is_well(&self, voter: &Voter) -> bool {
-        let row = self.protocols.swim.member_with_last_change(voter.address);
-        row.map(|row| self.describe(row))
-            .is_some_and(|c| c.voter == *voter && c.is_suitable && c.answers)
+        self.describe_voter(voter).is_some_and(|c| c.is_suitable && c.answers)
+    }
+
+    /// `None` if this node is no member.
+    fn describe_voter(&self, voter: &Voter) -> Option<PossibleVoter> {
+        let row = self.protocols.swim.member_with_last_change(voter.address)?;
+        Some(self.describe(row)).filter(|c| c.voter == *voter)
     }
 
     /// All members, this node included.
@@ -468,7 +489,7 @@ impl<const N: usize> Review<'_, N> {
         if self.needs_old_members() && self.is_old(&member.voter) {
             member.turn = member.turn.max(1);
         }
-        if watch.search.rules_out(now, protocols.swim.last_received(member.voter.address)) {
+        if watch.search.rules_out(now, &protocols.swim, member.voter.address) {
             // A voter that only stops rather waits for such a member than takes one that may not keep its record.
             member.answers &= !self.is_urgent || self.voters().contains(&member.voter);
             member.turn = 0;

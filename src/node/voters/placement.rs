@@ -1,31 +1,128 @@
-//! Failures move the votes to whichever members are there at the time. Afterwards, the leader moves them back to
-//! members with disks, and spreads them over the zones. "Placement" in rule 7 of `docs/council.md` has the rules.
+//! Failures move the votes to whichever members are there at the time. Afterwards, the leader moves them to members
+//! that reach each other and have disks, and spreads them over the zones. "Placement" and "Links" in rule 7 of
+//! `docs/council.md` have the rules.
 
 use heapless::Vec;
 
-use super::Review;
+use super::{Review, Step};
 use crate::council::{PossibleVoter, Rule, Voter, Voters};
 use crate::limits::VOTERS;
+use crate::node::links::are_followers_split;
+use crate::node::protocols::Protocols;
+
+type PossibleVoters = Vec<PossibleVoter, VOTERS>;
 
 impl<const N: usize> Review<'_, N> {
-    /// Voters that would survive more than the present ones. Call this if the leader has nothing else to change.
-    pub(super) fn better_placement(&self) -> Option<Voters> {
-        let Self { protocols, .. } = self;
-        if !self.is_placement_due
-            || protocols.is_any_voter_going()
-            || !protocols.council.follows(Rule::ImprovePlacement)
-        {
-            None
-        } else if self.is_only_voter() {
-            self.successor_with_disk()
-        } else {
-            self.with_better_follower()
+    /// The next step towards voters that would survive more than the present ones. Call this if the leader has nothing
+    /// else to change.
+    pub(super) fn improve_placement(&self) -> Option<Step> {
+        let Protocols { council, links, .. } = self.protocols;
+        if are_followers_split(council, &|it| self.stays(it), &|a, b| links.is_broken(a, b)) {
+            return self.mend_split();
         }
+        let is_due = self.watch.trials.is_due(self.now);
+        if !is_due && links.spare(self.now).is_none()
+            || self.protocols.is_any_voter_going()
+            || !council.follows(Rule::ImprovePlacement)
+        {
+            return None;
+        }
+        let voters = self.staying_voters();
+        if voters.len() < self.voters().len() {
+            return None;
+        }
+        if let Some(spare) = self.checked_spare() {
+            let is_cut =
+                |it| !links.works(spare.voter.id, it) && council.follows(Rule::TestOptionalLearner);
+            let worse = self.worse_voter(&voters, &spare, &is_cut)?;
+            return Some(Step::Try(self.replace(worse, &spare)));
+        }
+        // A member of the first release does not say whether it has a disk.
+        let spares =
+            self.spares().filter(|it| it.stable >= self.eligible.after && !self.is_old(&it.voter));
+        let ranked = spares.filter_map(|spare| {
+            let worse = self.worse_voter(&voters, &spare, &|_| false)?;
+            Some((!worse.has_disk, spare.place_among(&voters, worse.voter.id), spare))
+        });
+        let best = ranked.max_by_key(|(gains_disk, place, it)| {
+            (self.watch.trials.turn(it.voter.id), *gains_disk, *place, it.has_locks, it.stable)
+        });
+        Some(Step::CheckSpare(best.map(|(.., it)| it.voter)))
     }
 
-    /// The members that may get a trial. One of the first release does not say whether it has a disk.
-    fn stable_spares(&self) -> impl Iterator<Item = PossibleVoter> {
-        self.spares().filter(|it| it.stable >= self.eligible.after && !self.is_old(&it.voter))
+    /// The followers could elect nobody without this leader. So any member is better that reaches more of them.
+    fn mend_split(&self) -> Option<Step> {
+        let Protocols { council, links, .. } = self.protocols;
+        if council.awaits_learners() || self.is_urgent {
+            return None;
+        }
+        let voters = self.staying_voters();
+        if let Some(spare) = self.checked_spare() {
+            let is_cut = |it| !links.works(spare.voter.id, it);
+            // If no member reaches a follower, it takes two that reach each other. The first change gains nothing.
+            let has_partner =
+                links.partner_of_spare().is_some_and(|it| !self.voters().contains(&it))
+                    && self.watch.trials.has_searched_long();
+            let gain = |it: &PossibleVoter| self.gained_links(&voters, it, &is_cut);
+            let useless =
+                self.followers(&voters).filter(|it| gain(it) > 0 || gain(it) == 0 && has_partner);
+            let worst = useless
+                .max_by_key(|it| (gain(it), !it.has_disk, spare.place_among(&voters, it.voter.id)));
+            if let Some(worst) = worst {
+                return Some(Step::Change(self.replace(worst, &spare)));
+            }
+        }
+        if !self.watch.trials.is_search_due(self.now, council.is_stopping()) {
+            return None;
+        }
+        // At a stop, all nodes may be about to restart.
+        let spares = self.spares().filter(|it| !council.is_stopping() || self.is_durable_spare(it));
+        let best = spares.max_by_key(|it| {
+            (
+                self.watch.trials.search_turn(self.now, it.voter.id),
+                it.has_disk,
+                it.has_locks,
+                it.stable,
+            )
+        });
+        best.map(|it| Step::SearchSpare(it.voter))
+    }
+
+    /// The voter that should give its vote to this member, which does not reach the followers whose ids are `is_cut`.
+    /// Each such change brings more links, or as many and a better place. So the changes come to an end.
+    fn worse_voter<'v>(
+        &self,
+        voters: &'v PossibleVoters,
+        spare: &PossibleVoter,
+        is_cut: &dyn Fn(u64) -> bool,
+    ) -> Option<&'v PossibleVoter> {
+        if let [only] = &voters[..] {
+            // A crash of an only voter without a disk ends the council.
+            return (spare.has_disk && !only.has_disk && self.is_no_worse(spare, only))
+                .then_some(only);
+        }
+        let ranked = self.followers(voters).filter_map(|it| {
+            let gain = self.gained_links(voters, it, is_cut);
+            let place = spare.place_among(voters, it.voter.id);
+            let is_better = gain > 0 && place >= it.place_among(voters, it.voter.id)
+                || gain == 0 && has_better_place(voters, spare, it);
+            (is_better && self.is_no_worse(spare, it)).then_some(((gain, !it.has_disk, place), it))
+        });
+        ranked.max_by_key(|(rank, _)| *rank).map(|(_, it)| it)
+    }
+
+    /// How many more links the followers would have if such a member replaced this one.
+    fn gained_links(
+        &self,
+        voters: &PossibleVoters,
+        follower: &PossibleVoter,
+        is_cut: &dyn Fn(u64) -> bool,
+    ) -> i8 {
+        let id = follower.voter.id;
+        let others = self.followers(voters).map(|it| it.voter.id).filter(|it| *it != id);
+        others
+            .map(|it| i8::from(self.protocols.links.is_broken(id, it)) - i8::from(is_cut(it)))
+            .sum()
     }
 
     /// Whether a spare member lacks nothing that this voter has. One that leaves at SIGTERM may be on a machine that
@@ -38,54 +135,44 @@ impl<const N: usize> Review<'_, N> {
             && keeps_record(spare) >= keeps_record(voter)
     }
 
-    /// A crash of an only voter without a disk ends the council.
-    fn successor_with_disk(&self) -> Option<Voters> {
-        let row = self.protocols.swim.member_with_last_change(self.protocols.own_address())?;
-        let own = self.describe(row);
-        if own.has_disk {
-            return None;
-        }
-        let spares = self.stable_spares().filter(|it| it.has_disk && self.is_no_worse(it, &own));
-        let best = spares
-            .max_by_key(|it| (self.watch.trial_turn(it.voter.id), it.has_locks, it.stable))?;
-        Some([best.voter].into_iter().collect())
+    /// The member whose links the leader is checking, if it could still get a vote.
+    fn checked_spare(&self) -> Option<PossibleVoter> {
+        let spare = self.describe_voter(&self.protocols.links.spare(self.now)?)?;
+        self.is_spare(&spare).then_some(spare)
     }
 
-    /// Replaces one follower by a member with a [better place](PossibleVoter::place_among). Each such change brings
-    /// more disks, more known zones, or fewer pairs of voters in one zone. So the changes come to an end.
-    fn with_better_follower(&self) -> Option<Voters> {
-        let swim = &self.protocols.swim;
-        let rows = self.voters().iter().filter_map(|it| swim.member_with_last_change(it.address));
-        let voters: Vec<PossibleVoter, VOTERS> = rows.map(|row| self.describe(row)).collect();
-        if !self.voters().iter().all(|it| self.is_well(it))
-            || voters.iter().all(|it| it.has_disk && it.zone == 0)
-        {
-            return None;
-        }
-        let mut best: Option<(_, Voter, Voter)> = None;
-        for spare in self.stable_spares() {
-            for follower in voters.iter().filter(|it| it.voter.id != self.me()) {
-                let place = spare.place_among(&voters, follower.voter.id);
-                let rank = (
-                    self.watch.trial_turn(spare.voter.id),
-                    !follower.has_disk,
-                    place,
-                    spare.stable,
-                );
-                // A voter that stays may be in the zone of the spare member, although it lacks the tag.
-                let are_zones_known = voters.iter().all(|it| it == follower || it.zone != 0);
-                let is_crowded = follower.zone != 0
-                    && voters.iter().any(|it| it != follower && it.zone == follower.zone);
-                if (are_zones_known || is_crowded || spare.has_disk && !follower.has_disk)
-                    && place > follower.place_among(&voters, follower.voter.id)
-                    && self.is_no_worse(&spare, follower)
-                    && best.is_none_or(|(best, ..)| rank > best)
-                {
-                    best = Some((rank, follower.voter, spare.voter));
-                }
-            }
-        }
-        let (_, follower, spare) = best?;
-        Some(self.voters().iter().map(|it| if *it == follower { spare } else { *it }).collect())
+    fn stays(&self, voter: &Voter) -> bool {
+        self.is_well(voter) && !self.protocols.swim.condition(voter.address).is_stopping()
     }
+
+    fn staying_voters(&self) -> PossibleVoters {
+        self.voters()
+            .iter()
+            .filter(|it| self.stays(it))
+            .filter_map(|it| self.describe_voter(it))
+            .collect()
+    }
+
+    fn followers<'v>(&self, voters: &'v PossibleVoters) -> impl Iterator<Item = &'v PossibleVoter> {
+        voters.iter().filter(|it| it.voter.id != self.me())
+    }
+
+    fn replace(&self, old: &PossibleVoter, new: &PossibleVoter) -> Voters {
+        self.voters().iter().map(|it| if *it == old.voter { new.voter } else { *it }).collect()
+    }
+}
+
+/// Whether this member would bring more disks, more known zones, or fewer pairs of voters in one zone than the follower.
+fn has_better_place(
+    voters: &PossibleVoters,
+    spare: &PossibleVoter,
+    follower: &PossibleVoter,
+) -> bool {
+    // A voter that stays may be in the zone of the spare member, although it lacks the tag.
+    let are_zones_known = voters.iter().all(|it| it == follower || it.zone != 0);
+    let is_crowded =
+        follower.zone != 0 && voters.iter().any(|it| it != follower && it.zone == follower.zone);
+    (are_zones_known || is_crowded || spare.has_disk && !follower.has_disk)
+        && spare.place_among(voters, follower.voter.id)
+            > follower.place_among(voters, follower.voter.id)
 }

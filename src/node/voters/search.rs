@@ -7,6 +7,7 @@ use heapless::Vec;
 use super::PROBE_INTERVAL;
 use crate::address::Address;
 use crate::council::Rule;
+use crate::member::Swim;
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 
@@ -53,9 +54,14 @@ impl Search {
     }
 
     /// Whether the members have had time to answer, and the last datagram of one is too old.
-    pub(super) fn rules_out(&self, now: Instant, last_received: Option<Instant>) -> bool {
+    pub(super) fn rules_out<const N: usize>(
+        &self,
+        now: Instant,
+        swim: &Swim<N>,
+        member: Address,
+    ) -> bool {
         self.since.is_some_and(|since| {
-            now.since(since.max(last_received.unwrap_or(since))) >= ANSWER_TIME
+            now.since(since.max(swim.last_received(member).unwrap_or(since))) >= ANSWER_TIME
         })
     }
 }

@@ -55,7 +55,11 @@ impl<const N: usize> Review<'_, N> {
 
     /// The members that could get a vote.
     pub(super) fn spares(&self) -> impl Iterator<Item = PossibleVoter> {
-        self.members().filter(|c| c.is_suitable && c.answers && !self.voters().contains(&c.voter))
+        self.members().filter(|c| self.is_spare(c))
+    }
+
+    pub(super) fn is_spare(&self, member: &PossibleVoter) -> bool {
+        member.is_suitable && member.answers && !self.voters().contains(&member.voter)
     }
 
     /// Whether nothing suggests that this member would fail as a learner.

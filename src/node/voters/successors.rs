@@ -9,6 +9,7 @@ use crate::council::{
     Voter, Voters, choose_voters,
 };
 use crate::member::{Member, State};
+use crate::node::links::are_followers_split;
 use crate::node::protocols::Protocols;
 use crate::node::voter_watch::VoterWatch;
 use crate::time::{Duration, Instant};
@@ -232,6 +233,15 @@ impl<const N: usize> Review<'_, N> {
             && self.leaving_for >= DISK_STALL
             && self.are_too_few_staying(&|_| false)
             && self.protocols.council.follows(Rule::HandOverInOneStep)
+    }
+
+    /// Whether this leader was elected again after a transfer, and its followers do not reach each other.
+    pub(super) fn has_split_prevented_transfer(&self) -> bool {
+        let Protocols { council, links, .. } = self.protocols;
+        self.voters().iter().any(|it| council.has_failed_as_successor(it.id))
+            && are_followers_split(council, &|it| self.has_just_answered(it), &|a, b| {
+                links.is_failing(a, b)
+            })
     }
 
     /// Chooses `target` voters without this leader. Old members with slow disks are the last choice.

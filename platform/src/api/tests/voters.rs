@@ -62,6 +62,34 @@ fn council_is_fault_tolerant_while_the_live_voters_can_lose_one_more() {
     }
 }
 
+#[test]
+fn leader_names_followers_that_do_not_reach_each_other() {
+    let mut world = founded(3, 0);
+    world.app.broken_way = Some((1, 2));
+    world.run_ms(25_000);
+    assert_tolerance(
+        &mut world,
+        "3, not fault tolerant; check the network between node-2, node-1",
+        false,
+    );
+    world.app.broken_way = None;
+    world.run_ms(3_000);
+    assert_tolerance(&mut world, "3", true);
+}
+
+#[test]
+fn leader_names_a_follower_whose_disk_has_failed() {
+    let mut world = founded(3, 0);
+    world.app.hanging_disks = vec![2];
+    assert_eq!(world.request_json("POST /v1/config?voters=3").0, 200);
+    world.run_ms(35_000);
+    assert_tolerance(
+        &mut world,
+        "3, not fault tolerant; check the disk and the network of node-2",
+        false,
+    );
+}
+
 /// The operator follows "One voter is lost for good" in `docs/operations.md`.
 #[test]
 fn lost_voter_without_a_replacement_is_removed_by_an_operator() {
