@@ -32,6 +32,16 @@ fn voter_with_a_stalled_disk_does_not_vote() {
         1 => (2, 0),
         _ => (0, 1),
     };
+    // A write that is under way would put a new file in the place of the pipe. Version 3 completes the change of voters.
+    eventually("all voters have stored their last version", || {
+        let answer = council.agents[leader.agent].get("/v1/voters")?;
+        let newest = answer["accepted"]
+            .as_str()
+            .filter(|it| !it.ends_with(".2"))
+            .ok_or("the voters change")?;
+        let mut voters = answer["voters"].as_array().into_iter().flatten();
+        if voters.all(|it| it["accepted"] == newest) { Ok(()) } else { Err(answer.to_string()) }
+    });
     let file = council.state(stalled).join("council");
     fs::remove_file(&file).unwrap();
     mkfifo(&file, Mode::S_IRWXU).unwrap();
