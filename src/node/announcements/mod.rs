@@ -239,7 +239,7 @@ impl Announcements {
                 if Some(from) == self.latest.leader() {
                     // If this node knows a successor of the council, the council's leader may not know it yet.
                     self.successor.member_to_tell = Some(from);
-                    self.note_own_leader(now, id.term);
+                    self.note_own_leader(protocols, now, id.term);
                 }
                 if announcement.id == self.latest.id && Some(from) == self.latest.leader() {
                     if !self.has_old_leader(protocols) {

@@ -99,8 +99,11 @@ impl Announcements {
         }
         let last_leader = council.last_leader();
         protocols.council.set_successor(Some(successor.told.term));
+        let heard_at = last_leader
+            .filter(|_| protocols.council.role() != Role::Leader)
+            .map_or(now, |(.., at)| at);
         if let Some((_, term)) = super::heard_leader(protocols, now) {
-            self.note_own_leader(now, term);
+            self.note_own_leader(protocols, heard_at, term);
         }
         if protocols.council.has_vote() {
             // If the former leader has told this node, the two would answer each other without end.
@@ -115,10 +118,18 @@ impl Announcements {
 
     /// Call this for a sign from the leader of this `term` itself, because gossip may name one that is lost. A leader
     /// that was new when it heard of the successor overtakes that first, unless it runs the first release.
-    pub(super) fn note_own_leader(&mut self, now: Instant, term: Term) {
+    pub(super) fn note_own_leader<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        heard_at: Instant,
+        term: Term,
+    ) {
+        if protocols.may_have_waited_since(heard_at).is_some() {
+            return;
+        }
         let Successor { told, told_at, .. } = self.successor;
         let goes_on = told_at.since(self.term_known_at) >= ELECTION_TIME
-            || now.since(told_at.max(self.term_known_at)) >= time_to_elect(told.promise_ms);
+            || heard_at.since(told_at.max(self.term_known_at)) >= time_to_elect(told.promise_ms);
         self.successor.is_outlived |= goes_on && term == self.latest.id.term;
     }
 

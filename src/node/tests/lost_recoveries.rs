@@ -68,16 +68,41 @@ fn member_tells_a_returning_voter_of_the_recovered_council() {
     assert!(cluster.hosts[1].node.council().record().term >= last);
 }
 
+/// What host 9 announces if it remembers a recovery of this council.
+fn lost_successor(cluster: &Cluster) -> Announcement {
+    let mut lost = cluster.hosts[0].node.announcement().clone();
+    (lost.cluster, lost.leader_id) = (lost.cluster + 1, crate::council::NOBODY);
+    lost.id.term = Term::from_token(lost.id.term.token() + (1 << 40)).unwrap();
+    lost.addresses = [address(9)].into_iter().collect();
+    lost
+}
+
+/// The last heartbeats of the lost leader wait in the socket of the paused voter.
+#[test]
+fn voter_that_was_paused_stores_the_news_despite_old_heartbeats() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.run(20_000);
+    let lost = lost_successor(&cluster);
+    let mut voter = cluster.remove(2).node;
+    cluster.distant = [(3, Duration::from_secs(60))].into();
+    cluster.run(1_000);
+    let now = cluster.now + Duration::from_secs(60);
+    for (_, from, _, bytes) in &cluster.travelling {
+        voter.handle_datagram(now, *from, bytes).unwrap();
+    }
+    assert!(voter.council().last_leader().is_some_and(|(.., at)| at == now));
+    voter.handle_timeout(now);
+    voter.handle_announcement(now, address(9), lost, None);
+    assert!(voter.past().successor.is_some());
+}
+
 /// An operator has recovered a member that was only cut off. The power fails before the leader has overtaken that.
 #[test]
 fn council_that_has_gone_on_leading_survives_a_power_cut_after_the_news() {
     let mut cluster = Cluster::with_voters_in_2027();
     cluster.start(4, None);
     cluster.run(20_000);
-    let mut lost = cluster.hosts[0].node.announcement().clone();
-    (lost.cluster, lost.leader_id) = (lost.cluster + 1, crate::council::NOBODY);
-    lost.id.term = Term::from_token(lost.id.term.token() + (1 << 40)).unwrap();
-    lost.addresses = [address(9)].into_iter().collect();
+    let lost = lost_successor(&cluster);
     for host in &mut cluster.hosts {
         host.node.handle_announcement(cluster.now, address(9), lost.clone(), None);
         assert!(has_heard_of_successor(host));
