@@ -186,7 +186,7 @@ impl Shutdown {
         }
         let departure = Departure { protocols, is_leaving, begun_at, now };
         let deadline = match (departure.is_needed(), is_leaving) {
-            (true, true) if departure.may_strand_members() => {
+            (true, true) if departure.may_strand_members(ending) => {
                 while_needed.max(begun_at + LONGEST_LEAVE)
             }
             (true, true) => while_needed,
@@ -368,11 +368,28 @@ impl<const N: usize> Departure<'_, N> {
     }
 
     /// Whether members may remain that need the vote of this node. Then it waits for as long as it may, whatever delays
-    /// its replacement. An only voter whose members have all failed is more likely the last node of its fleet.
-    fn may_strand_members(&self) -> bool {
+    /// its replacement. But a last node that can give the founding claim back has to do so before it is killed.
+    fn may_strand_members(&self, ending: Ending) -> bool {
         let council = &self.protocols.council;
         council.follows(Rule::OutlastOutage)
-            && (!council.is_only_voter() || has_live_spare(self.protocols))
+            && (!council.is_only_voter()
+                || has_live_spare(self.protocols)
+                || ending == Ending::No && self.expects_member())
+    }
+
+    /// Whether a member that may vote has said that it restarts, or has fallen silent only during this leave. If all
+    /// members had crashed before, this node is more likely the last one of its fleet.
+    fn expects_member(&self) -> bool {
+        let swim = &self.protocols.swim;
+        swim.members_with_last_change().any(|(it, since)| {
+            let condition = swim.condition(it.address);
+            let is_expected = if condition.is_stopping() {
+                condition.keeps_record()
+            } else {
+                swim.last_received(it.address).is_some_and(|at| at >= self.begun_at)
+            };
+            is_expected && (it.is_live() || self.may_return(&it, since)) && !must_not_vote(&it)
+        })
     }
 
     /// Whether this node leaves so soon after a restart that it does not know yet which other members there are. A seed

@@ -286,3 +286,30 @@ fn last_voter_tells_the_others_of_their_removal_before_it_exits() {
     }
     assert_eq!(cluster.hosts.len(), 0);
 }
+
+#[test]
+fn last_voters_wait_for_a_member_that_reboots() {
+    for hosts in [2, 3] {
+        let mut cluster = Cluster::founded(hosts - 1);
+        cluster.run(30_000);
+        cluster.hosts[1].node.stop(cluster.now);
+        cluster.run(3_000);
+        let rebooting = cluster.remove(1);
+        cluster.run(20_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster.run(100_000);
+        let at = cluster.start_with_disk_of(&rebooting, 2);
+        cluster.run_until("the member leads", |it| it.leader() == Some(at));
+    }
+}
+
+#[test]
+fn only_voter_waits_for_a_successor_that_is_cut_off_during_the_handover() {
+    let mut cluster = with_leavers(1, 1, &[1], 1_000);
+    for (is_cut, ms) in [(false, 500), (true, 100_000)] {
+        cluster.hosts[1].cut = is_cut;
+        cluster.run(ms);
+    }
+    cluster.hosts[1].cut = false;
+    cluster.run_until("the member leads", |it| it.leader() == Some(1));
+}
