@@ -227,6 +227,8 @@ pub enum Rule {
     GiveUpSilentSuccessor,
     /// The leader replaces followers that could not elect its successor, because they do not reach each other.
     KeepFollowersLinked,
+    /// One of several voters becomes the only one only if its disk has lately stored a version.
+    CheckDiskOfLastVoter,
 }
 
 impl From<Rule> for u32 {

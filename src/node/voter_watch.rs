@@ -28,6 +28,9 @@ const HEARTBEATS: u32 = 3;
 /// failed disk cannot store it. So the leader notices the failure before an election needs this voter.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
+/// A disk that has the newest version counts as working for this long after the commit.
+const PROOF_TIME: Duration = Duration::from_secs(15);
+
 /// The only voter must not vote, and has found only old members with slow disks. It measures them again after this
 /// time.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(15);
@@ -60,6 +63,8 @@ pub(super) struct VoterWatch {
     /// When the last check of the disks began. Each new version is a check, because the voters have to store it. Each
     /// call of `note_check` also begins one.
     checked_at: Instant,
+    /// When that version was last seen as new, or as not committed.
+    written_at: Instant,
     timeout: Duration,
     /// `timeout`, or less while a voter leaves.
     disk_timeout: Duration,
@@ -83,6 +88,7 @@ impl VoterWatch {
         term: Term::ZERO,
         newest: Version::ZERO,
         checked_at: Instant::ZERO,
+        written_at: Instant::ZERO,
         timeout: Duration::ZERO,
         disk_timeout: Duration::ZERO,
         second_chance_at: None,
@@ -107,6 +113,9 @@ impl VoterWatch {
         if *term != self.term {
             let Self { has_passed_on, given_way_at, .. } = *self;
             *self = Self { term: *term, has_passed_on, given_way_at, ..Self::NONE };
+        }
+        if state.id != self.newest || state.id != council.committed() {
+            self.written_at = now;
         }
         if state.id != self.newest {
             (self.newest, self.checked_at) = (state.id, now);
@@ -159,6 +168,11 @@ impl VoterWatch {
     /// Whether it is time to check the disks of the voters.
     pub(super) fn is_check_due(&self, now: Instant) -> bool {
         now.since(self.checked_at) >= CHECK_INTERVAL
+    }
+
+    /// Whether a disk may have failed unnoticed, although it has the newest version.
+    pub(super) fn are_writes_stale(&self, now: Instant) -> bool {
+        now.since(self.written_at) >= PROOF_TIME
     }
 
     /// All members that may stay have just answered this leader, which leaves.

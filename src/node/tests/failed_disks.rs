@@ -70,3 +70,32 @@ fn council_with_a_failed_disk_and_no_spare_member_is_not_fault_tolerant() {
         assert_eq!(answers, [is_tolerant; 2], "after {ms} ms");
     }
 }
+
+/// Voter 3 gives up its vote, and no member can take it. So only one of the others keeps its own.
+#[test]
+fn leader_with_a_failed_disk_does_not_make_the_council_depend_on_itself() {
+    let causes: [fn(&mut Node<16>, Instant); 2] =
+        [|node, now| node.leave(now), |node, now| node.set_tags(now, "voter=never").unwrap()];
+    for give_up_vote in causes {
+        for crashes_after_ms in [Some(3_000), None] {
+            let mut cluster = Cluster::founded(2);
+            cluster.run(30_000);
+            cluster.hosts[0].disk_hangs = true;
+            give_up_vote(&mut cluster.hosts[2].node, cluster.now);
+            if let Some(ms) = crashes_after_ms {
+                cluster.run(ms);
+                cluster.hosts[0].cut = true;
+            }
+            cluster.run(45_000);
+            assert_eq!((cluster.leader(), cluster.voters(1)), (Some(1), [2].into()));
+        }
+    }
+}
+
+#[test]
+fn mutant_that_trusts_an_old_write_of_the_last_voter_is_found() {
+    assert_needed(
+        Rule::CheckDiskOfLastVoter,
+        leader_with_a_failed_disk_does_not_make_the_council_depend_on_itself,
+    );
+}

@@ -335,13 +335,27 @@ impl<const N: usize> Review<'_, N> {
         };
         match self.next_voters() {
             Some(next) if self.should_pass_on(&next) => Some(Step::PassOn),
-            Some(next) if next.len() == 1 && self.protocols.council.has_stale_pace() => {
-                Some(Step::CheckDisks)
-            }
+            Some(next) if self.needs_disk_check(&next) => Some(Step::CheckDisks),
             Some(next) => Some(Step::Change(next)),
             None if needs_successor() => Some(Step::RetryLearners),
             None => self.improve_placement(),
         }
+    }
+
+    /// Whether these are a single voter whose disk has to show that it works. If it has failed, the other voters store
+    /// a joint configuration with which they can elect nobody.
+    fn needs_disk_check(&self, next: &Voters) -> bool {
+        let council = &self.protocols.council;
+        let [only] = &next[..] else { return false };
+        // A voter of the first release comes last as a successor, and does not wait for another slow write if it leaves.
+        let has_time = !self.is_old(only)
+            && (!self.is_old_voter_leaving() || !self.are_too_few_staying(&|_| false));
+        council.has_stale_pace()
+            || has_time
+                && self.voters().contains(only)
+                && council.has_newest(only.id)
+                && self.watch.are_writes_stale(self.now)
+                && council.follows(Rule::CheckDiskOfLastVoter)
     }
 
     /// Whether the only voter tries the members again, and its learner may still answer for the first time. Gossip may

@@ -103,7 +103,7 @@ impl<const N: usize> Review<'_, N> {
             // replacement.
             return Some(NOBODY);
         }
-        let well = others.filter(|voter| self.is_well(voter));
+        let well = others.clone().filter(|voter| self.is_well(voter));
         // An election takes more writes than a change to an only voter.
         let chooses_only_voter = || {
             well.clone().count() == 1 && council.is_other_voter_leaving()
@@ -114,9 +114,10 @@ impl<const N: usize> Review<'_, N> {
         } else {
             self.gives_up_vote
         };
+        // A voter that must not vote does so until it is replaced.
+        let answering = others.filter(|it| self.describe_voter(it).is_some_and(|c| c.answers));
         // A check shows whether a voter is still slow, but is a risk for the lease.
-        let electing =
-            well.clone().filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
+        let electing = answering.filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
         let must_transfer =
             gives_way || has_failed_disk && electing.count() > self.voters().len() / 2;
         let has_to_wait = |it: &Voter| self.is_old(it) && council.delays_old_successor(self.now);
@@ -125,14 +126,14 @@ impl<const N: usize> Review<'_, N> {
         untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)
     }
 
-    /// Whether a leader whose disk has failed replaces another voter before its transfer. It needs no disk for that,
-    /// and the election may then need no slow one.
+    /// Whether a leader whose disk has failed replaces another voter before its transfer. It needs no disk for that
+    /// while several voters remain, and the election may then need no slow one.
     pub(super) fn replaces_voter_first(&self) -> bool {
         let is_replaced = |it: &Voter| it.id != self.me() && !self.is_well(it);
         !self.gives_up_vote
             && !self.do_voters_go()
             && self.voters().iter().any(is_replaced)
-            && self.next_voters().is_some()
+            && self.next_voters().is_some_and(|next| next.len() > 1)
     }
 
     /// Whether a voter leaves, or those that stop are a majority.
