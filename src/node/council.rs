@@ -93,7 +93,7 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether this node leads, and knows that the followers with these node ids do not reach each other. With the
-    /// default period, it notices that within 25 s.
+    /// default period and short round trips, it notices that within 25 s.
     #[must_use]
     pub fn is_link_broken(&self, a: u64, b: u64) -> bool {
         self.protocols.council.role() == Role::Leader && self.protocols.links.is_broken(a, b)

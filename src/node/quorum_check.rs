@@ -36,7 +36,8 @@ const SPARES_A_REQUEST: usize = 64;
 /// wait for it whenever the whole fleet stops.
 const AGENT_RESTART_TIME: Duration = Duration::from_secs(5);
 
-/// The voter stays at most this long for an election. A cloud may kill it 30 s after the signal.
+/// The voter stays at most this long for an election, or to look for a member that reaches its followers. A cloud may
+/// kill it 30 s after the signal.
 const ELECTION_TIME: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +91,10 @@ impl QuorumCheck {
             return false;
         }
         if !helps_election && self.round_ends_at != Instant::ZERO {
-            if others.are_quorum(&|voter| others.can_vote(voter), false) && !others.may_be_split() {
+            let mends_split = (now < self.began_at + ELECTION_TIME
+                || others.protocols.council.awaits_learners())
+                && others.may_be_split();
+            if others.are_quorum(&|voter| others.can_vote(voter), false) && !mends_split {
                 return false;
             }
             // A new leader forgets the answers, too. So they count as soon as they arrive.

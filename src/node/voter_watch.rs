@@ -63,7 +63,7 @@ pub(super) struct VoterWatch {
     /// When the last check of the disks began. Each new version is a check, because the voters have to store it. Each
     /// call of `note_check` also begins one.
     checked_at: Instant,
-    /// When that version was last seen as new, or as not committed.
+    /// When that version was last seen as new, or as not committed. Zero = the voters have been right since then.
     written_at: Instant,
     timeout: Duration,
     /// `timeout`, or less while a voter leaves.
@@ -170,9 +170,14 @@ impl VoterWatch {
         now.since(self.checked_at) >= CHECK_INTERVAL
     }
 
+    /// The voters need no change, so earlier writes do not count for the next one.
+    pub(super) const fn note_right_voters(&mut self) {
+        self.written_at = Instant::ZERO;
+    }
+
     /// Whether a disk may have failed unnoticed, although it has the newest version.
     pub(super) fn are_writes_stale(&self, now: Instant) -> bool {
-        now.since(self.written_at) >= PROOF_TIME
+        self.written_at == Instant::ZERO || now.since(self.written_at) >= PROOF_TIME
     }
 
     /// All members that may stay have just answered this leader, which leaves.

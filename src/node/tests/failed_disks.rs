@@ -79,7 +79,7 @@ fn leader_with_a_failed_disk_does_not_make_the_council_depend_on_itself() {
     for give_up_vote in causes {
         for crashes_after_ms in [Some(3_000), None] {
             let mut cluster = Cluster::founded(2);
-            cluster.run(30_000);
+            cluster.run(5_000);
             cluster.hosts[0].disk_hangs = true;
             give_up_vote(&mut cluster.hosts[2].node, cluster.now);
             if let Some(ms) = crashes_after_ms {

@@ -313,3 +313,8 @@ fn only_voter_waits_for_a_successor_that_is_cut_off_during_the_handover() {
     cluster.hosts[1].cut = false;
     cluster.run_until("the member leads", |it| it.leader() == Some(1));
 }
+
+#[test]
+fn followers_that_leave_wait_for_no_check_of_the_only_disk_that_stays() {
+    assert_leader_after_kill(with_leavers(3, 0, &[2, 3], 16_000), &[2, 3], 30_000);
+}

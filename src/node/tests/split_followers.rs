@@ -160,3 +160,48 @@ fn follower_that_is_away_for_seconds_keeps_its_vote() {
         }
     }
 }
+
+#[test]
+fn split_does_not_cost_the_majority_with_disks() {
+    let mut cluster = fleet(3, 3);
+    cluster.diskless = [4, 5].into();
+    (4..=5).for_each(|host| _ = cluster.start(host, None));
+    isolate(&mut cluster, &[2, 3]);
+    for _ in 0..6 {
+        cluster.run(15_000);
+        assert!(cluster.voters(0)[1] <= 3);
+    }
+}
+
+#[test]
+fn leader_that_stops_does_not_wait_for_one_failed_disk_after_another() {
+    for healthy in 3..7 {
+        let mut cluster = fleet(3, 7);
+        (3..7).for_each(|at| cluster.hosts[at].disk_hangs = at != healthy);
+        cluster.walls.push([2, 3]);
+        cluster.hosts[0].node.stop(cluster.now);
+        cluster.run(15_000);
+        assert_survives_leader(cluster);
+    }
+}
+
+#[test]
+fn changes_come_to_an_end_if_no_group_of_members_is_large_enough() {
+    let mut cluster = fleet(7, 10);
+    let group = |host: u8| (host - 1).max(2) / 2;
+    let pairs = (2..=10).flat_map(|a| (2..a).map(move |b| [a, b]));
+    cluster.walls = pairs.filter(|[a, b]| group(*a) != group(*b)).collect();
+    cluster.run(150_000);
+    let version = cluster.hosts[0].node.council().committed();
+    cluster.run(100_000);
+    assert_eq!(cluster.hosts[0].node.council().committed(), version);
+}
+
+#[test]
+fn leader_that_finds_no_better_follower_stops_before_it_is_killed() {
+    let mut cluster = fleet(3, 4);
+    isolate(&mut cluster, &[2, 3]);
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run(25_000);
+    assert!(cluster.hosts[0].node.may_stop());
+}

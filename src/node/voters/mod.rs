@@ -182,8 +182,11 @@ pub(super) fn update_voters<const N: usize>(
         now,
     };
     review.plan_for_stops();
-    let Some(step) = review.next_allowed_step() else { return };
-    let is_at_stop = review.is_at_stop;
+    let (step, is_at_stop) = (review.next_allowed_step(), review.is_at_stop);
+    if review.are_voters_right() {
+        watch.note_right_voters();
+    }
+    let Some(step) = step else { return };
     let Protocols { council, links, .. } = protocols;
     // If the council refuses the step, the next call tries again.
     let _ = match step {
@@ -308,13 +311,12 @@ impl<const N: usize> Review<'_, N> {
     }
 
     fn next_step(&self) -> Option<Step> {
-        let are_well = self.voters().iter().all(|voter| self.is_well(voter));
         // Other nodes store a council that a voter remembers, but not a first version, which may be given up.
         let is_first = self.protocols.council.record().state.id.seq == 1 && !self.is_only_voter();
-        if is_first || are_well && self.watch.is_check_due(self.now) {
+        if is_first || self.watch.is_check_due(self.now) && self.are_all_well() {
             return Some(Step::CheckDisks);
         }
-        if are_well && self.voters().len() == target(self.protocols) {
+        if self.are_voters_right() {
             return self.improve_placement();
         }
         if let Some(successor) = self.next_leader().filter(|_| !self.replaces_voter_first()) {
@@ -350,8 +352,11 @@ impl<const N: usize> Review<'_, N> {
         // A voter of the first release comes last as a successor, and does not wait for another slow write if it leaves.
         let has_time = !self.is_old(only)
             && (!self.is_old_voter_leaving() || !self.are_too_few_staying(&|_| false));
+        let has_choice =
+            !self.is_urgent || self.members().any(|it| it.is_suitable && it.voter != *only);
         council.has_stale_pace()
             || has_time
+                && has_choice
                 && self.voters().contains(only)
                 && council.has_newest(only.id)
                 && self.watch.are_writes_stale(self.now)
@@ -475,6 +480,14 @@ impl<const N: usize> Review<'_, N> {
             !is_excluded(it) && if it.id == self.me() { !self.is_leaving } else { self.is_well(it) }
         };
         self.voters().iter().filter(stays).count() <= self.voters().len() / 2
+    }
+
+    fn are_voters_right(&self) -> bool {
+        self.voters().len() == target(self.protocols) && self.are_all_well()
+    }
+
+    fn are_all_well(&self) -> bool {
+        self.voters().iter().all(|voter| self.is_well(voter))
     }
 
     /// Whether a voter can stay one.

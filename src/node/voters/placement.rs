@@ -50,42 +50,53 @@ impl<const N: usize> Review<'_, N> {
         Some(Step::CheckSpare(best.map(|(.., it)| it.voter)))
     }
 
-    /// The followers could elect nobody without this leader. So any member is better that reaches more of them.
+    /// The followers could elect nobody without this leader. So it looks for members that reach more of them.
     fn mend_split(&self) -> Option<Step> {
-        let Protocols { council, links, .. } = self.protocols;
-        if council.awaits_learners() || self.is_urgent {
+        let Protocols { council, swim, .. } = self.protocols;
+        let is_ready = |it: &Voter| !swim.condition(it.address).is_unready();
+        if self.is_urgent || council.learners().any(is_ready) {
             return None;
         }
-        let voters = self.staying_voters();
-        if let Some(spare) = self.checked_spare() {
-            let is_cut = |it| !links.works(spare.voter.id, it);
-            // If no member reaches a follower, it takes two that reach each other. The first change gains nothing.
-            let has_partner =
-                links.partner_of_spare().is_some_and(|it| !self.voters().contains(&it))
-                    && self.watch.trials.has_searched_long();
-            let gain = |it: &PossibleVoter| self.gained_links(&voters, it, &is_cut);
-            let useless =
-                self.followers(&voters).filter(|it| gain(it) > 0 || gain(it) == 0 && has_partner);
-            let worst = useless
-                .max_by_key(|it| (gain(it), !it.has_disk, spare.place_among(&voters, it.voter.id)));
-            if let Some(worst) = worst {
-                return Some(Step::Change(self.replace(worst, &spare)));
-            }
+        // The disk of the learner may have failed. At a stop, all nodes may be about to restart.
+        let fits = |it: &PossibleVoter| {
+            (!council.awaits_learners() || is_ready(&it.voter))
+                && (!council.is_stopping() || self.is_durable_spare(it))
+        };
+        if let Some(voters) =
+            self.checked_spare().filter(fits).and_then(|it| self.with_more_links(&it))
+        {
+            return Some(Step::Change(voters));
         }
-        if !self.watch.trials.is_search_due(self.now, council.is_stopping()) {
+        let trials = &self.watch.trials;
+        if !trials.is_search_due(self.now, council.is_stopping()) {
             return None;
         }
-        // At a stop, all nodes may be about to restart.
-        let spares = self.spares().filter(|it| !council.is_stopping() || self.is_durable_spare(it));
-        let best = spares.max_by_key(|it| {
-            (
-                self.watch.trials.search_turn(self.now, it.voter.id),
-                it.has_disk,
-                it.has_locks,
-                it.stable,
-            )
+        let best = self.spares().filter(fits).max_by_key(|it| {
+            (trials.search_turn(self.now, it.voter.id), it.has_disk, it.has_locks, it.stable)
         });
         best.map(|it| Step::SearchSpare(it.voter))
+    }
+
+    /// The voters with this member in the place of a split follower, if that helps.
+    fn with_more_links(&self, spare: &PossibleVoter) -> Option<Voters> {
+        let (links, staying) = (&self.protocols.links, self.staying_voters());
+        let gain = |it: &PossibleVoter| {
+            self.gained_links(&staying, it, &|id| !links.works(spare.voter.id, id))
+        };
+        // If no member reaches a follower, it takes two that reach each other. The first change gains nothing.
+        let has_partner = self.watch.trials.may_take_pair()
+            && links.partner_of_spare().is_some_and(|it| !self.voters().contains(&it));
+        // A split may end by itself, but votes that a power cut takes are lost for good.
+        let disks =
+            self.voters().iter().filter_map(|it| self.describe_voter(it)).filter(|it| it.has_disk);
+        let may_lose_disk = disks.count() != self.voters().len() / 2 + 1;
+        let replaceable = self.followers(&staying).filter(|it| {
+            (gain(it) > 0 || gain(it) == 0 && has_partner)
+                && (may_lose_disk || spare.has_disk >= it.has_disk)
+        });
+        let worst = replaceable
+            .max_by_key(|it| (gain(it), !it.has_disk, spare.place_among(&staying, it.voter.id)))?;
+        Some(self.replace(worst, spare))
     }
 
     /// The voter that should give its vote to this member, which does not reach the followers whose ids are `is_cut`.

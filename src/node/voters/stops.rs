@@ -31,7 +31,7 @@ impl<const N: usize> Review<'_, N> {
         }
         self.has_enough_ready = self.is_at_stop && staying + ready >= majority;
         // Silent voters, and those that leave, are replaced first.
-        if staying + all >= majority && self.voters().iter().all(|it| self.is_well(it)) {
+        if staying + all >= majority && self.are_all_well() {
             // A voter that has already stopped goes first, because the others have to store the change.
             let timeout = council.record().state.constants.election_timeout();
             let rank =

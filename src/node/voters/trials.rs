@@ -16,7 +16,10 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// After this many members, it also takes two for two followers.
 const LONG_SEARCH: u32 = 4;
 
-/// After this many, it checks one in each [`INTERVAL`], because the network may be meant to be that way.
+/// It no longer does so after this many new voters in one search, because these changes may never gain a link.
+const MOST_CHANGES: u8 = 3;
+
+/// After this many members, it checks one in each [`INTERVAL`], because the network may be meant to be that way.
 const HOPELESS_SEARCH: u32 = 64;
 
 /// A search has ended if the leader has checked no member for this long.
@@ -30,6 +33,8 @@ pub(in crate::node) struct Trials {
     count: u32,
     searched_at: Instant,
     searches: u32,
+    /// How many new voters there have been during the whole search.
+    changes: u8,
     /// The id of the member that the search has checked last.
     searched: u64,
 }
@@ -40,6 +45,7 @@ impl Trials {
         count: 0,
         searched_at: Instant::ZERO,
         searches: 0,
+        changes: 0,
         searched: NOBODY,
     };
 
@@ -49,6 +55,7 @@ impl Trials {
 
     pub(in crate::node) const fn note_new_voter(&mut self) {
         (self.count, self.searches) = (0, 0);
+        self.changes = self.changes.saturating_add(1);
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
@@ -72,21 +79,28 @@ impl Trials {
     }
 
     pub(super) fn note_search(&mut self, now: Instant, id: u64) {
-        self.searches = self.searches_until(now).saturating_add(1);
+        if self.has_search_ended(now) {
+            (self.searches, self.changes) = (0, 0);
+        }
+        self.searches = self.searches.saturating_add(1);
         (self.searched_at, self.searched) = (now, id);
     }
 
-    pub(super) const fn has_searched_long(&self) -> bool {
-        self.searches > LONG_SEARCH
+    pub(super) const fn may_take_pair(&self) -> bool {
+        self.searches > LONG_SEARCH && self.changes < MOST_CHANGES
     }
 
     /// Like [`turn`](Self::turn), for the search.
     pub(super) fn search_turn(&self, now: Instant, id: u64) -> u64 {
-        if id == self.searched { 0 } else { turn_after(self.searches_until(now), id) }
+        if id == self.searched || self.has_search_ended(now) {
+            0
+        } else {
+            turn_after(self.searches, id)
+        }
     }
 
-    fn searches_until(&self, now: Instant) -> u32 {
-        if now.since(self.searched_at) < SEARCH_LIFETIME { self.searches } else { 0 }
+    fn has_search_ended(&self, now: Instant) -> bool {
+        now.since(self.searched_at) >= SEARCH_LIFETIME
     }
 }
 
