@@ -57,8 +57,8 @@ pub struct Config<'a> {
     /// The last record that [`Node::poll_persist`](crate::Node::poll_persist) returned before a restart. With this
     /// record, a voter keeps its vote if `id` is 0 or the id in the record.
     ///
-    /// If `advertise` has changed, the voter also needs the tag `voter=keep`. Set this tag only if no other node can
-    /// have the same record. Otherwise, there may be two leaders.
+    /// If `advertise` has changed, the voter also needs the tag `voter=keep` or `keep-vote=yes`. Set such a tag only
+    /// if no other node can have the same record. Otherwise, there may be two leaders.
     pub record: Option<&'a Record>,
     /// Whether to use Lifeguard's extensions (default on). Without them, a slow node suspects healthy members.
     pub lifeguard: bool,

@@ -49,7 +49,7 @@ impl<const N: usize> Protocols<N> {
 }
 
 /// Finds a voter that has moved, and returns it with its new address. Exactly one live member must have its id. This
-/// member must have the tag `voter=keep`, or be the leader.
+/// member must have the tag `voter=keep`, or be the leader. If `voter` has another value, the tag is `keep-vote=yes`.
 pub(super) fn find_moved<const N: usize>(
     swim: &Swim<N>,
     voter: &Voter,
@@ -61,7 +61,9 @@ pub(super) fn find_moved<const N: usize>(
     let members = swim.members(0).map(|(_, member)| member);
     let mut same_id = members.filter(|member| member.is_live() && member.id == voter.id);
     let moved = same_id.next().filter(|member| {
-        tag(member.tags, "voter") == Some("keep") || leader == Some(member.address)
+        tag(member.tags, "voter") == Some("keep")
+            || tag(member.tags, "keep-vote") == Some("yes")
+            || leader == Some(member.address)
     })?;
     same_id.next().is_none().then_some(Voter { id: voter.id, address: moved.address })
 }

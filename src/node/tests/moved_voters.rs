@@ -201,3 +201,10 @@ fn voter_that_was_away_follows_a_leader_that_has_moved() {
     cluster.run(20_000);
     assert!(cluster.leader().is_some());
 }
+
+#[test]
+fn moved_voters_that_must_not_vote_any_more_still_elect_a_leader() {
+    let mut cluster = Cluster::of_five();
+    cluster.move_all(&[11, 12, 13], "voter=never,keep-vote=yes");
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+}

@@ -142,7 +142,8 @@ impl Voting {
     }
 
     /// The tags with which the node starts. A voter that has moved gets the tag `voter=keep`, by which other members
-    /// find it. If there is no room for the tag, they do not find the voter until it leads.
+    /// find it, or `keep-vote=yes` if `voter` has another value. If there is no room for the tag, they
+    /// do not find the voter until it leads.
     #[inline(never)]
     pub(in crate::agent) fn tags(
         &self,
@@ -156,8 +157,13 @@ impl Voting {
             voters.any(|voter| voter.id == record.node && voter.address != address)
                 || self.addresses_of(record).len() > 1
         };
-        if tag(&tags, "voter").is_none() && record.is_some_and(is_elsewhere) {
-            let _ = tags.push_str(&",voter=keep"[usize::from(tags.is_empty())..]);
+        let missing = match (tag(&tags, "voter"), tag(&tags, "keep-vote")) {
+            (None, _) => &",voter=keep"[usize::from(tags.is_empty())..],
+            (Some("keep"), _) | (_, Some(_)) => "",
+            (Some(_), None) => ",keep-vote=yes",
+        };
+        if record.is_some_and(is_elsewhere) {
+            let _ = tags.push_str(missing);
         }
         tags
     }
