@@ -3,6 +3,7 @@
 use super::relation::{is_recovered, origin};
 use super::{
     Configuration, Constants, Council, Now, Record, Role, Rule, State, Term, Version, Voters,
+    has_origin_of_claim,
 };
 use crate::address::Address;
 use crate::time::Instant;
@@ -38,10 +39,26 @@ impl Council {
     /// Whether this node founded its council alone, and may have given it up before a restart. The node cannot know: it
     /// may have stopped before its disk stored that the council was given up. See "Alone" in `docs/council.md`.
     pub(crate) fn may_have_given_up_founding(&self) -> bool {
+        self.is_lone_founder() && self.committed == Version::ZERO
+    }
+
+    fn is_lone_founder(&self) -> bool {
         let voters = self.record.state.configuration.voters().map(|voter| voter.id);
-        self.is_at_first_version()
-            && voters.eq([self.settings.me.id])
-            && self.committed == Version::ZERO
+        self.is_at_first_version() && voters.eq([self.settings.me.id])
+    }
+
+    /// An unrelated council with several voters has a leader. If this node is still alone in the council that it has
+    /// founded, it goes on as after a restart, and so joins that one. A founding claim decides by itself which council
+    /// remains.
+    pub(crate) fn give_way_to_larger_council(&mut self, now: &Now) {
+        if self.is_lone_founder()
+            && self.committed != Version::ZERO
+            && !has_origin_of_claim(self.record.cluster, self.record.term)
+            && self.follows(Rule::GiveWayToLargerCouncil)
+        {
+            self.step_down(now);
+            (self.committed, self.founds_alone) = (Version::ZERO, false);
+        }
     }
 
     /// Whether the founders of this node's council may have given it up, and joined another one. This is possible only

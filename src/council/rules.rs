@@ -229,6 +229,10 @@ pub enum Rule {
     KeepFollowersLinked,
     /// One of several voters becomes the only one only if its disk has lately stored a version.
     CheckDiskOfLastVoter,
+    /// A founder that is still the only voter gives way to an unrelated council with several voters.
+    GiveWayToLargerCouncil,
+    /// A founder with a longer period waits longer for the members of an existing cluster.
+    AwaitProbes,
 }
 
 impl From<Rule> for u32 {

@@ -49,6 +49,10 @@ impl<const N: usize> Swim<N> {
         row.flags.has(Flags::DETAILS_KNOWN).then_some(row.id)
     }
 
+    pub(crate) fn uptime(&self, now: Instant) -> Duration {
+        self.setup.uptime(now)
+    }
+
     pub(crate) const fn period(&self) -> Duration {
         self.setup.period
     }

@@ -9,7 +9,7 @@ use super::protocols::{INTRODUCTION_TIME, Protocols};
 use super::voters::needs_default_lease;
 use crate::address::Address;
 use crate::council::{
-    Constants, NOBODY, OF_CLAIMANT, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
+    Constants, NOBODY, OF_CLAIMANT, Rule, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
 };
 use crate::limits::VOTERS;
 use crate::member::Member;
@@ -20,6 +20,13 @@ use crate::time::{Duration, Instant};
 /// a failed member of an existing cluster. Then the live members send a hello to this address, and the founder joins
 /// their cluster.
 pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
+
+/// The other waits of a founder are long enough for this period.
+const USUAL_PERIOD: Duration = Duration::from_secs(1);
+
+/// With a longer period, a founder waits for this many, but not longer than [`LONGEST_PROBE_WAIT`].
+const PROBE_PERIODS: u32 = 5;
+const LONGEST_PROBE_WAIT: Duration = Duration::from_secs(25);
 
 /// A node that founds a council alone waits one turn for each live member with a lesser node id. So the founder with
 /// the least id goes first.
@@ -147,6 +154,7 @@ impl Founders {
         }
         match self {
             Self::None => {}
+            Self::Alone(_) | Self::Listed(..) if !has_begun && awaits_probes(protocols, now) => {}
             Self::Alone(constants) | Self::Claimant(constants, _) if !has_begun => {
                 let constants = first_constants(protocols, *constants);
                 // Each call draws a new cluster id. The council gets the id of the call that founds it.
@@ -182,6 +190,15 @@ impl Founders {
         }
         true
     }
+}
+
+/// Whether the members of an existing cluster may not have probed this address yet. They send it no hello while they
+/// believe that an earlier node is alive there.
+fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+    let period = protocols.swim.period();
+    period > USUAL_PERIOD
+        && protocols.swim.uptime(now) < period.times(PROBE_PERIODS).min(LONGEST_PROBE_WAIT)
+        && protocols.council.follows(Rule::AwaitProbes)
 }
 
 /// The constants of a new council, if the driver has given these.

@@ -50,6 +50,7 @@ mod recovery_advice;
 mod recovery_news;
 mod recovery_obstacles;
 mod remembered_councils;
+mod replaced_founders;
 mod replacements;
 mod requests;
 mod restarts;
@@ -142,6 +143,7 @@ struct Cluster {
     /// The id of each node that starts without a record. With `Some(0)`, each node draws a random id. With `None`, its
     /// id is made from `nodes_started`.
     id: Option<u64>,
+    period_ms: u32,
 }
 
 impl Cluster {
@@ -161,6 +163,7 @@ impl Cluster {
             first_release: List::new(),
             diskless: List::new(),
             id: None,
+            period_ms: 1_000,
         }
     }
 
@@ -175,6 +178,7 @@ impl Cluster {
         config.id = record.map_or(self.id.unwrap_or(own), |record| record.node);
         config.epoch = self.now.as_micros() / 1_000;
         config.record = record;
+        config.period_ms = self.period_ms;
         config.require_clock = self.need_clocks.contains(&host);
         let mut rules = mutation::rules();
         if self.first_release.contains(&host) {

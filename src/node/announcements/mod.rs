@@ -299,6 +299,14 @@ impl Announcements {
                 }
             }
             Relation::Rival | Relation::Unrelated => {
+                // A leader of the first release would not raise its fencing tokens above those of this node.
+                if relation == Relation::Unrelated
+                    && announcement.addresses.len() > 1
+                    && announcement.leader() == Some(from)
+                    && protocols.swim.runs_later_release(from, leader_id)
+                {
+                    protocols.council.give_way_to_larger_council(&clocks);
+                }
                 self.wait_for_other_council(protocols, now, from, &announcement);
                 let may_ask = now.since(self.announced_at) >= ANNOUNCE_INTERVAL;
                 let rival = relation == Relation::Rival;

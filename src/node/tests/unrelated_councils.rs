@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     /// Checks that all nodes belong to the council of this voter, know its leader, and report no other council.
-    fn assert_all_in_council_of(&self, voter: u8) {
+    pub(super) fn assert_all_in_council_of(&self, voter: u8) {
         let voter = &self.hosts[self.position(voter)].node;
         let leader = voter.leader(self.now, None).leader;
         assert!(leader.is_some());
