@@ -231,6 +231,10 @@ pub enum Rule {
     CheckDiskOfLastVoter,
     /// A founder that is still the only voter gives way to an unrelated council with several voters.
     GiveWayToLargerCouncil,
+    /// It starts no election while most of those voters are live.
+    AwaitLargerCouncil,
+    /// A node that changes over to another council loses its locks.
+    LoseLocksOfFormerCouncil,
     /// A founder with a longer period waits longer for the members of an existing cluster.
     AwaitProbes,
 }

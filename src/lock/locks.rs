@@ -17,6 +17,8 @@ use crate::wire::{Builder, PartSection};
 #[derive(Debug)]
 pub struct Locks<const L: usize, const M: usize> {
     own: Address,
+    /// The cluster id of the council that has granted the locks; 0 = none so far.
+    cluster: u64,
     holder: Holder<M>,
     leader: Leader<L>,
     overviews: Overviews,
@@ -26,6 +28,7 @@ impl<const L: usize, const M: usize> Locks<L, M> {
     /// A value without locks. All its bytes are zero, so a `static` takes up memory only for the parts that were used.
     pub const EMPTY: Self = Self {
         own: Address::NONE,
+        cluster: 0,
         holder: Holder::EMPTY,
         leader: Leader::EMPTY,
         overviews: Overviews::EMPTY,
@@ -34,7 +37,7 @@ impl<const L: usize, const M: usize> Locks<L, M> {
     /// Starts anew, without locks. `own` is the address of this node, and `entropy` has to be random.
     pub fn init(&mut self, own: Address, entropy: [u64; 3]) {
         let [life, key @ ..] = entropy;
-        self.own = own;
+        (self.own, self.cluster) = (own, 0);
         self.holder.init(life as u32, Rules::ALL);
         self.leader.init(key.into(), Rules::ALL);
         self.overviews.reset();
@@ -166,6 +169,17 @@ impl<const L: usize, const M: usize> Locks<L, M> {
     pub fn handle_disruption(&mut self, entropy: u64) {
         self.holder.handle_disruption(entropy);
         self.leader.handle_disruption();
+    }
+
+    /// Drops all locks if this node has changed over to the council with this cluster id; 0 = it has none. That council
+    /// may have granted the same locks, and a new leader there would renew the leases of both holders.
+    pub(crate) fn follow_council(&mut self, cluster: u64) {
+        if cluster != 0
+            && cluster != self.cluster
+            && core::mem::replace(&mut self.cluster, cluster) != 0
+        {
+            self.handle_disruption(cluster);
+        }
     }
 
     /// When the locks next have something to do. [`WithLocks::poll_timeout`](crate::node::WithLocks::poll_timeout)

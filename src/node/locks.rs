@@ -2,7 +2,7 @@
 
 use super::Node;
 use super::parts::{Part, WithParts};
-use crate::council::{NoClaim, Now};
+use crate::council::{NoClaim, Now, Rule};
 use crate::lock::{Claim, Locks, SECTION_TYPES};
 use crate::member::FromMember;
 use crate::time::Instant;
@@ -43,6 +43,9 @@ impl<const N: usize> Node<N> {
 
     /// Tells the locks which node leads, and handles their expired timers.
     fn update_locks<const L: usize, const M: usize>(&self, now: Instant, locks: &mut Locks<L, M>) {
+        if self.protocols.council.follows(Rule::LoseLocksOfFormerCouncil) {
+            locks.follow_council(self.protocols.council.record().cluster);
+        }
         let clocks = self.protocols.clocks(now);
         let claim = self.claim(&clocks, locks);
         let leader = self.announcements.known_leader(&self.protocols, now);

@@ -81,8 +81,8 @@ impl Tasks {
             next_run = now + RETRY_INTERVAL;
         }
         if protocols.council.may_have_given_up_founding() {
-            if was_paused {
-                // Other nodes may have founded a council during the pause.
+            // Other nodes may have founded a council during a pause.
+            if was_paused || announcements.awaits_larger_council(protocols) {
                 let clocks = protocols.clocks(now);
                 protocols.council.wait_for_other_council(&clocks, now + DISCOVERY_TIME);
             }

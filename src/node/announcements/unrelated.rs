@@ -1,4 +1,4 @@
-//! Councils that were founded separately from this node's own. Two such councils do not become one, so this node
+//! Councils that were founded separately from this node's own. Two such councils seldom become one, so this node
 //! reports the other one, and refuses a forced recovery that would give both a leader.
 
 use heapless::Vec;
@@ -6,7 +6,7 @@ use heapless::Vec;
 use super::memory::time_to_elect;
 use super::{Announcements, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
+use crate::council::{Announcement, NOBODY, Relation, Rule, Term, Voter, has_origin_of_claim};
 use crate::limits::BEACON_ADDRESSES;
 use crate::node::RecoveryObstacle;
 use crate::node::protocols::{Protocols, is_live};
@@ -24,9 +24,11 @@ pub(super) struct UnrelatedCouncil {
     /// The member, with the node id that it had then.
     member: Voter,
     told_at: Instant,
-    /// The announced leader, and then the announced voters that this node has seen live beside that leader, or that
-    /// have announced the council themselves. An id is [`NOBODY`] until this node knows it.
+    /// The announced leader, and then the announced voters that may have been live beside that leader, or that have
+    /// announced the council themselves. An id is [`NOBODY`] until this node knows it.
     voters: Vec<Voter, BEACON_ADDRESSES>,
+    /// How many voters were announced.
+    voter_count: usize,
     /// The longest promise there.
     promise_ms: u32,
     /// When that leader said that it leads no more; `None` = it has not.
@@ -40,6 +42,7 @@ impl UnrelatedCouncil {
         member: Voter::NONE,
         told_at: Instant::ZERO,
         voters: Vec::new(),
+        voter_count: 0,
         promise_ms: 0,
         retracted_at: None,
     };
@@ -144,10 +147,15 @@ impl Announcements {
             let is_current = super::has_live_leader(protocols, announcement);
             let is_voter = |it: &Voter| is_current || it.address == member;
             known.voters = leader.into_iter().collect();
-            for voter in others.filter(|it| is_voter(it) && may_be_other(protocols, it)) {
+            // The leader may be the first member that this node meets.
+            let may_run = |it: &Voter| {
+                may_be_other(protocols, it) || protocols.swim.member(it.address).is_none()
+            };
+            for voter in others.filter(|it| is_voter(it) && may_run(it)) {
                 // There is room for all addresses of an announcement.
                 let _ = known.voters.push(voter);
             }
+            known.voter_count = announcement.addresses.len();
             (known.cluster, known.term) = (cluster, id.term);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
         } else if known.cluster == cluster
@@ -178,6 +186,21 @@ impl Announcements {
         let UnrelatedCouncil { member, told_at, .. } = self.unrelated;
         let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
         (is_recent && is_live(&protocols.swim, &member)).then_some(member.address)
+    }
+
+    /// Whether an unrelated council has several voters, and most of them are live. Slow disks may delay its election for
+    /// any time. A founder with a claim need not wait for it.
+    pub(in crate::node) fn awaits_larger_council<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+    ) -> bool {
+        let UnrelatedCouncil { voters, voter_count, .. } = &self.unrelated;
+        let own = protocols.council.record();
+        *voter_count > 1
+            && self.unrelated.is_unrelated(protocols)
+            && voters.iter().filter(|it| may_be_other(protocols, it)).count() > voter_count / 2
+            && !has_origin_of_claim(own.cluster, own.term)
+            && protocols.council.follows(Rule::AwaitLargerCouncil)
     }
 
     /// See [`Node::recovery_obstacle`](crate::Node::recovery_obstacle).

@@ -1,6 +1,7 @@
 //! A new machine with an empty disk and without seeds takes the address of the founder, and is told to found a council.
 
 use super::*;
+use crate::lock::{LockEvent, Locks};
 
 /// Hosts 2 to 4 vote. The new host 1 is the last one in the list.
 fn with_replaced_founder(mut cluster: Cluster) -> Cluster {
@@ -17,11 +18,17 @@ fn with_replaced_founder(mut cluster: Cluster) -> Cluster {
     cluster
 }
 
-#[test]
-fn founder_that_leads_alone_joins_the_cluster_when_its_network_works() {
+/// Host 1 is cut off, and leads a second council.
+fn with_lone_founder() -> Cluster {
     let mut cluster = with_replaced_founder(Cluster { now: IN_2027, ..Cluster::new() });
     cluster.hosts[3].cut = true;
     cluster.run(10_000);
+    cluster
+}
+
+#[test]
+fn founder_that_leads_alone_joins_the_cluster_when_its_network_works() {
+    let mut cluster = with_lone_founder();
     let token = cluster.hosts[3].node.leader(cluster.now, None).own_token().unwrap();
     assert!(token > cluster.token(0));
     cluster.hosts[3].cut = false;
@@ -37,6 +44,56 @@ fn mutant_that_keeps_the_second_council_is_found() {
         Rule::GiveWayToLargerCouncil,
         founder_that_leads_alone_joins_the_cluster_when_its_network_works,
     );
+}
+
+#[test]
+fn founder_that_has_given_way_waits_for_a_slow_election() {
+    for write_s in [7, 40] {
+        let mut cluster = with_lone_founder();
+        cluster.hosts[..3].iter_mut().for_each(|it| it.write_time = Duration::from_secs(write_s));
+        cluster.hosts[3].cut = false;
+        cluster.run(5_000);
+        for _ in 0..600 {
+            cluster.run(100);
+            assert_ne!(cluster.leader(), Some(3));
+        }
+        cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::ZERO);
+        cluster.run(100_000);
+        cluster.assert_all_in_council_of(2);
+    }
+}
+
+#[test]
+fn mutant_that_interrupts_the_slow_election_is_found() {
+    assert_needed(Rule::AwaitLargerCouncil, founder_that_has_given_way_waits_for_a_slow_election);
+}
+
+#[test]
+fn founder_loses_its_lock_when_it_changes_over() {
+    let mut cluster = with_lone_founder();
+    let mut locks = Locks::<4, 4>::EMPTY;
+    locks.init(address(1), [1, 2, 3]);
+    locks.acquire(cluster.now, "job", 1).unwrap();
+    let mut step = |cluster: &mut Cluster| {
+        cluster.run(50);
+        cluster.deliver_datagrams();
+        let mut node = cluster.hosts[3].node.with_locks(&mut locks);
+        while node.poll_transmit(cluster.now, &mut [0; MTU_BYTES]).is_some() {}
+        locks.poll_event().map(|(_, event)| event)
+    };
+    assert!((0..200).any(|_| matches!(step(&mut cluster), Some(LockEvent::Granted(_)))));
+    cluster.hosts[3].cut = false;
+    let joined = cluster.hosts[0].node.council().record().cluster;
+    let at_change = (0..200).find_map(|_| {
+        let event = step(&mut cluster);
+        (cluster.hosts[3].node.council().record().cluster == joined).then_some(event)
+    });
+    assert_eq!(at_change, Some(Some(LockEvent::Lost)));
+}
+
+#[test]
+fn mutant_that_keeps_the_lock_is_found() {
+    assert_needed(Rule::LoseLocksOfFormerCouncil, founder_loses_its_lock_when_it_changes_over);
 }
 
 #[test]
