@@ -106,15 +106,32 @@ impl Council {
     /// have to be greater here than there. If they are not, and this node leads, this node starts an election in a
     /// greater term, and returns `true`.
     pub(crate) fn start_election_above(&mut self, now: &Now, founded: Version) -> bool {
-        let Record { term, state, .. } = self.record();
-        let is_above = *term > founded.term && state.id.lock_block() > founded.lock_block();
-        let least = term.greatest_parts(founded.term.raised_by(founded.seq));
-        let rises = !is_above && self.check_may_propose(now).is_ok();
+        let least = self.record.term.greatest_parts(founded.term.raised_by(founded.seq));
+        let rises = !self.is_above(founded) && self.check_may_propose(now).is_ok();
         if rises {
             self.enter_term(now, least);
             self.start_election(now);
         }
         rises
+    }
+
+    /// The same, after a new version has shown that a quorum can write. Otherwise this leader could give up its term
+    /// for an election that nobody wins. The founder asks again and again.
+    pub(crate) fn start_checked_election_above(&mut self, now: &Now, founded: Version) -> bool {
+        if self.is_only_voter()
+            || self.leadership.check_for_founder == self.record.state.id
+            || !self.follows(Rule::CheckDisksForFounder)
+        {
+            return self.start_election_above(now, founded);
+        }
+        if !self.is_above(founded) && self.renew_version(now).is_ok() {
+            self.leadership.check_for_founder = self.record.state.id;
+        }
+        false
+    }
+
+    fn is_above(&self, other: Version) -> bool {
+        self.record.term > other.term && self.record.state.id.lock_block() > other.lock_block()
     }
 
     /// The term of the next election. The section "State" of `docs/council.md` has the rules.

@@ -233,6 +233,8 @@ pub enum Rule {
     GiveWayToLargerCouncil,
     /// It starts no election while most of those voters are live.
     AwaitLargerCouncil,
+    /// The leader there checks the disks before it starts an election for that founder.
+    CheckDisksForFounder,
     /// A node that changes over to another council loses its locks.
     LoseLocksOfFormerCouncil,
     /// A founder with a longer period waits longer for the members of an existing cluster.

@@ -177,8 +177,11 @@ impl Shutdown {
             let has_time =
                 check.last_resort.update(protocols, now, while_needed, begun_at + longest);
             let is_in_time = now < while_needed || has_time;
+            // A founder that has given way starts no election, so it cannot pass its vote on.
+            let has_given_way = protocols.council.may_have_given_up_founding()
+                && announcements.awaits_larger_council(protocols);
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
-            if is_in_time && check.run(protocols, id_conflicts, now) {
+            if is_in_time && !has_given_way && check.run(protocols, id_conflicts, now) {
                 return true;
             }
             *self = Self::Stopping(now + TIMEOUT);

@@ -32,7 +32,7 @@ fn voter_with_a_stalled_disk_does_not_vote() {
         1 => (2, 0),
         _ => (0, 1),
     };
-    // A write that is under way would put a new file in the place of the pipe. Version 3 completes the change of voters.
+    // A write that is under way would replace the pipe by a new file. Version 3 completes the change of voters.
     eventually("all voters have stored their last version", || {
         let answer = council.agents[leader.agent].get("/v1/voters")?;
         let newest = answer["accepted"]

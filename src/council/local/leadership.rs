@@ -47,6 +47,8 @@ pub(crate) struct Leadership {
     pub(crate) proposed_at: Instant,
     /// The last version in which this leader has proposed the same state again.
     pub(crate) renewal: Version,
+    /// The last such version that has checked the disks before an election for the founder of another council.
+    pub(crate) check_for_founder: Version,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
     /// When this leader could first say that it leads; [`Instant::FAR_FUTURE`] until then.
@@ -92,6 +94,7 @@ impl Leadership {
         elected_at: Instant::ZERO,
         proposed_at: Instant::ZERO,
         renewal: Version::ZERO,
+        check_for_founder: Version::ZERO,
         first_commit_at: Instant::ZERO,
         first_lease_at: Instant::ZERO,
         has_had_lease: false,

@@ -417,7 +417,7 @@ impl Announcements {
         // The founder joins this council only if this council has the greater term. If the term here is too low, and
         // this node leads, this node starts an election in a greater term. It then sends no answer, because the next
         // leader announces itself to all members.
-        if !protocols.council.start_election_above(&clocks, id) {
+        if !protocols.council.start_checked_election_above(&clocks, id) {
             self.send_announcement_to(from);
         }
     }

@@ -188,8 +188,8 @@ impl Announcements {
         (is_recent && is_live(&protocols.swim, &member)).then_some(member.address)
     }
 
-    /// Whether an unrelated council has several voters, and most of them are live. Slow disks may delay its election for
-    /// any time. A founder with a claim need not wait for it.
+    /// Whether an unrelated council has several voters, and most of them are live. Slow disks may delay its election
+    /// for any time. A founder with a claim need not wait for it.
     pub(in crate::node) fn awaits_larger_council<const N: usize>(
         &self,
         protocols: &Protocols<N>,

@@ -69,6 +69,27 @@ fn mutant_that_interrupts_the_slow_election_is_found() {
 }
 
 #[test]
+fn leader_starts_no_election_for_the_founder_while_most_disks_hang() {
+    let mut cluster = with_lone_founder();
+    let leader = cluster.leader();
+    (0..3).for_each(|at| cluster.hosts[at].disk_hangs = Some(at) != leader);
+    cluster.hosts[3].cut = false;
+    cluster.run(60_000);
+    assert_eq!(cluster.leader(), leader);
+    cluster.hosts[3].node.stop(cluster.now);
+    cluster.run(6_000);
+    assert!(cluster.hosts[3].node.may_stop());
+}
+
+#[test]
+fn mutant_that_risks_the_leadership_for_the_founder_is_found() {
+    assert_needed(
+        Rule::CheckDisksForFounder,
+        leader_starts_no_election_for_the_founder_while_most_disks_hang,
+    );
+}
+
+#[test]
 fn founder_loses_its_lock_when_it_changes_over() {
     let mut cluster = with_lone_founder();
     let mut locks = Locks::<4, 4>::EMPTY;

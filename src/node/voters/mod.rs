@@ -349,7 +349,7 @@ impl<const N: usize> Review<'_, N> {
     fn needs_disk_check(&self, next: &Voters) -> bool {
         let council = &self.protocols.council;
         let [only] = &next[..] else { return false };
-        // A voter of the first release comes last as a successor, and does not wait for another slow write if it leaves.
+        // A voter of the first release comes last as a successor, and waits for no further write if it leaves.
         let has_time = !self.is_old(only)
             && (!self.is_old_voter_leaving() || !self.are_too_few_staying(&|_| false));
         let has_choice =

@@ -173,7 +173,7 @@ impl<const N: usize> Review<'_, N> {
     }
 }
 
-/// Whether this member would bring more disks, more known zones, or fewer pairs of voters in one zone than the follower.
+/// Whether this member would bring more disks, more known zones, or fewer pairs in one zone than the follower.
 fn has_better_place(
     voters: &PossibleVoters,
     spare: &PossibleVoter,
