@@ -174,12 +174,13 @@ impl<const L: usize, const M: usize> Locks<L, M> {
     /// Drops all locks if this node has changed over to the council with this cluster id; 0 = it has none. That council
     /// may have granted the same locks, and a new leader there would renew the leases of both holders.
     pub(crate) fn follow_council(&mut self, cluster: u64) {
-        if cluster != 0
-            && cluster != self.cluster
-            && core::mem::replace(&mut self.cluster, cluster) != 0
-        {
+        if cluster == 0 {
+            return;
+        }
+        if self.cluster != 0 && self.cluster != cluster {
             self.handle_disruption(cluster);
         }
+        self.cluster = cluster;
     }
 
     /// When the locks next have something to do. [`WithLocks::poll_timeout`](crate::node::WithLocks::poll_timeout)

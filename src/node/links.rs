@@ -54,6 +54,10 @@ impl Link {
         self.ends == [a, b] || self.ends == [b, a]
     }
 
+    const fn is_broken(&self) -> bool {
+        self.nacks >= NACKS_IF_BROKEN
+    }
+
     /// Whether a ping may take longer than its sender waits. Then a nack says nothing. The way through the leader is
     /// seldom shorter than the link.
     fn may_be_long<const N: usize>(&self, council: &Council, swim: &Swim<N>) -> bool {
@@ -102,7 +106,11 @@ impl Links {
 
     /// Whether both nodes have failed to reach each other, for seconds.
     pub(super) fn is_broken(&self, a: u64, b: u64) -> bool {
-        self.get(a, b).is_some_and(|it| it.nacks >= NACKS_IF_BROKEN)
+        self.get(a, b).is_some_and(Link::is_broken)
+    }
+
+    pub(super) fn has_broken(&self) -> bool {
+        self.links.iter().any(Link::is_broken)
     }
 
     /// Whether the last answer was a nack, or the first one may still arrive.
@@ -127,6 +135,7 @@ impl Links {
 
     /// Begins to check the links of a member without a vote.
     pub(super) fn check_spare(&mut self, council: &Council, now: Instant, spare: Voter) {
+        // Answers from an earlier check of the same member must not count.
         self.end_spare();
         self.update(council, now);
         let before = self.spares.first().copied().filter(|it| it.id != spare.id);
@@ -239,7 +248,7 @@ impl Links {
 }
 
 /// The other voters. During a change, the new ones are not among them yet.
-fn followers(council: &Council) -> impl Iterator<Item = &Voter> + Clone {
+fn followers(council: &Council) -> impl Iterator<Item = &Voter> {
     council.record().state.configuration.old_set().iter().filter(|it| it.id != council.me().id)
 }
 

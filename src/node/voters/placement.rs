@@ -10,8 +10,6 @@ use crate::limits::VOTERS;
 use crate::node::links::are_followers_split;
 use crate::node::protocols::Protocols;
 
-type PossibleVoters = Vec<PossibleVoter, VOTERS>;
-
 impl<const N: usize> Review<'_, N> {
     /// The next step towards voters that would survive more than the present ones. Call this if the leader has nothing
     /// else to change.
@@ -36,6 +34,10 @@ impl<const N: usize> Review<'_, N> {
                 |it| !links.works(spare.voter.id, it) && council.follows(Rule::TestOptionalLearner);
             let worse = self.worse_voter(&voters, &spare, &is_cut)?;
             return Some(Step::Try(self.replace(worse, &spare)));
+        }
+        if voters.iter().all(|it| it.has_disk && it.zone == 0) && !links.has_broken() {
+            // No member can be better, so the leader need not read their tags.
+            return Some(Step::CheckSpare(None));
         }
         // A member of the first release does not say whether it has a disk.
         let spares =
@@ -103,11 +105,11 @@ impl<const N: usize> Review<'_, N> {
     /// Each such change brings more links, or as many and a better place. So the changes come to an end.
     fn worse_voter<'v>(
         &self,
-        voters: &'v PossibleVoters,
+        voters: &'v [PossibleVoter],
         spare: &PossibleVoter,
         is_cut: &dyn Fn(u64) -> bool,
     ) -> Option<&'v PossibleVoter> {
-        if let [only] = &voters[..] {
+        if let [only] = voters {
             // A crash of an only voter without a disk ends the council.
             return (spare.has_disk && !only.has_disk && self.is_no_worse(spare, only))
                 .then_some(only);
@@ -125,7 +127,7 @@ impl<const N: usize> Review<'_, N> {
     /// How many more links the followers would have if such a member replaced this one.
     fn gained_links(
         &self,
-        voters: &PossibleVoters,
+        voters: &[PossibleVoter],
         follower: &PossibleVoter,
         is_cut: &dyn Fn(u64) -> bool,
     ) -> i8 {
@@ -152,11 +154,7 @@ impl<const N: usize> Review<'_, N> {
         self.is_spare(&spare).then_some(spare)
     }
 
-    fn stays(&self, voter: &Voter) -> bool {
-        self.is_well(voter) && !self.protocols.swim.condition(voter.address).is_stopping()
-    }
-
-    fn staying_voters(&self) -> PossibleVoters {
+    fn staying_voters(&self) -> Vec<PossibleVoter, VOTERS> {
         self.voters()
             .iter()
             .filter(|it| self.stays(it))
@@ -164,7 +162,10 @@ impl<const N: usize> Review<'_, N> {
             .collect()
     }
 
-    fn followers<'v>(&self, voters: &'v PossibleVoters) -> impl Iterator<Item = &'v PossibleVoter> {
+    fn followers<'v>(
+        &self,
+        voters: &'v [PossibleVoter],
+    ) -> impl Iterator<Item = &'v PossibleVoter> {
         voters.iter().filter(|it| it.voter.id != self.me())
     }
 
@@ -175,7 +176,7 @@ impl<const N: usize> Review<'_, N> {
 
 /// Whether this member would bring more disks, more known zones, or fewer pairs in one zone than the follower.
 fn has_better_place(
-    voters: &PossibleVoters,
+    voters: &[PossibleVoter],
     spare: &PossibleVoter,
     follower: &PossibleVoter,
 ) -> bool {

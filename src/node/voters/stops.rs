@@ -11,7 +11,7 @@ impl<const N: usize> Review<'_, N> {
         let Protocols { council, swim, .. } = self.protocols;
         let stops = |voter: &&Voter| swim.condition(voter.address).is_stopping();
         let majority = self.voters().len() / 2 + 1;
-        let staying = self.voters().iter().filter(|it| !stops(it) && self.is_well(it)).count();
+        let staying = self.voters().iter().filter(|it| self.stays(it)).count();
         if staying >= majority
             || !self.voters().iter().any(|it| stops(&it))
             || !council.follows(Rule::ReplaceStoppingVoters)
@@ -51,6 +51,11 @@ impl<const N: usize> Review<'_, N> {
             && self.is_only_voter()
             && target(self.protocols) > 1
             && self.spares().filter(may_keep_record).count() > 1
+    }
+
+    /// Whether this voter is well, and does not stop.
+    pub(super) fn stays(&self, voter: &Voter) -> bool {
+        !self.protocols.swim.condition(voter.address).is_stopping() && self.is_well(voter)
     }
 
     /// The members that could get a vote.
