@@ -157,17 +157,18 @@ fn only_voter_keeps_its_vote_if_it_restarts_as_the_log_advises() {
         let advice = "with --bind ADDR:PORT, and add --keep-vote if this is the only voter";
         assert!(stderr(&output).contains(advice), "{}", stderr(&output));
         options.bind = "10.2.0.4:6434".to_string();
-        options.more.extend(["--keep-vote", "--voter=never"].map(String::from));
+        options.more.push("--keep-vote".to_string());
+        let mut agent = Agent::start(&options);
+        let second = wait_for_leader(&agent, "10.2.0.4:6434", first);
+        agent.crash();
+        // If the tag `voter` is taken, other voters would find this one by another tag.
+        ip(&["addr", "add", "10.2.0.5/24", "dev", "near"]);
+        options.bind = "10.2.0.5:6434".to_string();
+        options.more.push("--voter=never".to_string());
         let agent = Agent::start(&options);
-        wait_for_leader(&agent, "10.2.0.4:6434", first);
-        // The tag `voter` is taken, so other voters would find this one by another tag.
-        assert!(
-            agent
-                .get("/v1/members?tag=keep-vote=yes")
-                .unwrap()
-                .to_string()
-                .contains("10.2.0.4:6434")
-        );
+        wait_for_leader(&agent, "10.2.0.5:6434", second);
+        let tagged = agent.get("/v1/members?tag=keep-vote=yes").unwrap().to_string();
+        assert!(tagged.contains("10.2.0.5:6434"), "{tagged}");
     });
 }
 

@@ -298,12 +298,17 @@ fn agent_leaves_in_time_if_no_member_answers() {
     });
 }
 
-#[test]
-fn only_voter_warns_if_it_leaves_without_a_successor() {
+fn only_voter_beside_a_member_that_never_votes() -> Council {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
     let seed = council.agents[0].addr().to_string();
     council.join(vec![Options { join: vec![seed], ..voter(&["--voter=never"]) }]);
     council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
+    council
+}
+
+#[test]
+fn only_voter_warns_if_it_leaves_without_a_successor() {
+    let council = only_voter_beside_a_member_that_never_votes();
     assert!(council.agents[0].client(&["leave"]).status.success());
     council.agents[0].wait_for_log(&["warn vote=kept", "midge recover --plan"]);
 }
@@ -311,10 +316,7 @@ fn only_voter_warns_if_it_leaves_without_a_successor() {
 /// The other member may only be out of reach.
 #[test]
 fn only_voter_warns_if_it_leaves_beside_a_failed_member() {
-    let mut council = Council::found(1, &["--state-dir=STATE"]);
-    let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(&["--voter=never"]) }]);
-    council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
+    let mut council = only_voter_beside_a_member_that_never_votes();
     council.agents[1].crash();
     council.agents[0].wait_for_state(council.agents[1].addr(), "failed");
     assert!(council.agents[0].client(&["leave"]).status.success());
