@@ -3,7 +3,6 @@
 use super::relation::{is_recovered, origin};
 use super::{
     Configuration, Constants, Council, Now, Record, Role, Rule, State, Term, Version, Voters,
-    has_origin_of_claim,
 };
 use crate::address::Address;
 use crate::time::Instant;
@@ -39,26 +38,7 @@ impl Council {
     /// Whether this node founded its council alone, and may have given it up before a restart. The node cannot know: it
     /// may have stopped before its disk stored that the council was given up. See "Alone" in `docs/council.md`.
     pub(crate) fn may_have_given_up_founding(&self) -> bool {
-        self.is_lone_founder() && self.committed == Version::ZERO
-    }
-
-    fn is_lone_founder(&self) -> bool {
-        let voters = self.record.state.configuration.voters().map(|voter| voter.id);
-        self.is_at_first_version() && voters.eq([self.settings.me.id])
-    }
-
-    /// An unrelated council with several voters has a leader. If this node is still alone in the council that it has
-    /// founded, it goes on as after a restart, and so joins that one. A founding claim decides by itself which council
-    /// remains.
-    pub(crate) fn give_way_to_larger_council(&mut self, now: &Now) {
-        if self.is_lone_founder()
-            && self.committed != Version::ZERO
-            && !has_origin_of_claim(self.record.cluster, self.record.term)
-            && self.follows(Rule::GiveWayToLargerCouncil)
-        {
-            self.step_down(now);
-            (self.committed, self.founds_alone) = (Version::ZERO, false);
-        }
+        self.is_at_first_version() && self.is_only_voter() && self.committed == Version::ZERO
     }
 
     /// Whether the founders of this node's council may have given it up, and joined another one. This is possible only
@@ -66,11 +46,10 @@ impl Council {
     /// conditions.
     pub(crate) fn may_have_been_given_up(&self) -> bool {
         let configuration = &self.record.state.configuration;
-        let is_here = |id| self.peers.get(id).is_none_or(|peer| !peer.is_elsewhere);
         self.may_have_given_up_founding()
             || self.is_at_first_version()
                 && (!configuration.contains(self.settings.me.id)
-                    || !configuration.has_quorum(&is_here))
+                    || self.are_most_voters_elsewhere())
     }
 
     /// Whether this node has the first version of its council, and no later one. The first version after a forced
@@ -78,11 +57,6 @@ impl Council {
     pub(super) fn is_at_first_version(&self) -> bool {
         let Record { cluster, state, .. } = self.record();
         self.has_council() && !is_recovered(*cluster) && state.id.seq == 1
-    }
-
-    /// Notes that the node `id` belongs to another council. Such a node does not vote in this council.
-    pub(crate) fn note_elsewhere(&mut self, id: u64) {
-        self.peers.note_elsewhere(id, true);
     }
 
     /// If this node may have given up its council, it starts no election before `until`. This leaves time to join
@@ -100,38 +74,6 @@ impl Council {
         if self.may_have_given_up_founding() {
             self.election.set_earliest(Instant::ZERO);
         }
-    }
-
-    /// Another node has had a council with the version `founded`, and is to join this council instead. Fencing tokens
-    /// have to be greater here than there. If they are not, and this node leads, this node starts an election in a
-    /// greater term, and returns `true`.
-    pub(crate) fn start_election_above(&mut self, now: &Now, founded: Version) -> bool {
-        let least = self.record.term.greatest_parts(founded.term.raised_by(founded.seq));
-        let rises = !self.is_above(founded) && self.check_may_propose(now).is_ok();
-        if rises {
-            self.enter_term(now, least);
-            self.start_election(now);
-        }
-        rises
-    }
-
-    /// The same, after a new version has shown that a quorum can write. Otherwise this leader could give up its term
-    /// for an election that nobody wins. The founder asks again and again.
-    pub(crate) fn start_checked_election_above(&mut self, now: &Now, founded: Version) -> bool {
-        if self.is_only_voter()
-            || self.leadership.check_for_founder == self.record.state.id
-            || !self.follows(Rule::CheckDisksForFounder)
-        {
-            return self.start_election_above(now, founded);
-        }
-        if !self.is_above(founded) && self.renew_version(now).is_ok() {
-            self.leadership.check_for_founder = self.record.state.id;
-        }
-        false
-    }
-
-    fn is_above(&self, other: Version) -> bool {
-        self.record.term > other.term && self.record.state.id.lock_block() > other.lock_block()
     }
 
     /// The term of the next election. The section "State" of `docs/council.md` has the rules.

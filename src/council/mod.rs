@@ -61,6 +61,7 @@ mod known_constants;
 mod leader;
 mod mark;
 mod membership;
+mod merging;
 mod old_election;
 mod old_race;
 mod optional_change;

@@ -229,12 +229,14 @@ pub enum Rule {
     KeepFollowersLinked,
     /// One of several voters becomes the only one only if its disk has lately stored a version.
     CheckDiskOfLastVoter,
-    /// A founder that is still the only voter gives way to an unrelated council with several voters.
-    GiveWayToLargerCouncil,
-    /// It starts no election while most of those voters are live.
-    AwaitLargerCouncil,
-    /// The leader there checks the disks before it starts an election for that founder.
-    CheckDisksForFounder,
+    /// Of two unrelated councils, one joins the other.
+    MergeCouncils,
+    /// Its leader first makes itself the only voter.
+    ShrinkBeforeMerge,
+    /// It goes on yielding while the other council may elect a leader.
+    AwaitOtherElection,
+    /// The leader there checks the disks before it starts that election.
+    CheckDisksForMerge,
     /// A node that changes over to another council loses its locks.
     LoseLocksOfFormerCouncil,
     /// A founder with a longer period waits longer for the members of an existing cluster.

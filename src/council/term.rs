@@ -153,6 +153,11 @@ impl Version {
         self.term.number().saturating_add(self.seq)
     }
 
+    /// Whether this version has greater fencing tokens than `other`, both for its leader and for locks.
+    pub(crate) fn is_above(self, other: Self) -> bool {
+        self.term > other.term && self.lock_block() > other.lock_block()
+    }
+
     /// Whether `seq` is possible. No council makes 2^62 changes.
     #[must_use]
     pub const fn is_reachable(self) -> bool {

@@ -117,8 +117,8 @@ impl<const N: usize> Node<N> {
         self.announcements.latest()
     }
 
-    /// A live member that belongs to another council, which was founded separately. An operator has to end one of the
-    /// two councils: see `docs/operations.md`.
+    /// A live member that belongs to another council, which was founded separately. If the two councils do not merge,
+    /// an operator has to end one: see `docs/operations.md`.
     #[must_use]
     pub fn other_council(&self) -> Option<Address> {
         self.announcements.unrelated_council(&self.protocols, self.now)

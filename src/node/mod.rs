@@ -403,6 +403,7 @@ impl<const N: usize> Node<N> {
     /// Updates what depends on the state of the council. Call this whenever that state may have changed.
     fn follow_council(&mut self, now: Instant) {
         let Self { protocols, announcements, tasks, .. } = self;
+        protocols.council.continue_rise(&protocols.clocks(now));
         let leads = protocols.council.role() == Role::Leader;
         if leads {
             announcements.follow_successor(protocols, now);

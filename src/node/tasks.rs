@@ -82,13 +82,14 @@ impl Tasks {
         }
         if protocols.council.may_have_given_up_founding() {
             // Other nodes may have founded a council during a pause.
-            if was_paused || announcements.awaits_larger_council(protocols) {
+            if was_paused {
                 let clocks = protocols.clocks(now);
                 protocols.council.wait_for_other_council(&clocks, now + DISCOVERY_TIME);
             }
             next_run = now + RETRY_INTERVAL;
         }
         if protocols.council.role() == Role::Leader {
+            announcements.continue_merge(protocols, now);
             probe_writing_voters(protocols, self.last_run, now);
             if matches!(self.shutdown, Shutdown::Leaving(_)) {
                 probe_successors(protocols, &mut self.watch, self.last_run, now);

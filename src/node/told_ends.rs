@@ -52,8 +52,8 @@ impl<const N: usize> Node<N> {
             }
         } else if self.protocols.council.record().cluster != ended.cluster {
             // The members of that council join this one, so its fencing tokens have to be greater.
-            let (clocks, last) = (self.protocols.clocks(now), Version { term: ended.term, seq: 0 });
-            self.protocols.council.start_election_above(&clocks, last);
+            self.protocols.council.rise_above(Version { term: ended.term, seq: 0 });
+            self.follow_council(now);
             if let Some((leader, term)) = self.announcements.known_leader(&self.protocols, now)
                 && term <= ended.term
                 // The leader of that very council would take the last term for an end that the claim names.

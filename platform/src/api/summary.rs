@@ -140,7 +140,10 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
         if let Some(member) = self.node.other_council() {
             f.write_str("; ")?;
             self.write_names(f, &mut [member].into_iter())?;
-            write!(f, " is of another council. {TO_HAVE_ONE_CLUSTER}")?;
+            write!(
+                f,
+                " is of another council. First give the two a minute to merge. {TO_HAVE_ONE_CLUSTER}"
+            )?;
         } else if let Some(loss) = self.voting.lost_claim {
             write!(f, "; {loss}")?;
         }
@@ -270,6 +273,11 @@ impl<const N: usize> Summary<'_, N> {
             return f.write_str(DOUBT);
         }
         f.write_str("no leader: this node is elected and ")?;
+        if council.yields(self.now.mono) {
+            return f.write_str(
+                "joins another council, as soon as the voters of both can write, and it reaches the leader there",
+            );
+        }
         if let Some(at) = council.claim_starts_at(&self.now) {
             let mut awaited = self.node.awaited_members().peekable();
             if awaited.peek().is_some() {

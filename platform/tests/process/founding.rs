@@ -51,6 +51,22 @@ fn founder_joins_an_existing_council() {
     assert!(!council.agents[0].log().contains("other_council"));
 }
 
+#[test]
+fn clusters_that_were_founded_apart_merge_when_they_meet() {
+    let [council, other] = [3, 3].map(|count| Council::found(count, &["--state-dir=STATE"]));
+    let tokens = [&council, &other].map(|it| it.leader_after(0).token);
+    let seed = council.agents[0].addr().to_string();
+    assert!(other.agents[2].client(&["join", &seed]).status.success());
+    eventually("all nodes name one leader with a greater token", || {
+        let mut named = Vec::new();
+        for agent in council.agents.iter().chain(&other.agents) {
+            named.push(agent.get("/v1/leader")?["token"].as_u64());
+        }
+        let is_merged = named.iter().all(|it| *it == named[0] && *it > tokens.into_iter().max());
+        is_merged.then_some(()).ok_or_else(|| format!("{named:?}"))
+    });
+}
+
 /// All hosts run the same command with `--bootstrap`.
 #[test]
 fn only_one_of_three_founders_founds() {

@@ -3,7 +3,7 @@
 use crate::council::lease::Lease;
 use crate::council::promise::Promise;
 use crate::council::replicated::Constants;
-use crate::council::term::Version;
+use crate::council::term::{Term, Version};
 use crate::time::{Duration, Instant};
 
 /// A transfer that has begun (rule 12 of `docs/council.md`).
@@ -47,8 +47,12 @@ pub(crate) struct Leadership {
     pub(crate) proposed_at: Instant,
     /// The last version in which this leader has proposed the same state again.
     pub(crate) renewal: Version,
-    /// The last such version that has checked the disks before an election for the founder of another council.
-    pub(crate) check_for_founder: Version,
+    /// The members of another council need an election above this term; [`Term::ZERO`] = none does.
+    pub(crate) rises_above: Term,
+    /// The version that checks the disks before that election.
+    pub(crate) check_for_rise: Version,
+    /// Until this instant, this leader yields to an unrelated council.
+    pub(crate) yields_until: Instant,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
     /// When this leader could first say that it leads; [`Instant::FAR_FUTURE`] until then.
@@ -94,7 +98,9 @@ impl Leadership {
         elected_at: Instant::ZERO,
         proposed_at: Instant::ZERO,
         renewal: Version::ZERO,
-        check_for_founder: Version::ZERO,
+        rises_above: Term::ZERO,
+        check_for_rise: Version::ZERO,
+        yields_until: Instant::ZERO,
         first_commit_at: Instant::ZERO,
         first_lease_at: Instant::ZERO,
         has_had_lease: false,
@@ -117,6 +123,7 @@ impl Leadership {
         self.elected_at = now;
         (self.first_commit_at, self.first_lease_at) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         self.has_had_lease = false;
+        (self.rises_above, self.yields_until) = (Term::ZERO, Instant::ZERO);
         self.lease_lowered_at = now;
         self.is_checking_end = false;
     }

@@ -7,7 +7,7 @@ use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
     AnnouncedPromise, Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role,
-    Rule, Term, Version, has_origin_of_claim, is_of_other_claimant, is_recovered,
+    Rule, Term, Version, has_origin_of_claim, is_of_other_claimant,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -312,7 +312,7 @@ impl Announcements {
         if member == Some(from) {
             self.note_state_holder(protocols, from, &announcement);
             self.note_replaced_voter(protocols, now, from, &announcement);
-            self.receive_founder(protocols, now, from, &announcement);
+            self.handle_request_to_rise(protocols, from, &announcement);
             self.answer_leaderless_member(protocols, now, from, &announcement);
         }
         self.wait_for_other_council(protocols, now, from, &announcement);
@@ -396,30 +396,6 @@ impl Announcements {
     pub(super) fn has_had_leader(&self, now: Instant) -> bool {
         let longest = Duration::from_millis(self.latest.promise_ms.into());
         self.had_leader || self.latest.is_some() && now.since(self.term_known_at) >= longest
-    }
-
-    /// Handles an announcement from a member that may have founded a council alone, and may want to join this node's
-    /// council instead. This node answers only if it knows a leader.
-    fn receive_founder<const N: usize>(
-        &mut self,
-        protocols: &mut Protocols<N>,
-        now: Instant,
-        from: Address,
-        announcement: &Announcement,
-    ) {
-        let Announcement { cluster, id, .. } = *announcement;
-        let council = &protocols.council;
-        let is_unrelated = council.relation_to(cluster, id.term) == Relation::Unrelated;
-        if !is_unrelated || is_recovered(cluster) || id.seq != 1 || !self.knows_leader(council) {
-            return;
-        }
-        let clocks = protocols.clocks(now);
-        // The founder joins this council only if this council has the greater term. If the term here is too low, and
-        // this node leads, this node starts an election in a greater term. It then sends no answer, because the next
-        // leader announces itself to all members.
-        if !protocols.council.start_checked_election_above(&clocks, id) {
-            self.send_announcement_to(from);
-        }
     }
 
     /// Answers a member that knows no leader, if this node knows one.

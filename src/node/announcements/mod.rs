@@ -8,6 +8,7 @@ mod constants;
 mod gossip;
 mod intention;
 mod memory;
+mod merging;
 mod old_voters;
 mod replaced_voters;
 mod rival;
@@ -32,6 +33,7 @@ use confirmation::Confirmation;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
+use merging::Merge;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
@@ -90,6 +92,7 @@ pub(super) struct Announcements {
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
+    merge: Merge,
     /// When the leader of an unrelated council last announced that council. If the leader has not done so yet: when
     /// another member first announced the council.
     other_told_at: Instant,
@@ -131,6 +134,7 @@ impl Announcements {
         intention: Intention::NONE,
         unrelated: UnrelatedCouncil::NONE,
         leaderless: LeaderlessCouncil::NONE,
+        merge: Merge::NONE,
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
         sent: 0,
@@ -209,10 +213,9 @@ impl Announcements {
         }
         let had_vote = protocols.council.has_vote();
         let mut relation = self.handle_council(protocols, &clocks, &announcement);
-        if relation == Relation::Unrelated
-            && let Some(member) = protocols.swim.member(from)
-        {
-            protocols.council.note_elsewhere(member.id);
+        if relation == Relation::Unrelated {
+            protocols.council.note_elsewhere(from);
+            self.consider_yielding(protocols, now, from, &announcement);
         }
         if matches!(relation, Relation::Predecessor | Relation::Rival) {
             protocols.council.note_other_promise(&clocks, id.term, announcement.promise_ms);
@@ -222,6 +225,9 @@ impl Announcements {
             && protocols.council.can_join_elected_leader(id.term);
         let can_switch = matches!(relation, Relation::Unrelated | Relation::Rival)
             && self.can_switch(protocols, now, &announcement);
+        if can_switch && relation == Relation::Unrelated {
+            self.tell_of_own_tokens(protocols, &announcement);
+        }
         if can_give_up_recovery || can_switch {
             protocols.switch_council(&clocks, cluster, id.term);
             relation = Relation::Same;
@@ -299,26 +305,16 @@ impl Announcements {
                 }
             }
             Relation::Rival | Relation::Unrelated => {
-                // A leader of the first release would not raise its fencing tokens above those of this node.
-                if relation == Relation::Unrelated
-                    && announcement.addresses.len() > 1
-                    && announcement.leader() == Some(from)
-                    && protocols.swim.runs_later_release(from, leader_id)
-                {
-                    protocols.council.give_way_to_larger_council(&clocks);
-                }
                 self.wait_for_other_council(protocols, now, from, &announcement);
-                let may_ask = now.since(self.announced_at) >= ANNOUNCE_INTERVAL;
                 let rival = relation == Relation::Rival;
-                if (rival || protocols.council.may_have_been_given_up())
-                    && may_ask
-                    && let Some(leader) = announcement.leader()
-                {
-                    // The other leader learns of this node's council. Of two rival leaders, one steps down. The leader
-                    // of an unrelated council starts an election in a greater term if its present term is too low for
-                    // this node to switch to that council.
-                    self.announced_at = now;
-                    self.send_announcement_to(leader);
+                match announcement.leader() {
+                    Some(leader) if !rival => self.tell_unrelated_leader(protocols, now, leader),
+                    // Of two rival leaders, one steps down when it learns of the other one.
+                    Some(leader) if now.since(self.announced_at) >= ANNOUNCE_INTERVAL => {
+                        self.announced_at = now;
+                        self.send_announcement_to(leader);
+                    }
+                    _ => {}
                 }
                 // The members of the other council have to learn of this node's council, too.
                 self.sent = 0;
@@ -352,7 +348,7 @@ impl Announcements {
     /// council must have none.
     ///
     /// A voter may be the only node that has the state of its council. So a voter switches only if its council may have
-    /// ended, and if the announced council has greater fencing tokens.
+    /// ended or has yielded, and if the announced council has greater fencing tokens.
     fn can_switch<const N: usize>(
         &self,
         protocols: &Protocols<N>,
@@ -360,9 +356,8 @@ impl Announcements {
         to: &Announcement,
     ) -> bool {
         let council = &protocols.council;
-        let own = council.record().state.id;
-        let is_greater = to.id.term > own.term && to.id.lock_block() > own.lock_block();
-        let may_switch_as_voter = council.may_have_been_given_up() && is_greater;
+        let may_switch_as_voter =
+            council.is_ready_to_merge(now) && to.id.is_above(council.record().state.id);
         (!council.has_vote() || may_switch_as_voter)
             && has_live_leader(protocols, to)
             && self.known_leader(protocols, now).is_none()

@@ -1,4 +1,4 @@
-//! Councils that were founded separately from this node's own. Two such councils seldom become one, so this node
+//! Councils that were founded separately from this node's own. Until two such councils have merged, this node
 //! reports the other one, and refuses a forced recovery that would give both a leader.
 
 use heapless::Vec;
@@ -6,7 +6,7 @@ use heapless::Vec;
 use super::memory::time_to_elect;
 use super::{Announcements, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, Relation, Rule, Term, Voter, has_origin_of_claim};
+use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
 use crate::limits::BEACON_ADDRESSES;
 use crate::node::RecoveryObstacle;
 use crate::node::protocols::{Protocols, is_live};
@@ -81,7 +81,7 @@ impl UnrelatedCouncil {
 
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
     /// between two announcements, so this does not expire.
-    fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
+    pub(super) fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
         let leader = self.voters.first().filter(|leader| may_be_other(protocols, leader))?;
         self.retracted_at.is_none().then_some(leader.address)
     }
@@ -92,6 +92,10 @@ impl UnrelatedCouncil {
             self.voters.first().and_then(|it| protocols.swim.member_with_last_change(it.address));
         let lost_at = self.retracted_at.or(row.map(|(_, changed_at)| changed_at));
         lost_at.is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
+    }
+
+    pub(super) fn are_most_voters_live<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.voters.iter().filter(|it| may_be_other(protocols, it)).count() > self.voter_count / 2
     }
 
     /// A voter that still runs. If its leader has failed, it announces nothing new.
@@ -186,21 +190,6 @@ impl Announcements {
         let UnrelatedCouncil { member, told_at, .. } = self.unrelated;
         let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
         (is_recent && is_live(&protocols.swim, &member)).then_some(member.address)
-    }
-
-    /// Whether an unrelated council has several voters, and most of them are live. Slow disks may delay its election
-    /// for any time. A founder with a claim need not wait for it.
-    pub(in crate::node) fn awaits_larger_council<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-    ) -> bool {
-        let UnrelatedCouncil { voters, voter_count, .. } = &self.unrelated;
-        let own = protocols.council.record();
-        *voter_count > 1
-            && self.unrelated.is_unrelated(protocols)
-            && voters.iter().filter(|it| may_be_other(protocols, it)).count() > voter_count / 2
-            && !has_origin_of_claim(own.cluster, own.term)
-            && protocols.council.follows(Rule::AwaitLargerCouncil)
     }
 
     /// See [`Node::recovery_obstacle`](crate::Node::recovery_obstacle).

@@ -37,7 +37,7 @@ impl Cluster {
         }
         let token = cluster.token(cluster.leader().unwrap());
         cluster.walls = (1..=3).map(|host| [host, 9]).collect();
-        let next = cluster.start(9, None);
+        let next = cluster.start_with_claim(9);
         cluster.found_at_once(next);
         cluster.run(10_000);
         assert!(cluster.token(next) < token);

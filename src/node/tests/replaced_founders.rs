@@ -41,7 +41,7 @@ fn founder_that_leads_alone_joins_the_cluster_when_its_network_works() {
 #[test]
 fn mutant_that_keeps_the_second_council_is_found() {
     assert_needed(
-        Rule::GiveWayToLargerCouncil,
+        Rule::MergeCouncils,
         founder_that_leads_alone_joins_the_cluster_when_its_network_works,
     );
 }
@@ -65,7 +65,7 @@ fn founder_that_has_given_way_waits_for_a_slow_election() {
 
 #[test]
 fn mutant_that_interrupts_the_slow_election_is_found() {
-    assert_needed(Rule::AwaitLargerCouncil, founder_that_has_given_way_waits_for_a_slow_election);
+    assert_needed(Rule::AwaitOtherElection, founder_that_has_given_way_waits_for_a_slow_election);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn leader_starts_no_election_for_the_founder_while_most_disks_hang() {
 #[test]
 fn mutant_that_risks_the_leadership_for_the_founder_is_found() {
     assert_needed(
-        Rule::CheckDisksForFounder,
+        Rule::CheckDisksForMerge,
         leader_starts_no_election_for_the_founder_while_most_disks_hang,
     );
 }

@@ -21,6 +21,12 @@ impl Cluster {
         self.run(5_000);
     }
 
+    /// The councils of the present nodes do not merge, like those with leaders of the first release.
+    fn keep_councils_apart(&mut self) {
+        let rules = mutation::rules().and_without(Rule::MergeCouncils);
+        self.hosts.iter_mut().for_each(|it| it.node.protocols.council.set_rules(rules));
+    }
+
     /// Checks that all nodes belong to the council of this voter, know its leader, and report no other council.
     pub(super) fn assert_all_in_council_of(&self, voter: u8) {
         let voter = &self.hosts[self.position(voter)].node;
@@ -44,6 +50,7 @@ fn ended_council_does_not_come_back() {
         let mut first: List<Host> = cluster.hosts.drain(..).collect();
         cluster.found([5, 6, 7], &[8]);
         cluster.hosts.splice(0..0, first.drain(..));
+        cluster.keep_councils_apart();
         let now = cluster.now;
         cluster.hosts[0].node.join(now, address(5)).unwrap();
         cluster.run(60_000);
@@ -363,6 +370,7 @@ fn members_of_two_councils_without_leaders_stay_in_their_own_council() {
     let mut first: List<Host> = cluster.hosts.drain(..).collect();
     cluster.found([5, 6, 7], &[8, 10]);
     cluster.hosts.append(&mut first);
+    cluster.keep_councils_apart();
     let (now, last) = (cluster.now, cluster.hosts.len() - 1);
     cluster.hosts[last].node.join(now, address(5)).unwrap();
     cluster.run(60_000);
@@ -410,6 +418,7 @@ fn two_councils_in_one_cluster_are_reported_until_one_has_ended() {
     cluster.hosts[listener].node.set_tags(now, "voter=never").unwrap();
     cluster.run(100);
     cluster.hosts.push(first);
+    cluster.keep_councils_apart();
     let now = cluster.now;
     cluster.hosts[2].node.join(now, address(2)).unwrap();
     for both in [true, false] {

@@ -23,7 +23,8 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
     let names = vec![&*name; most].join(", ");
     let end = "; this node is not a voter: the file `council` is from another address; old voters: \
                3 of 7 answer, 4 needed; new voters: 3 of 7 answer, 4 needed. See: midge recover --plan; \
-               is of another council. To have one cluster, keep the one with the greater token (if equal, either \
+               is of another council. First give the two a minute to merge. \
+               To have one cluster, keep the one with the greater token (if equal, either \
                one); stop midge on all nodes of the other one, then remove the file `council` from their state \
                directories, then start them";
     let ids = format!(
@@ -146,7 +147,8 @@ fn status_names_a_member_of_another_council() {
     let text = world.text("/v1/status");
     assert!(
         text.contains(
-            "; node-1 is of another council. To have one cluster, keep the one with the greater token (if equal, \
+            "; node-1 is of another council. First give the two a minute to merge. \
+               To have one cluster, keep the one with the greater token (if equal, \
              either one); stop midge on all nodes of the other one, then remove"
         ),
         "{text}"

@@ -1,0 +1,193 @@
+//! Two councils were founded separately, without a founding claim. Then their members meet.
+
+use super::*;
+use crate::council::Council;
+
+/// The first hosts of the older council, of the younger one, and of a third one.
+const OLDER: u8 = 10;
+const YOUNGER: u8 = 20;
+const THIRD: u8 = 30;
+
+impl Cluster {
+    /// Councils with these numbers of members, the oldest one first. They do not know of each other.
+    fn with_councils(seed: u64, sizes: &[u8]) -> Self {
+        let mut cluster = Self { now: IN_2027, nodes_started: 20 * seed, ..Self::new() };
+        for (first, size) in [OLDER, YOUNGER, THIRD].into_iter().zip(sizes) {
+            let others = core::mem::take(&mut cluster.hosts);
+            (first..first + size).for_each(|host| _ = cluster.start(host, None));
+            cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+            cluster.hosts.splice(..0, others);
+            cluster.run(20_000 + 137 * (seed % 8));
+        }
+        cluster
+    }
+
+    fn meet(&mut self, host: u8) {
+        self.hosts[0].node.join(self.now, address(host)).unwrap();
+    }
+
+    fn council_at(&self, host: u8) -> &Council {
+        self.hosts[self.position(host)].node.council()
+    }
+
+    /// The versions of all nodes that say that they lead.
+    fn leading_versions(&self) -> List<Version> {
+        let leads = |it: &&Host| it.node.leader(self.now, None).own_token().is_some();
+        self.hosts.iter().filter(leads).map(|it| it.node.council().committed()).collect()
+    }
+
+    /// Runs for this many seconds. Then all nodes must have one leader, whose tokens are the greatest ones so far.
+    #[track_caller]
+    fn assert_merged_after(&mut self, secs: u64) {
+        let mut seen = List::new();
+        for _ in 0..secs * 20 {
+            seen.extend(self.leading_versions());
+            self.run(50);
+        }
+        let [last] = self.leading_versions()[..] else { panic!("not one leader") };
+        assert!(seen.iter().all(|it| it.term <= last.term && it.lock_block() <= last.lock_block()));
+        let leader = self.hosts[self.leader().unwrap()].address;
+        for Host { node, address, .. } in &self.hosts {
+            assert_eq!(node.leader(self.now, None).leader, Some(leader), "{address}");
+        }
+    }
+}
+
+#[test]
+fn council_with_more_voters_remains_or_else_the_older_one() {
+    let cases =
+        [([4, 4], OLDER), ([2, 1], OLDER), ([1, 2], OLDER), ([3, 2], OLDER), ([2, 3], YOUNGER)];
+    for (seed, (sizes, remaining)) in (0..15).zip(cases.into_iter().cycle()) {
+        let mut cluster = Cluster::with_councils(seed, &sizes);
+        let id = cluster.council_at(remaining).record().cluster;
+        cluster.meet(YOUNGER);
+        cluster.assert_merged_after(12);
+        assert_eq!(cluster.council_at(OLDER).record().cluster, id, "{sizes:?}");
+        cluster.run(60_000);
+        cluster.assert_all_in_council_of(remaining);
+        assert_eq!(cluster.voters(0).len(), 3);
+    }
+}
+
+#[test]
+fn three_councils_become_one() {
+    for (seed, sizes) in (0..).zip([[3, 3, 3], [1, 1, 1], [1, 3, 2], [2, 4, 4]]) {
+        let mut cluster = Cluster::with_councils(seed, &sizes);
+        cluster.meet(YOUNGER);
+        cluster.meet(THIRD);
+        cluster.assert_merged_after(30);
+    }
+}
+
+#[test]
+fn founder_joins_although_it_was_paused() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    let founder = cluster.remove(3);
+    cluster.run(10_000);
+    cluster.hosts.push(founder);
+    cluster.run(10_000);
+    assert!(cluster.council_at(YOUNGER).committed().seq > 1);
+    cluster.meet(YOUNGER);
+    cluster.assert_merged_after(12);
+}
+
+#[test]
+fn council_that_has_yielded_elects_no_further_leader() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let id = cluster.council_at(YOUNGER).record().cluster;
+    cluster.meet(YOUNGER);
+    cluster.run_until("a change", |it| it.council_at(YOUNGER).record().cluster != id);
+    cluster.hosts.drain(..4);
+    cluster.run_without_leader(20_000);
+}
+
+#[test]
+fn mutant_that_leaves_the_other_voters_behind_is_found() {
+    assert_needed(Rule::ShrinkBeforeMerge, council_that_has_yielded_elects_no_further_leader);
+}
+
+#[test]
+fn voter_that_has_missed_the_merge_follows_the_others() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let away = cluster.remove(5);
+    cluster.meet(YOUNGER);
+    cluster.assert_merged_after(20);
+    cluster.start(YOUNGER + 2, away.disk.as_ref());
+    cluster.assert_merged_after(30);
+}
+
+#[test]
+fn leader_that_yields_leads_again_if_the_other_council_is_lost() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
+    cluster.meet(YOUNGER);
+    cluster.run_until("one voter", |it| it.council_at(YOUNGER).is_only_voter());
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.hosts.drain(..3);
+    cluster.assert_merged_after(40);
+    assert_eq!(cluster.voters(0).len(), 3);
+}
+
+#[test]
+fn member_of_a_lost_council_makes_the_tokens_rise() {
+    let mut cluster = Cluster::with_councils(0, &[3, 2]);
+    let lost = cluster.remove(3).node.council().committed();
+    cluster.meet(YOUNGER + 1);
+    cluster.assert_merged_after(30);
+    assert!(cluster.leading_versions()[0].is_above(lost));
+}
+
+#[test]
+fn councils_with_slow_disks_merge() {
+    for sizes in [[3, 3], [2, 2]] {
+        let mut cluster = Cluster::with_councils(0, &sizes);
+        cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(7));
+        cluster.meet(YOUNGER);
+        cluster.assert_merged_after(120);
+    }
+}
+
+/// During the merge, nodes restart, pause or lose links. When these faults end, the councils become one.
+#[test]
+fn merge_survives_random_faults() {
+    (0..40).for_each(merge_with_faults);
+}
+
+fn merge_with_faults(seed: u64) {
+    let mut draws = seed << 16;
+    let mut below = |end: usize| {
+        draws += 1;
+        (crate::rng::mix(draws) % end as u64) as usize
+    };
+    let sizes = [(); 2].map(|()| 1 + below(5) as u8);
+    let mut cluster = Cluster::with_councils(seed, &sizes);
+    for host in &mut cluster.hosts {
+        host.write_time = Duration::from_millis([0, 5, 300, 2_000][below(4)]);
+        cluster.distant.push((host.address.octets()[15], Duration::from_millis(below(20) as u64)));
+    }
+    cluster.meet(YOUNGER);
+    for _ in 0..4 {
+        cluster.run(below(3_000) as u64);
+        // The first host is the seed of nodes that restart.
+        let at = 1 + below(cluster.hosts.len() - 1);
+        let [host, other] = [at, below(at)].map(|at| cluster.hosts[at].address.octets()[15]);
+        let fault = below(4);
+        std::println!("seed {seed}, {sizes:?}: fault {fault} of hosts {host} and {other}");
+        match fault {
+            0 => cluster.walls.push([host, other]),
+            1 => cluster.broken_ways.push([host, other]),
+            _ => {
+                let away = cluster.remove(at);
+                cluster.run(below(8_000) as u64);
+                if fault == 2 {
+                    cluster.hosts.push(away);
+                } else {
+                    cluster.start(host, away.disk.as_ref());
+                }
+            }
+        }
+    }
+    cluster.run(below(20_000) as u64);
+    (cluster.walls, cluster.broken_ways) = (List::new(), List::new());
+    cluster.assert_merged_after(70);
+}
