@@ -132,7 +132,8 @@ impl Leadership {
             return None;
         }
         let leads = says_yes(body);
-        if leads {
+        // The agent may refuse the confirmation again and again. A plain "yes" in between must not hide that.
+        if leads && self.topic != Topic::Leader {
             self.trouble.clear();
         }
         match self.topic {
@@ -306,6 +307,16 @@ mod tests {
         assert_eq!((leadership.topic, leadership.trouble()), (Topic::Leader, "no leader"));
         let answer = handle_answer(&mut leadership, NOBODY);
         assert!(matches!(answer, Some(Answer::NotHeld)), "{answer:?}");
+    }
+
+    #[test]
+    fn refused_confirmation_remains_the_trouble_until_one_succeeds() {
+        let mut leadership = Leadership { topic: Topic::Confirmation, ..new_leadership() };
+        leadership.handle_refusal(&mut br#"{"error":"busy","code":"busy"}"#.to_vec());
+        for trouble in ["busy", ""] {
+            assert!(handle_answer(&mut leadership, YES).is_none());
+            assert_eq!(leadership.trouble(), trouble);
+        }
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::incoming::{Incoming, Received};
 use super::next::{Cursor, Next};
 use super::outgoing::Outgoing;
 use super::reply::{self, Client, StatusCode, Written};
-use super::request::Head;
+use super::request::{Head, Request};
 use super::stats::Stats;
 use super::transport::{Step, Transport};
 use super::{CLOSING_TIME, PAGE_BYTES, REQUEST_TIME};
@@ -65,9 +65,17 @@ pub(super) struct Connection {
 pub(super) struct Turn<'t, A> {
     pub(super) app: &'t mut A,
     pub(super) now: Instant,
-    /// The answer may wait: the connection has one of the [`WAITING`](super::WAITING) places, or one is free for it.
-    pub(super) may_wait: bool,
+    /// The connection has one of the [`WAITING`](super::WAITING) places, or one is free for it.
+    pub(super) has_place: bool,
+    /// One of the [`URGENT`](super::URGENT) places is free for it.
+    pub(super) has_urgent_place: bool,
     pub(super) stats: &'t mut Stats,
+}
+
+impl<A: App> Turn<'_, A> {
+    fn may_wait(&self, request: &Request<'_>) -> bool {
+        self.has_place || self.has_urgent_place && self.app.is_urgent(request)
+    }
 }
 
 impl Connection {
@@ -282,8 +290,9 @@ impl Connection {
         let client = Client { speaks_http_1_0: head.speaks_http_1_0, head_only, close: head.close };
         self.outgoing.begin_answer(client);
         turn.stats.requests += 1;
-        let (written, next) =
-            reply::compose(output, turn.may_wait, |reply| turn.app.respond(&head.request, reply));
+        let (written, next) = reply::compose(output, turn.may_wait(&head.request), |reply| {
+            turn.app.respond(&head.request, reply)
+        });
         self.handle_page(output, &written, None, next, turn)
     }
 
@@ -299,7 +308,7 @@ impl Connection {
         let Some(request) = self.incoming.current_request(input, self.listener) else {
             return Step::Close;
         };
-        let (written, next) = reply::compose(output, turn.may_wait, |reply| match from {
+        let (written, next) = reply::compose(output, turn.may_wait(&request), |reply| match from {
             Some(cursor) => turn.app.resume(&request, cursor, reply),
             None => turn.app.respond(&request, reply),
         });
@@ -324,7 +333,7 @@ impl Connection {
         if let Next::Wait(cursor, until) = next
             && !is_last
         {
-            if !self.has_waited && !turn.may_wait {
+            if !self.has_waited && !written.may_wait {
                 turn.stats.busy += 1;
                 let why = "too many requests are waiting already; try again";
                 return self.fail(output, StatusCode::Busy, &why);

@@ -86,6 +86,9 @@ pub const SERVED: usize = 60;
 /// How many served connections may have an answer that waits ([`Next::Wait`]).
 pub const WAITING: usize = 44;
 
+/// Further places to wait, for [urgent](App::is_urgent) requests of local clients.
+pub const URGENT: usize = 4;
+
 /// Room for further connections, which the server is about to close. It reads no more requests from them.
 pub const CLOSING: usize = 4;
 
@@ -108,6 +111,6 @@ pub const GUESTS_WAITING: usize = 4;
 
 const SLOTS: usize = SERVED + CLOSING;
 const _: () = assert!(WAITING < SERVED, "the server answers requests while other answers wait");
-const _: () = assert!(GUESTS + WAITING < SERVED, "a place is left for a local client");
+const _: () = assert!(GUESTS + WAITING + URGENT < SERVED, "a place is left for a local client");
 const _: () = assert!(GUESTS_WAITING < WAITING, "a place to wait is left for a local client");
 const _: () = assert!(SLOTS <= 64, "`Server::ready` has 64 bits");

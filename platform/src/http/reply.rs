@@ -198,6 +198,7 @@ impl<'a> Reply<'a> {
     #[inline(never)]
     fn written(&self) -> Written {
         Written {
+            may_wait: self.may_wait,
             start: self.start,
             basis: self.basis,
             if_unsent: self.if_unsent,
@@ -314,6 +315,7 @@ pub(super) struct Written {
     start: Option<Start>,
     pub(super) basis: Option<Basis>,
     pub(super) if_unsent: Option<Cursor>,
+    pub(super) may_wait: bool,
     len: usize,
     overfull: bool,
 }

@@ -9,7 +9,7 @@ use super::connection::{Connection, Turn};
 use super::listener::Listener;
 pub use super::stats::Stats;
 use super::transport::Step;
-use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, WAITING};
+use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, URGENT, WAITING};
 use crate::poll::{Event, Interest, Poll, Token};
 use crate::socket::Socket;
 
@@ -164,7 +164,8 @@ impl<'b, L: Listener> Server<'b, L> {
         let mut turn = Turn {
             app,
             now,
-            may_wait: has_place || connection.has_waited(),
+            has_place: has_place || connection.has_waited(),
+            has_urgent_place: waiting < WAITING + URGENT && !connection.is_guest(),
             stats: &mut self.stats,
         };
         match connection.take_turn(&mut self.memory.buffers[slot], &mut turn) {
