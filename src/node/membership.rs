@@ -142,4 +142,10 @@ impl<const N: usize> Node<N> {
         stats.council_refused = self.refused_sections;
         stats
     }
+
+    /// When the last datagram of this member arrived. `None` if it has not introduced itself since its start.
+    #[must_use]
+    pub fn last_received(&self, member: Address) -> Option<Instant> {
+        self.protocols.swim.last_received(member)
+    }
 }

@@ -543,7 +543,7 @@ impl<E: Embedder> Driver<'_, E> {
             if !can_send_to(self.api.about.bound, transmit.to) {
                 self.udp.send_dropped += 1;
                 self.node.note_other_family(transmit.to);
-            } else if self.udp.send(transmit, &self.poll) == Sent::Full {
+            } else if self.udp.send(now, self.node, transmit, &self.poll) == Sent::Full {
                 return;
             }
             now = os::now();

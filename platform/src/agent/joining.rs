@@ -390,7 +390,9 @@ impl<'s> Joining<'s> {
                 self.seeds.set_addresses(Source::Peers, &state.peers);
             }
             let may_reach = |address| can_send_to(bound, address) && !is_own(address, false);
-            let sender = Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
+            let is_urgent = node.inquires_since().is_some();
+            let sender =
+                Sender { has_room: &|| udp.has_room_to_spare(is_urgent), may_reach: &may_reach };
             self.search.run(now, node, self.seeds, self.spares, need, &sender);
         }
         self.seeds.sync(node, now, &is_own);

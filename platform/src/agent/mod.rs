@@ -45,6 +45,7 @@ mod networks;
 mod pauses;
 mod publish;
 mod search;
+mod send_limit;
 mod settings;
 mod signals;
 mod start_error;

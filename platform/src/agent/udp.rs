@@ -4,7 +4,7 @@ use core::fmt;
 use core::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 
 use midge::limits::MTU_BYTES;
-use midge::{Address, Transmit};
+use midge::{Address, Instant, Node, Transmit};
 use nix::errno::Errno;
 use nix::sys::socket::{
     AddressFamily, Backlog, MsgFlags, SockType, SockaddrIn6, SockaddrStorage, getsockname, listen,
@@ -12,6 +12,7 @@ use nix::sys::socket::{
 };
 
 use super::networks::Networks;
+use super::send_limit::{Receiver, SendLimit};
 use super::{NetworkSettings, Settings};
 use crate::address::{DEFAULT_PORT, scope, with_scope};
 use crate::os::{Reason, retry_while_taken};
@@ -21,6 +22,9 @@ use crate::socket::Socket;
 /// Space for a received datagram. It is one byte longer than the longest valid datagram, so that the node recognises
 /// longer ones.
 pub(super) type Buffer = [u8; MTU_BYTES + 1];
+
+/// The least size of the send buffer, bytes. This is the most that Linux allows with its traditional `wmem_max`.
+const SEND_BUFFER: u32 = 416 * 1024;
 
 pub(super) enum Received {
     /// The sender and the length of the datagram.
@@ -46,11 +50,12 @@ pub(super) struct Udp<'s> {
     v6: bool,
     /// Set while the datagram in `outgoing` waits, because the buffer of the socket is full.
     held: Option<Transmit>,
+    limit: SendLimit,
     pub(super) outgoing: [u8; MTU_BYTES],
     /// The networks that datagrams may come from.
     pub(super) allowed: &'s Networks,
-    /// How many datagrams could not be sent. Possible reasons are a missing route, a firewall, a lack of memory, and a
-    /// receiver with another IP version.
+    /// How many datagrams could not be sent. Possible reasons are a missing route, a firewall, a lack of memory, a
+    /// receiver with another IP version, and the [`SendLimit`].
     pub(super) send_dropped: u64,
 }
 
@@ -79,12 +84,17 @@ impl<'s> Udp<'s> {
             let may_lose_vote = settings.state_dir.is_some() && !settings.council.keeps_vote;
             BindError { option: "bind", address: wanted, error, may_lose_vote }
         })?;
+        if socket.send_buffer().1 < SEND_BUFFER {
+            // Linux doubles the value. After an error, the limit only begins sooner.
+            let _ = setsockopt(&socket, sockopt::SndBuf, &(SEND_BUFFER as usize / 2));
+        }
         let udp = Self {
             socket,
             is_readable: true,
             token,
             v6,
             held: None,
+            limit: SendLimit::NEW,
             outgoing: [0; MTU_BYTES],
             allowed,
             send_dropped: 0,
@@ -100,12 +110,12 @@ impl<'s> Udp<'s> {
     /// Reads one datagram. After `Nothing`, the caller has to wait for the next event of the socket: an error may
     /// persist, and reading again would keep the agent busy. Errors are not reported here. The node notices them
     /// anyway: if no datagrams arrive, its probes fail.
-    pub(super) fn receive(&self, buffer: &mut Buffer) -> Received {
-        match receive_from(&self.socket, buffer) {
-            // Members know each other by addresses without a scope.
-            Ok((from, len)) => Received::Datagram(with_scope(from, 0), len),
-            Err(_) => Received::Nothing,
-        }
+    pub(super) fn receive(&mut self, buffer: &mut Buffer) -> Received {
+        let Ok((from, len)) = receive_from(&self.socket, buffer) else { return Received::Nothing };
+        // Members know each other by addresses without a scope.
+        let from = with_scope(from, 0);
+        self.limit.note_received(from);
+        Received::Datagram(from, len)
     }
 
     /// Whether a datagram waits because the buffer of the socket is full. Until that datagram is sent, the loop
@@ -114,16 +124,26 @@ impl<'s> Udp<'s> {
         self.held.is_some()
     }
 
-    /// Whether the socket can take a datagram that is not urgent. A datagram to a machine on the local network that is
-    /// off stays in the buffer for 3 s, while the system asks for the machine's hardware address. Many of these would
-    /// fill the buffer, and hold up heartbeats.
-    pub(super) fn has_room_to_spare(&self) -> bool {
+    /// Whether the socket can take datagrams to seeds, so that the [`SendLimit`] drops none of them. Unless they are
+    /// urgent, they must not crowd the buffer either.
+    pub(super) fn has_room_to_spare(&self, is_urgent: bool) -> bool {
         let (used, size) = self.socket.send_buffer();
-        !self.is_full() && used <= size / 3 * 2
+        !self.is_full() && used <= size / 3 * if is_urgent { 2 } else { 1 }
     }
 
-    /// Sends the datagram that is in `outgoing`.
-    pub(super) fn send(&mut self, transmit: Transmit, poll: &Poll) -> Sent {
+    /// Sends the datagram that `node` has written to `outgoing`.
+    pub(super) fn send<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &Node<N>,
+        transmit: Transmit,
+        poll: &Poll,
+    ) -> Sent {
+        let receiver = Receiver::at(transmit.to, node, now);
+        if !self.limit.allows(now, transmit.to, receiver, || self.socket.send_buffer()) {
+            self.send_dropped += 1;
+            return Sent::Done;
+        }
         let sent = self.try_send(transmit);
         if sent == Sent::Full {
             self.held = Some(transmit);

@@ -14,6 +14,7 @@ mod commands;
 mod decode;
 mod description;
 mod electing;
+mod exhaustion;
 mod failure;
 mod families;
 mod flood;

@@ -414,7 +414,9 @@ impl<'s> Mini<'s> {
                 }
             }
             let transmit = self.node.poll_transmit(now, &mut self.udp.outgoing);
-            if transmit.is_none_or(|transmit| self.udp.send(transmit, &self.poll) == Sent::Full) {
+            if transmit.is_none_or(|transmit| {
+                self.udp.send(now, self.node, transmit, &self.poll) == Sent::Full
+            }) {
                 return;
             }
         }
