@@ -57,6 +57,7 @@ mod requests;
 mod restarts;
 mod restored_disks;
 mod returning_voters;
+mod returns_after_end;
 mod sealed;
 mod shutdown;
 mod shutdown_faults;
