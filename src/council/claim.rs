@@ -27,7 +27,7 @@ impl Council {
         }
         let has_to_wait =
             self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        if has_to_wait || self.may_be_replaced(now.mono) || self.yields(now.mono) {
+        if has_to_wait || self.may_be_replaced(now.mono) {
             return Err(NoClaim::Waiting);
         }
         let end = self.lease_end();
@@ -71,8 +71,7 @@ impl Council {
         let waits = self.claim(now) == Err(NoClaim::Waiting);
         let leases_end_at = self.leadership.lease.earlier_end_at(&self.usable(now));
         let checked_at = self.leadership.end_check().map_or(Instant::ZERO, |check| check.until);
-        let checked_at =
-            checked_at.max(self.awaits_clocks_until()).max(self.leadership.yields_until);
+        let checked_at = checked_at.max(self.awaits_clocks_until());
         let checked_at = checked_at.max(self.doubts_until().unwrap_or(Instant::ZERO));
         waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
     }

@@ -46,10 +46,11 @@ impl Council {
     /// conditions.
     pub(crate) fn may_have_been_given_up(&self) -> bool {
         let configuration = &self.record.state.configuration;
+        let is_here = |id| self.peers.get(id).is_none_or(|peer| !peer.is_elsewhere);
         self.may_have_given_up_founding()
             || self.is_at_first_version()
                 && (!configuration.contains(self.settings.me.id)
-                    || self.are_most_voters_elsewhere())
+                    || !configuration.has_quorum(&is_here))
     }
 
     /// Whether this node has the first version of its council, and no later one. The first version after a forced
@@ -57,6 +58,11 @@ impl Council {
     pub(super) fn is_at_first_version(&self) -> bool {
         let Record { cluster, state, .. } = self.record();
         self.has_council() && !is_recovered(*cluster) && state.id.seq == 1
+    }
+
+    /// Notes that the node `id` belongs to another council. Such a node does not vote in this council.
+    pub(crate) fn note_elsewhere(&mut self, id: u64) {
+        self.peers.note_elsewhere(id, true);
     }
 
     /// If this node may have given up its council, it starts no election before `until`. This leaves time to join

@@ -231,11 +231,13 @@ pub enum Rule {
     CheckDiskOfLastVoter,
     /// Of two unrelated councils, one joins the other.
     MergeCouncils,
-    /// Its leader first makes itself the only voter.
-    ShrinkBeforeMerge,
-    /// It goes on yielding while the other council may elect a leader.
-    AwaitOtherElection,
-    /// The leader there checks the disks before it starts that election.
+    /// Its nodes wait until the other one has greater fencing tokens.
+    RiseBeforeMerge,
+    /// Its voters also wait until they have met most voters of the other one.
+    MeetVotersBeforeMerge,
+    /// The members of the remaining council stay in it during the election for these tokens.
+    AwaitOwnElection,
+    /// The leader checks the disks before it starts that election.
     CheckDisksForMerge,
     /// A node that changes over to another council loses its locks.
     LoseLocksOfFormerCouncil,

@@ -177,10 +177,8 @@ impl Shutdown {
             let has_time =
                 check.last_resort.update(protocols, now, while_needed, begun_at + longest);
             let is_in_time = now < while_needed || has_time;
-            // Nobody needs the last vote of a council that yields.
-            let has_yielded = protocols.council.yields(now) && protocols.council.is_only_voter();
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
-            if is_in_time && !has_yielded && check.run(protocols, id_conflicts, now) {
+            if is_in_time && check.run(protocols, id_conflicts, now) {
                 return true;
             }
             *self = Self::Stopping(now + TIMEOUT);

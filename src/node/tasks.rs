@@ -89,7 +89,6 @@ impl Tasks {
             next_run = now + RETRY_INTERVAL;
         }
         if protocols.council.role() == Role::Leader {
-            announcements.continue_merge(protocols, now);
             probe_writing_voters(protocols, self.last_run, now);
             if matches!(self.shutdown, Shutdown::Leaving(_)) {
                 probe_successors(protocols, &mut self.watch, self.last_run, now);

@@ -273,11 +273,6 @@ impl<const N: usize> Summary<'_, N> {
             return f.write_str(DOUBT);
         }
         f.write_str("no leader: this node is elected and ")?;
-        if council.yields(self.now.mono) {
-            return f.write_str(
-                "joins another council, as soon as the voters of both can write, and it reaches the leader there",
-            );
-        }
         if let Some(at) = council.claim_starts_at(&self.now) {
             let mut awaited = self.node.awaited_members().peekable();
             if awaited.peek().is_some() {

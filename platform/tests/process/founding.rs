@@ -57,12 +57,13 @@ fn clusters_that_were_founded_apart_merge_when_they_meet() {
     let tokens = [&council, &other].map(|it| it.leader_after(0).token);
     let seed = council.agents[0].addr().to_string();
     assert!(other.agents[2].client(&["join", &seed]).status.success());
-    eventually("all nodes name one leader with a greater token", || {
+    eventually("all nodes name one leader with the greatest token", || {
         let mut named = Vec::new();
         for agent in council.agents.iter().chain(&other.agents) {
-            named.push(agent.get("/v1/leader")?["token"].as_u64());
+            let leader = agent.get("/v1/leader")?;
+            named.push((leader["token"].as_u64(), leader["leader"].to_string()));
         }
-        let is_merged = named.iter().all(|it| *it == named[0] && *it > tokens.into_iter().max());
+        let is_merged = named.iter().all(|it| *it == named[0] && it.0 >= tokens.into_iter().max());
         is_merged.then_some(()).ok_or_else(|| format!("{named:?}"))
     });
 }

@@ -51,8 +51,6 @@ pub(crate) struct Leadership {
     pub(crate) rises_above: Term,
     /// The version that checks the disks before that election.
     pub(crate) check_for_rise: Version,
-    /// Until this instant, this leader yields to an unrelated council.
-    pub(crate) yields_until: Instant,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
     first_commit_at: Instant,
     /// When this leader could first say that it leads; [`Instant::FAR_FUTURE`] until then.
@@ -100,7 +98,6 @@ impl Leadership {
         renewal: Version::ZERO,
         rises_above: Term::ZERO,
         check_for_rise: Version::ZERO,
-        yields_until: Instant::ZERO,
         first_commit_at: Instant::ZERO,
         first_lease_at: Instant::ZERO,
         has_had_lease: false,
@@ -123,7 +120,7 @@ impl Leadership {
         self.elected_at = now;
         (self.first_commit_at, self.first_lease_at) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         self.has_had_lease = false;
-        (self.rises_above, self.yields_until) = (Term::ZERO, Instant::ZERO);
+        self.rises_above = Term::ZERO;
         self.lease_lowered_at = now;
         self.is_checking_end = false;
     }

@@ -312,7 +312,7 @@ impl Announcements {
         if member == Some(from) {
             self.note_state_holder(protocols, from, &announcement);
             self.note_replaced_voter(protocols, now, from, &announcement);
-            self.handle_request_to_rise(protocols, from, &announcement);
+            self.handle_request_to_rise(&mut protocols.council, from, &announcement);
             self.answer_leaderless_member(protocols, now, from, &announcement);
         }
         self.wait_for_other_council(protocols, now, from, &announcement);

@@ -1,133 +1,159 @@
-//! The leaders of two unrelated councils find each other, and one of them yields. See "Merging" in `docs/council.md`.
-
-use core::cmp::Reverse;
+//! When a node changes over to another council, and how two unrelated councils become one that way. See "Merging" in
+//! `docs/council.md`.
 
 use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader};
 use crate::address::Address;
-use crate::council::{Announcement, LONGEST_WRITE, Relation, Role, Rule};
-use crate::node::protocols::Protocols;
-use crate::time::{Duration, Instant};
-
-/// A leader yields for this long at a time. Its periodic tasks run more often than that.
-const YIELD_TIME: Duration = Duration::from_secs(5);
-
-/// The council to which this leader has yielded last.
-#[derive(Debug)]
-pub(super) struct Merge {
-    cluster: u64,
-    /// When its leader last announced itself.
-    heard_at: Instant,
-}
-
-impl Merge {
-    pub(super) const NONE: Self = Self { cluster: 0, heard_at: Instant::ZERO };
-}
-
-/// Of two councils, the one with the greater rank remains: the one with more voters, or else the older one.
-fn rank(council: &Announcement) -> impl Ord + use<> {
-    (council.addresses.len(), Reverse(council.id.term), council.cluster)
-}
+use crate::council::{Announcement, Council, Relation, Role, Rule, Version, Voter};
+use crate::member::State;
+use crate::node::protocols::{Protocols, may_be_live};
+use crate::time::Instant;
 
 impl Announcements {
-    /// Decides whether this node yields to an unrelated council, which `from` has announced.
-    pub(super) fn consider_yielding<const N: usize>(
+    /// Whether this node may change over to a rival or an unrelated council without a merge. That council must have a
+    /// live leader, and its own council must have none.
+    ///
+    /// A voter may be the only node that has the state of its council. So it goes only if its council may have been
+    /// given up, and if the other one has greater fencing tokens.
+    pub(super) fn can_switch<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        to: &Announcement,
+    ) -> bool {
+        let council = &protocols.council;
+        let may_switch_as_voter =
+            council.may_have_been_given_up() && to.id.is_above(council.record().state.id);
+        (!council.has_vote() || may_switch_as_voter)
+            && has_live_leader(protocols, to)
+            && self.known_leader(protocols, now).is_none()
+    }
+
+    /// The member `from` has announced an unrelated council with a leader. Returns whether this node changes over now.
+    /// Otherwise it may contact that leader.
+    pub(super) fn meet_unrelated<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
         from: Address,
         other: &Announcement,
-    ) {
-        let Protocols { council, swim, .. } = protocols;
-        if council.role() != Role::Leader || !council.may_merge() || other.leader() != Some(from) {
-            return;
-        }
-        if swim.present_id(from) != Some(other.leader_id) {
-            swim.request_details(from);
-        }
-        // The other council no longer seems older when it has raised its term.
-        let has_decided = council.yields(now) && self.merge.cluster == other.cluster;
-        let is_outranked = self.names_own_leadership(council) && rank(other) > rank(&self.latest);
-        // A leader of the first release would not raise its fencing tokens.
-        if (has_decided || is_outranked) && swim.runs_later_release(from, other.leader_id) {
-            self.merge = Merge { cluster: other.cluster, heard_at: now };
-            council.yield_until(now + YIELD_TIME);
-        }
-    }
-
-    /// Goes on yielding while the other council may still elect a leader. The leader calls this each second.
-    pub(in crate::node) fn continue_merge<const N: usize>(
-        &mut self,
-        protocols: &mut Protocols<N>,
-        now: Instant,
-    ) {
-        if !protocols.council.yields(now) || self.unrelated_term().0 != self.merge.cluster {
-            return;
-        }
-        if !self.unrelated.are_most_voters_live(protocols) {
-            protocols.council.yield_until(now);
-        } else if now.since(self.merge.heard_at) < LONGEST_WRITE
-            && protocols.council.follows(Rule::AwaitOtherElection)
+    ) -> bool {
+        let Some(leader) = other.leader() else { return false };
+        let Protocols { council, swim, .. } = &*protocols;
+        let own = self.own_version(council);
+        // A leader of the first release would not rise.
+        let merges = council.may_merge_with(other) && !swim.runs_first_release(leader);
+        let wants_merge = merges && self.prefers(protocols, now, other);
+        let is_above = other.id.is_above(own) || !council.follows(Rule::RiseBeforeMerge);
+        let goes = if council.has_vote() {
+            // Other members may repeat old news.
+            let is_certain = from == leader && has_live_leader(protocols, other);
+            wants_merge && is_above && is_certain && has_lasting_quorum(protocols, other)
+                || self.can_switch(protocols, now, other)
+        } else {
+            (!merges || wants_merge && is_above) && self.can_switch(protocols, now, other)
+        };
+        if goes {
+            // Otherwise, the remaining voters might elect another leader first.
+            self.passed_on = next_voter(council).map(|to| (to, other.clone()));
+        } else if now.since(self.announced_at) >= ANNOUNCE_INTERVAL
+            && leader != protocols.own_address()
         {
-            protocols.council.yield_until(now + YIELD_TIME);
+            let is_leaderless = self.known_leader(protocols, now).is_none();
+            if wants_merge || is_leaderless && council.may_have_been_given_up() {
+                self.announced_at = now;
+                self.passed_on = council.request_to_rise(own).map(|request| (leader, request));
+                for voter in &other.addresses {
+                    if protocols.swim.present_id(*voter).is_none() {
+                        protocols.swim.request_details(*voter);
+                    }
+                }
+            } else if council.role() == Role::Leader {
+                // In a large cluster, gossip seldom brings two leaders together.
+                self.announced_at = now;
+                self.send_announcement_to(leader);
+            }
         }
-        if let Some(leader) = self.unrelated.live_leader(protocols) {
-            self.tell_unrelated_leader(protocols, now, leader);
-        }
+        goes
     }
 
-    /// A voter that is ready to change over asks that leader for greater fencing tokens. Any other leader announces
-    /// itself: in a large cluster, gossip seldom brings two leaders together.
-    pub(super) fn tell_unrelated_leader<const N: usize>(
-        &mut self,
+    /// Whether this node would rather belong to the other council than to its own.
+    fn prefers<const N: usize>(
+        &self,
         protocols: &Protocols<N>,
         now: Instant,
-        leader: Address,
-    ) {
-        let council = &protocols.council;
-        if now.since(self.announced_at) < ANNOUNCE_INTERVAL || leader == protocols.own_address() {
-            return;
+        other: &Announcement,
+    ) -> bool {
+        let Protocols { council, swim, .. } = protocols;
+        let (record, other_voters) = (council.record(), other.addresses.len());
+        let is_outranked = |voters| {
+            (other_voters, other.id.term, other.cluster)
+                > (voters, self.own_version(council).term, record.cluster)
+        };
+        let is_leaderless = self.known_leader(protocols, now).is_none();
+        if council.has_vote() {
+            let configuration = &record.state.configuration;
+            let voters = configuration.voters().count();
+            let is_live =
+                |id| configuration.voters().any(|it| it.id == id && may_be_live(swim, it));
+            is_outranked(voters)
+                || is_leaderless && other_voters == voters && !configuration.has_quorum(&is_live)
+                || is_leaderless && are_most_voters_replaced(protocols)
+        } else {
+            let voters = self.latest.addresses.len();
+            let known = self.voters().filter_map(|(address, id)| Some(Voter { id: id?, address }));
+            let may_elect = known.filter(|it| may_be_live(swim, it)).count() > voters / 2;
+            is_leaderless
+                && (is_outranked(voters) || !may_elect || !council.follows(Rule::AwaitOwnElection))
         }
-        if council.is_ready_to_merge(now) && self.known_leader(protocols, now).is_none() {
-            self.announced_at = now;
-            self.passed_on = Some((leader, council.request_to_rise(council.record().state.id)));
-        } else if council.role() == Role::Leader {
-            self.announced_at = now;
-            self.send_announcement_to(leader);
-        }
+    }
+
+    /// The version with the greatest fencing tokens that this node knows of its own council.
+    fn own_version(&self, council: &Council) -> Version {
+        let stored = Announcement::of_record(council.record(), Address::NONE).id;
+        stored.max(self.latest.id)
     }
 
     /// Handles an announcement without a leader if it asks for greater fencing tokens. This node answers only if it
     /// knows a leader.
-    pub(super) fn handle_request_to_rise<const N: usize>(
+    pub(super) fn handle_request_to_rise(
         &mut self,
-        protocols: &mut Protocols<N>,
+        council: &mut Council,
         from: Address,
         announcement: &Announcement,
     ) {
         let Announcement { cluster, id, .. } = *announcement;
-        let council = &protocols.council;
         let is_unrelated = council.relation_to(cluster, id.term) == Relation::Unrelated;
         if is_unrelated && id.seq == 1 && self.knows_leader(council) {
-            protocols.council.rise_above(id);
+            council.rise_above(id);
             self.send_announcement_to(from);
         }
     }
+}
 
-    /// This node is about to change over to the `other` council. If its own one has had greater fencing tokens, no
-    /// leader may be left to say so.
-    pub(super) fn tell_of_own_tokens<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        other: &Announcement,
-    ) {
-        let council = &protocols.council;
-        // A leader that yields asks later, when its council has its last version.
-        let may_yield = has_live_leader(protocols, &self.latest)
-            && !self.latest.leader().is_some_and(|it| self.memory.is_of(it));
-        let own = self.latest.id.max(council.record().state.id);
-        let request = council.request_to_rise(own);
-        if council.may_merge() && !may_yield && request.is_some() && !other.id.is_above(own) {
-            self.passed_on = other.leader().map(|leader| (leader, request));
-        }
-    }
+/// Whether most announced voters have introduced themselves to this node, are alive, and do not stop. A leader goes on
+/// announcing itself for a moment after it has lost its quorum.
+fn has_lasting_quorum<const N: usize>(protocols: &Protocols<N>, council: &Announcement) -> bool {
+    let swim = &protocols.swim;
+    let stays = |at: &&Address| {
+        swim.member(**at).is_some_and(|it| it.state == State::Alive)
+            && swim.present_id(**at).is_some()
+            && !swim.condition(**at).is_stopping()
+    };
+    council.addresses.iter().filter(stays).count() > council.addresses.len() / 2
+        || !protocols.council.follows(Rule::MeetVotersBeforeMerge)
+}
+
+/// Whether the council of this voter has no quorum without voters whose addresses other nodes have now.
+fn are_most_voters_replaced<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let configuration = &protocols.council.record().state.configuration;
+    let may_return =
+        |it: &Voter| protocols.swim.present_id(it.address).is_none_or(|id| id == it.id);
+    !configuration.has_quorum(&|id| configuration.voters().any(|it| it.id == id && may_return(it)))
+}
+
+/// The voter after this one, in a circle. `None` if there is no other one, or this node is none.
+fn next_voter(council: &Council) -> Option<Address> {
+    let (configuration, me) = (&council.record().state.configuration, council.me().id);
+    let circle = configuration.voters().chain(configuration.voters());
+    circle.skip_while(|it| it.id != me).find(|it| it.id != me).map(|it| it.address)
 }

@@ -33,7 +33,6 @@ use confirmation::Confirmation;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
-use merging::Merge;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
@@ -92,7 +91,6 @@ pub(super) struct Announcements {
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
-    merge: Merge,
     /// When the leader of an unrelated council last announced that council. If the leader has not done so yet: when
     /// another member first announced the council.
     other_told_at: Instant,
@@ -134,7 +132,6 @@ impl Announcements {
         intention: Intention::NONE,
         unrelated: UnrelatedCouncil::NONE,
         leaderless: LeaderlessCouncil::NONE,
-        merge: Merge::NONE,
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
         sent: 0,
@@ -213,9 +210,10 @@ impl Announcements {
         }
         let had_vote = protocols.council.has_vote();
         let mut relation = self.handle_council(protocols, &clocks, &announcement);
-        if relation == Relation::Unrelated {
-            protocols.council.note_elsewhere(from);
-            self.consider_yielding(protocols, now, from, &announcement);
+        if relation == Relation::Unrelated
+            && let Some(member) = protocols.swim.member(from)
+        {
+            protocols.council.note_elsewhere(member.id);
         }
         if matches!(relation, Relation::Predecessor | Relation::Rival) {
             protocols.council.note_other_promise(&clocks, id.term, announcement.promise_ms);
@@ -223,11 +221,11 @@ impl Announcements {
         let can_give_up_recovery = relation == Relation::Predecessor
             && Some(from) == announcement.leader()
             && protocols.council.can_join_elected_leader(id.term);
-        let can_switch = matches!(relation, Relation::Unrelated | Relation::Rival)
-            && self.can_switch(protocols, now, &announcement);
-        if can_switch && relation == Relation::Unrelated {
-            self.tell_of_own_tokens(protocols, &announcement);
-        }
+        let can_switch = match relation {
+            Relation::Rival => self.can_switch(protocols, now, &announcement),
+            Relation::Unrelated => self.meet_unrelated(protocols, now, from, &announcement),
+            _ => false,
+        };
         if can_give_up_recovery || can_switch {
             protocols.switch_council(&clocks, cluster, id.term);
             relation = Relation::Same;
@@ -307,14 +305,13 @@ impl Announcements {
             Relation::Rival | Relation::Unrelated => {
                 self.wait_for_other_council(protocols, now, from, &announcement);
                 let rival = relation == Relation::Rival;
-                match announcement.leader() {
-                    Some(leader) if !rival => self.tell_unrelated_leader(protocols, now, leader),
+                if rival
+                    && now.since(self.announced_at) >= ANNOUNCE_INTERVAL
+                    && let Some(leader) = announcement.leader()
+                {
                     // Of two rival leaders, one steps down when it learns of the other one.
-                    Some(leader) if now.since(self.announced_at) >= ANNOUNCE_INTERVAL => {
-                        self.announced_at = now;
-                        self.send_announcement_to(leader);
-                    }
-                    _ => {}
+                    self.announced_at = now;
+                    self.send_announcement_to(leader);
                 }
                 // The members of the other council have to learn of this node's council, too.
                 self.sent = 0;
@@ -342,25 +339,6 @@ impl Announcements {
             // A node that has restarted may remember its former council, but not the replicated state.
             protocols.council.relation_to(cluster, id.term)
         }
-    }
-
-    /// Whether this node may switch to the announced council. That council must have a live leader, and this node's own
-    /// council must have none.
-    ///
-    /// A voter may be the only node that has the state of its council. So a voter switches only if its council may have
-    /// ended or has yielded, and if the announced council has greater fencing tokens.
-    fn can_switch<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        now: Instant,
-        to: &Announcement,
-    ) -> bool {
-        let council = &protocols.council;
-        let may_switch_as_voter =
-            council.is_ready_to_merge(now) && to.id.is_above(council.record().state.id);
-        (!council.has_vote() || may_switch_as_voter)
-            && has_live_leader(protocols, to)
-            && self.known_leader(protocols, now).is_none()
     }
 
     /// Stores a newer announcement that `from` has sent.

@@ -27,8 +27,6 @@ pub(super) struct UnrelatedCouncil {
     /// The announced leader, and then the announced voters that may have been live beside that leader, or that have
     /// announced the council themselves. An id is [`NOBODY`] until this node knows it.
     voters: Vec<Voter, BEACON_ADDRESSES>,
-    /// How many voters were announced.
-    voter_count: usize,
     /// The longest promise there.
     promise_ms: u32,
     /// When that leader said that it leads no more; `None` = it has not.
@@ -42,7 +40,6 @@ impl UnrelatedCouncil {
         member: Voter::NONE,
         told_at: Instant::ZERO,
         voters: Vec::new(),
-        voter_count: 0,
         promise_ms: 0,
         retracted_at: None,
     };
@@ -81,7 +78,7 @@ impl UnrelatedCouncil {
 
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
     /// between two announcements, so this does not expire.
-    pub(super) fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
+    fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {
         let leader = self.voters.first().filter(|leader| may_be_other(protocols, leader))?;
         self.retracted_at.is_none().then_some(leader.address)
     }
@@ -92,10 +89,6 @@ impl UnrelatedCouncil {
             self.voters.first().and_then(|it| protocols.swim.member_with_last_change(it.address));
         let lost_at = self.retracted_at.or(row.map(|(_, changed_at)| changed_at));
         lost_at.is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
-    }
-
-    pub(super) fn are_most_voters_live<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        self.voters.iter().filter(|it| may_be_other(protocols, it)).count() > self.voter_count / 2
     }
 
     /// A voter that still runs. If its leader has failed, it announces nothing new.
@@ -159,7 +152,6 @@ impl Announcements {
                 // There is room for all addresses of an announcement.
                 let _ = known.voters.push(voter);
             }
-            known.voter_count = announcement.addresses.len();
             (known.cluster, known.term) = (cluster, id.term);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
         } else if known.cluster == cluster

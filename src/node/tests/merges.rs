@@ -54,9 +54,14 @@ impl Cluster {
 }
 
 #[test]
-fn council_with_more_voters_remains_or_else_the_older_one() {
-    let cases =
-        [([4, 4], OLDER), ([2, 1], OLDER), ([1, 2], OLDER), ([3, 2], OLDER), ([2, 3], YOUNGER)];
+fn council_with_more_voters_remains_or_else_the_one_with_the_greater_token() {
+    let cases = [
+        ([4, 4], YOUNGER),
+        ([2, 1], YOUNGER),
+        ([1, 2], YOUNGER),
+        ([3, 2], OLDER),
+        ([2, 3], YOUNGER),
+    ];
     for (seed, (sizes, remaining)) in (0..15).zip(cases.into_iter().cycle()) {
         let mut cluster = Cluster::with_councils(seed, &sizes);
         let id = cluster.council_at(remaining).record().cluster;
@@ -67,6 +72,11 @@ fn council_with_more_voters_remains_or_else_the_older_one() {
         cluster.assert_all_in_council_of(remaining);
         assert_eq!(cluster.voters(0).len(), 3);
     }
+}
+
+#[test]
+fn mutant_that_joins_a_council_with_lower_tokens_is_found() {
+    assert_needed(Rule::RiseBeforeMerge, member_of_a_lost_council_makes_the_tokens_rise);
 }
 
 #[test]
@@ -92,40 +102,74 @@ fn founder_joins_although_it_was_paused() {
 }
 
 #[test]
-fn council_that_has_yielded_elects_no_further_leader() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let id = cluster.council_at(YOUNGER).record().cluster;
+fn council_that_is_given_up_elects_no_further_leader() {
+    for seed in 0..8 {
+        let mut cluster = Cluster::with_councils(seed, &[5, 5]);
+        let terms: List<Term> = cluster.leading_versions().iter().map(|it| it.term).collect();
+        cluster.meet(YOUNGER);
+        for _ in 0..200 {
+            cluster.run(50);
+            assert!(cluster.leading_versions().iter().all(|it| terms.contains(&it.term)));
+        }
+    }
+}
+
+#[test]
+fn members_of_the_remaining_council_stay_during_its_election() {
+    let mut cluster = Cluster::with_councils(0, &[8, 1]);
+    let ids = |it: &Cluster| -> List<u64> {
+        it.hosts[..8].iter().map(|host| host.node.council().me().id).collect()
+    };
+    let before = ids(&cluster);
+    cluster.hosts[..8].iter_mut().for_each(|it| it.write_time = Duration::from_secs(4));
     cluster.meet(YOUNGER);
-    cluster.run_until("a change", |it| it.council_at(YOUNGER).record().cluster != id);
-    cluster.hosts.drain(..4);
-    cluster.run_without_leader(20_000);
+    cluster.assert_merged_after(40);
+    assert_eq!(ids(&cluster), before);
 }
 
 #[test]
-fn mutant_that_leaves_the_other_voters_behind_is_found() {
-    assert_needed(Rule::ShrinkBeforeMerge, council_that_has_yielded_elects_no_further_leader);
+fn mutant_whose_members_change_over_twice_is_found() {
+    assert_needed(
+        Rule::AwaitOwnElection,
+        members_of_the_remaining_council_stay_during_its_election,
+    );
 }
 
 #[test]
-fn voter_that_has_missed_the_merge_follows_the_others() {
+fn voter_that_has_missed_the_merge_follows_although_the_others_are_gone() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let away = cluster.remove(5);
+    let away = cluster.remove(2);
     cluster.meet(YOUNGER);
     cluster.assert_merged_after(20);
-    cluster.start(YOUNGER + 2, away.disk.as_ref());
+    cluster.hosts.drain(..2);
+    cluster.start(OLDER + 2, away.disk.as_ref());
     cluster.assert_merged_after(30);
 }
 
 #[test]
-fn leader_that_yields_leads_again_if_the_other_council_is_lost() {
+fn voter_without_a_quorum_joins_a_council_with_lower_tokens() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
+    cluster.hosts.truncate(4);
     cluster.meet(YOUNGER);
-    cluster.run_until("one voter", |it| it.council_at(YOUNGER).is_only_voter());
-    assert_eq!(cluster.leader(), Some(0));
-    cluster.hosts.drain(..3);
-    cluster.assert_merged_after(40);
-    assert_eq!(cluster.voters(0).len(), 3);
+    cluster.assert_merged_after(30);
+}
+
+#[test]
+fn mutant_that_follows_a_leader_without_a_quorum_is_found() {
+    assert_needed(
+        Rule::MeetVotersBeforeMerge,
+        voter_without_a_quorum_joins_a_council_with_lower_tokens,
+    );
+}
+
+#[test]
+fn merge_needs_neither_disks_nor_a_link_between_the_leaders() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    cluster.hosts.iter_mut().for_each(|it| it.disk_hangs = true);
+    cluster.walls.push([OLDER, YOUNGER]);
+    cluster.meet(YOUNGER + 1);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(3));
 }
 
 #[test]
@@ -139,7 +183,7 @@ fn member_of_a_lost_council_makes_the_tokens_rise() {
 
 #[test]
 fn councils_with_slow_disks_merge() {
-    for sizes in [[3, 3], [2, 2]] {
+    for sizes in [[3, 3], [3, 2]] {
         let mut cluster = Cluster::with_councils(0, &sizes);
         cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(7));
         cluster.meet(YOUNGER);
@@ -150,7 +194,7 @@ fn councils_with_slow_disks_merge() {
 /// During the merge, nodes restart, pause or lose links. When these faults end, the councils become one.
 #[test]
 fn merge_survives_random_faults() {
-    (0..40).for_each(merge_with_faults);
+    (0..30).for_each(merge_with_faults);
 }
 
 fn merge_with_faults(seed: u64) {

@@ -22,6 +22,7 @@ fn recovery_is_refused_while_a_member_leads_another_council() {
     }
     cluster.run(20_000);
     let returned = cluster.start(3, disk.as_ref());
+    cluster.keep_councils_apart();
     for _ in 0..80 {
         cluster.run(5_000);
         let node = &mut cluster.hosts[returned].node;
@@ -115,6 +116,7 @@ fn old_announcement_of_a_third_council_does_not_hide_a_live_leader() {
     cluster.hosts.push(last_voter);
     cluster.hosts[3].node.join(cluster.now, address(11)).unwrap();
     let at = cluster.start(3, latest.hosts[2].disk.as_ref());
+    cluster.keep_councils_apart();
     cluster.run(60_000);
     for _ in 0..600 {
         cluster.run(100);

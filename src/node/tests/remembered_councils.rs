@@ -227,6 +227,7 @@ fn members_with_a_leader_do_not_report_a_lost_council() {
     }
     cluster.run(60_000);
     let old = cluster.start(3, Some(&record));
+    cluster.keep_councils_apart();
     cluster.run(120_000);
     for (at, host) in cluster.hosts.iter().enumerate() {
         let is_other = |e: &Event| matches!(e, Event::OtherCouncil { .. });

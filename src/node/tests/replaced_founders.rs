@@ -47,25 +47,15 @@ fn mutant_that_keeps_the_second_council_is_found() {
 }
 
 #[test]
-fn founder_that_has_given_way_waits_for_a_slow_election() {
+fn founder_does_not_disturb_a_slow_election() {
     for write_s in [7, 40] {
         let mut cluster = with_lone_founder();
         cluster.hosts[..3].iter_mut().for_each(|it| it.write_time = Duration::from_secs(write_s));
         cluster.hosts[3].cut = false;
-        cluster.run(5_000);
-        for _ in 0..600 {
-            cluster.run(100);
-            assert_ne!(cluster.leader(), Some(3));
-        }
-        cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::ZERO);
-        cluster.run(100_000);
-        cluster.assert_all_in_council_of(2);
+        // The check of the disks, two votes and the first version take one write each.
+        cluster.run(4 * write_s * 1_000 + 10_000);
+        assert!(cluster.leader().is_some_and(|it| it != 3), "{write_s} s");
     }
-}
-
-#[test]
-fn mutant_that_interrupts_the_slow_election_is_found() {
-    assert_needed(Rule::AwaitOtherElection, founder_that_has_given_way_waits_for_a_slow_election);
 }
 
 #[test]
@@ -75,10 +65,8 @@ fn leader_starts_no_election_for_the_founder_while_most_disks_hang() {
     (0..3).for_each(|at| cluster.hosts[at].disk_hangs = Some(at) != leader);
     cluster.hosts[3].cut = false;
     cluster.run(60_000);
+    cluster.remove(3);
     assert_eq!(cluster.leader(), leader);
-    cluster.hosts[3].node.stop(cluster.now);
-    cluster.run(6_000);
-    assert!(cluster.hosts[3].node.may_stop());
 }
 
 #[test]

@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     /// The councils of the present nodes do not merge, like those with leaders of the first release.
-    fn keep_councils_apart(&mut self) {
+    pub(super) fn keep_councils_apart(&mut self) {
         let rules = mutation::rules().and_without(Rule::MergeCouncils);
         self.hosts.iter_mut().for_each(|it| it.node.protocols.council.set_rules(rules));
     }

@@ -131,15 +131,6 @@ pub(super) fn update_voters<const N: usize>(
     if council.record().state.configuration.is_joint() || council.update_addresses(&clocks) {
         return;
     }
-    // A leader that goes, or whose disk may have failed, leaves the merge to its successor.
-    if council.yields(now)
-        && *shutdown == Shutdown::None
-        && (council.is_only_voter() || council.poll_persist().is_none())
-    {
-        // If the council refuses the change, the next call tries again.
-        let _ = council.change_voters(&clocks, &[council.me()].into_iter().collect());
-        return;
-    }
     // A founder keeps its first version until it stops or adds voters, because only then can it still join another
     // council.
     let keeps_version =
