@@ -200,7 +200,7 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
                     let request = (kind, deadline);
                     Some(self.receiver.handle_request(now, leadership, from, request, &chunk))
                 }
-                _ => self.sender.handle_answer(now, from, &chunk),
+                _ => Some(self.sender.handle_answer(now, from, &chunk)),
             }
         } else {
             match Reply::read(section) {

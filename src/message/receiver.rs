@@ -381,9 +381,10 @@ impl<const P: usize> Receiver<P> {
 
     pub(super) fn handle_ack(&mut self, now: Instant, from: Address, id: Id, chunks: u16) {
         let is_meant = |it: &&mut Departure| it.request.id == id && it.request.from == from;
-        if let Some(answer) = self.answers.iter_mut().find(is_meant)
-            && answer.transmission.handle_ack(now, chunks)
-        {
+        let Some(answer) = self.answers.iter_mut().find(is_meant) else { return };
+        if chunks == 0 {
+            answer.transmission.postpone(now);
+        } else if answer.transmission.handle_ack(now, chunks) {
             answer.free();
         }
     }

@@ -12,7 +12,7 @@ use crate::time::{Duration, Instant};
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 const DOUBLED_MAX: u8 = 4;
 
-/// After this many tries without a reply, the chunks of a request do not count towards the limit `CHUNKS_AT_A_TIME` in
+/// After this many tries without a reply, the chunks of a request do not count towards the limit `LOAD_AT_A_TIME` in
 /// `sender.rs`. Otherwise, a receiver that does not answer would delay the requests to other receivers.
 const PATIENCE: u8 = 3;
 
@@ -57,7 +57,7 @@ impl Request {
         matches!(self.state, State::Answered(..) | State::Failed(_))
     }
 
-    /// Whether the chunks of this request count towards the limit `CHUNKS_AT_A_TIME`.
+    /// Whether the chunks of this request count towards the limit `LOAD_AT_A_TIME`.
     pub(super) fn is_active(&self) -> bool {
         matches!(self.state, State::Connecting | State::Sending)
             && self.transmission.tries < PATIENCE
@@ -86,7 +86,9 @@ impl Request {
     ///
     /// Call this only if the receiver has refused or declined the request. Otherwise, the request could be taken twice.
     pub(super) fn pause(&mut self, now: Instant, failure: Failure) {
-        let pause = PAUSE.times(1 << self.refusals.min(DOUBLED_MAX));
+        let pause = PAUSE
+            .times(1 << self.refusals.min(DOUBLED_MAX))
+            .max(self.transmission.handle_refusal(now));
         (self.state, self.due, self.failure) = (State::Waiting, now + pause, failure);
         self.refusals = self.refusals.saturating_add(1);
     }

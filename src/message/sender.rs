@@ -6,10 +6,10 @@ use super::call::{Answer, CallError, CallId, Failure, Outcome};
 use super::codec::{Chunk, Connect, ConnectionId, Content, Id, NO_ROOM, Reply, Status};
 use super::receiver::TRIES_MAX;
 use super::request::{PAUSE, READY, Request, State};
-use super::transfer::{Arrival, RETRY_MAX, Transmission, all_chunks};
+use super::transfer::{Arrival, CHUNK_BYTES, RETRY_MAX, Transmission};
 use super::{Kind, Rule, Rules};
 use crate::address::Address;
-use crate::limits::{MESSAGE_BYTES, TRANSFERS};
+use crate::limits::{CHUNKS_UNDER_WAY, MESSAGE_BYTES, TRANSFERS};
 use crate::time::{Duration, Instant};
 use crate::wire::Builder;
 
@@ -33,9 +33,11 @@ pub(super) const WINDOW: u32 = 32;
 /// overflow.
 const LAST_NUMBER: u32 = u32::MAX / 2;
 
-/// This node starts another request only while the requests that it is sending have fewer chunks than this in all. So
-/// it sends [`TRANSFERS`] of the longest requests at a time, or many short ones, such as those of a broadcast.
-const CHUNKS_AT_A_TIME: u32 = 16 * TRANSFERS as u32;
+const GREATEST_LOAD: usize = CHUNKS_UNDER_WAY as usize * CHUNK_BYTES;
+
+/// This node starts another request only while the requests that it is sending have less [load](Body::load) than this.
+/// So it sends [`TRANSFERS`] of the longest requests at a time, or many short ones, such as those of a broadcast.
+const LOAD_AT_A_TIME: usize = TRANSFERS * GREATEST_LOAD;
 
 #[derive(Debug)]
 struct Body {
@@ -50,8 +52,9 @@ impl Body {
         self.bytes.get(..self.len).unwrap_or_default()
     }
 
-    fn chunks(&self) -> u32 {
-        all_chunks(self.len).count_ones()
+    /// How many bytes of the message may be under way at a time. A short one counts as a quarter of a chunk.
+    fn load(&self) -> usize {
+        self.len.clamp(CHUNK_BYTES / 4, GREATEST_LOAD)
     }
 }
 
@@ -235,19 +238,19 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         }
         self.free_answers(now);
         let active = self.requests.iter().filter(|request| request.is_active());
-        let mut chunks: u32 = active.map(|request| self.chunks(request)).sum();
+        let mut load: usize = active.map(|request| self.load(request)).sum();
         for at in 0..self.requests.len() {
-            if chunks >= CHUNKS_AT_A_TIME {
+            if load >= LOAD_AT_A_TIME {
                 break;
             }
             if self.start(now, at) {
-                chunks += self.requests.get(at).map_or(0, |request| self.chunks(request));
+                load += self.requests.get(at).map_or(0, |request| self.load(request));
             }
         }
     }
 
-    fn chunks(&self, request: &Request) -> u32 {
-        self.bodies.get(usize::from(request.body)).map_or(0, Body::chunks)
+    fn load(&self, request: &Request) -> usize {
+        self.bodies.get(usize::from(request.body)).map_or(0, Body::load)
     }
 
     /// Frees the place of an answer if no request needs the answer. Also frees it if the answering node has given up
@@ -275,17 +278,18 @@ impl<const M: usize, const C: usize> Sender<M, C> {
             return false;
         }
         request.state = State::Connecting;
+        let round_trip = request.transmission.round_trip;
         // The `Connect`, which asks for a connection, is repeated like a message of one chunk.
-        request.transmission = Transmission::new(now, 0);
+        request.transmission = Transmission::new(now, 0).with_round_trip(round_trip);
         if contact.receiver == request.to && now.since(contact.since) < FRESH {
-            self.start_chunks(now, at, contact.connection_part);
+            self.start_chunks(now, at, contact.connection_part, round_trip);
         }
         true
     }
 
     /// Begins to send the chunks of a request through a connection. `receiver` is the receiver's part of the connection
-    /// id.
-    fn start_chunks(&mut self, now: Instant, at: usize, receiver: u32) {
+    /// id. `round_trip` is 0 if it is unknown.
+    fn start_chunks(&mut self, now: Instant, at: usize, receiver: u32, round_trip: Duration) {
         let number = self.last_number + 1;
         let Some(Request { to, body, .. }) = self.requests.get(at).copied() else { return };
         // The receiver takes no request whose number is lower than the highest one by `WINDOW` or more (rule 2 of
@@ -303,7 +307,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
             self.last_number = number;
             request.id = Id { connection: ConnectionId { sender: self.part, receiver }, number };
             request.state = State::Sending;
-            request.transmission = Transmission::new(now, len);
+            request.transmission = Transmission::new(now, len).with_round_trip(round_trip);
         }
     }
 
@@ -364,7 +368,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
             let is_meant = |it: &&mut Request| it.to == from && it.transmission.started <= asked;
             let Some(request) = self.requests.get_mut(at).filter(is_meant) else { continue };
             match request.state {
-                State::Connecting => self.start_chunks(now, at, receiver),
+                State::Connecting => self.start_chunks(now, at, receiver, now.since(asked)),
                 // The receiver has restarted since it took the request.
                 State::Delivered if request.id.connection.receiver != receiver => {
                     request.repeat(READY, self.rules);
@@ -395,13 +399,13 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         self.requests.iter().any(|request| request.id == id && request.kind == Kind::Driver)
     }
 
-    /// Handles a chunk of an answer. Returns the acknowledgement, or `None` if there is no room for the answer yet.
+    /// Handles a chunk of an answer. Returns the acknowledgement, which has no chunks if there is no room yet.
     pub(super) fn handle_answer(
         &mut self,
         now: Instant,
         from: Address,
         chunk: &Chunk<'_>,
-    ) -> Option<Reply> {
+    ) -> Reply {
         let checks_connection = self.rules.contains(Rule::MatchRequest);
         let is_meant = |it: &&mut Request| {
             matches!(it.state, State::Sending | State::Delivered)
@@ -410,12 +414,12 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         };
         // This acknowledges all chunks, so the answering node stops sending them.
         let over = Reply::Ack(chunk.id, Status::Answer(u16::MAX));
-        let Some(request) = self.requests.iter_mut().find(is_meant) else { return Some(over) };
+        let Some(request) = self.requests.iter_mut().find(is_meant) else { return over };
         let token = match chunk.content {
             Content::Answer(token) => token,
             Content::Failed => {
                 request.state = State::Failed(Failure::ProgramFailed);
-                return Some(over);
+                return over;
             }
             // The receiver has declined the request: no program there has acted on it.
             _ => {
@@ -424,21 +428,24 @@ impl<const M: usize, const C: usize> Sender<M, C> {
                     Kind::Broadcast | Kind::Driver => Failure::NoHandler,
                 };
                 request.pause(now, failure);
-                return Some(over);
+                return over;
             }
         };
         let known = self.answers.iter().position(|arrival| arrival.id == chunk.id);
-        let place = known.or_else(|| self.answers.iter().position(Arrival::is_free))?;
-        let arrival = self.answers.get_mut(place)?;
+        let place = known.or_else(|| self.answers.iter().position(Arrival::is_free));
+        let Some((place, arrival)) = place.and_then(|at| Some((at, self.answers.get_mut(at)?)))
+        else {
+            return Reply::Ack(chunk.id, Status::Answer(0));
+        };
         if known.is_none() {
             arrival.start(from, chunk);
         }
         let received = arrival.add(now, chunk);
         if arrival.is_whole() {
             request.state = State::Answered(place as u8, token);
-            return Some(over);
+            return over;
         }
-        Some(Reply::Ack(chunk.id, Status::Answer(received)))
+        Reply::Ack(chunk.id, Status::Answer(received))
     }
 
     /// The member `to` has left or failed, or does not support messages. In the last case, `lacks_messages` is `true`.

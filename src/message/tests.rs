@@ -12,6 +12,7 @@ use crate::wire::tests::flip_each_bit;
 use crate::wire::{Builder, PartSection};
 
 mod codec;
+mod congestion;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -20,6 +20,10 @@ pub(super) const RETRY_MAX: Duration = Duration::from_millis(800);
 /// ms, and so on. If it doubled after each try, a few losses would cost seconds.
 const DOUBLED_MAX: u8 = 4;
 
+/// If the receiver has no room, the next attempt waits for at least this many round trips. Many senders that try again
+/// and again fill the queue of a slow link, and so slow each other down.
+const ROUND_TRIPS_A_PAUSE: u32 = 8;
+
 /// All chunks of a message of this length, as bits. An empty message has one chunk.
 pub(super) const fn all_chunks(len: usize) -> u16 {
     let count = len.div_ceil(CHUNK_BYTES);
@@ -36,9 +40,9 @@ pub(super) struct Transmission {
     pub(super) started: Instant,
     /// When the chunks that are under way count as lost.
     due: Instant,
-    /// The last round trip that was measured. Until one is measured, this is the time from `started` to the first
-    /// acknowledgement; 0 = no acknowledgement yet.
-    round_trip: Duration,
+    /// The last round trip that was measured. If the first chunk cannot measure it, this is half the time from
+    /// `started` to its acknowledgement; 0 = unknown.
+    pub(super) round_trip: Duration,
     /// The chunk that measures the round trip, as a bit; 0 = none. A chunk that was sent twice cannot measure it: the
     /// acknowledgement may be for either copy.
     timed: u16,
@@ -71,9 +75,16 @@ impl Transmission {
         Self { started: now, due: Instant::FAR_FUTURE, all: all_chunks(len), ..Self::NONE }
     }
 
+    /// The same, if an earlier exchange has measured the round trip.
+    pub(super) const fn with_round_trip(self, round_trip: Duration) -> Self {
+        Self { round_trip, ..self }
+    }
+
     pub(super) const fn next_chunk(&self) -> Option<u8> {
         let left = self.all & !self.acknowledged & !self.under_way;
-        if left == 0 || self.under_way.count_ones() >= CHUNKS_UNDER_WAY {
+        // The receiver may have no room, or the link may be congested.
+        let limit = if self.acknowledged == 0 || self.tries > 0 { 1 } else { CHUNKS_UNDER_WAY };
+        if left == 0 || self.under_way.count_ones() >= limit {
             return None;
         }
         Some(left.trailing_zeros() as u8)
@@ -104,8 +115,8 @@ impl Transmission {
         if chunks & self.all & !self.acknowledged != 0 {
             if chunks & self.timed != 0 {
                 (self.round_trip, self.timed) = (now.since(self.timed_at), 0);
-            } else if self.round_trip == Duration::ZERO {
-                self.round_trip = now.since(self.started);
+            } else if self.acknowledged == 0 {
+                self.round_trip = now.since(self.started).scale(1, 2).max(self.round_trip);
             }
             self.acknowledged |= chunks & self.all;
             self.under_way &= !chunks;
@@ -113,6 +124,23 @@ impl Transmission {
             self.schedule(now);
         }
         self.acknowledged == self.all
+    }
+
+    /// The receiver has refused this attempt. Returns how long the next one has to wait.
+    pub(super) fn handle_refusal(&mut self, now: Instant) -> Duration {
+        if self.acknowledged == 0 {
+            self.round_trip = now.since(self.started);
+        }
+        self.round_trip.times(ROUND_TRIPS_A_PAUSE).clamp(RETRY, RETRY_MAX)
+    }
+
+    /// The receiver has no room yet, so the transmission begins anew after a pause.
+    pub(super) fn postpone(&mut self, now: Instant) {
+        if self.acknowledged == 0 && now >= self.started {
+            let at = now + self.handle_refusal(now);
+            // The first chunk counts as under way until then.
+            (self.started, self.due, self.under_way, self.tries) = (at, at, 1, 0);
+        }
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant) {
