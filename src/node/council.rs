@@ -231,6 +231,11 @@ impl<const N: usize> Node<N> {
         self.run_own_requests(now);
         self.requests.reply(now, token)
     }
+
+    /// Frees the place of a request whose answer nobody needs. The leader may still carry it out.
+    pub fn cancel(&mut self, token: Token) {
+        self.requests.cancel(token);
+    }
 }
 
 /// Founding and forced recovery of a council.

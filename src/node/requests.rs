@@ -166,6 +166,10 @@ pub(super) struct Requests(Vec<OpenRequest, OWN_REQUESTS>);
 impl Requests {
     pub(super) const NONE: Self = Self(Vec::new());
 
+    pub(super) fn cancel(&mut self, handle: Token) {
+        self.0.retain(|it| it.handle != handle);
+    }
+
     /// When a request is repeated or given up.
     pub(super) fn poll_timeout(&self) -> Instant {
         let open = self.0.iter().filter(|open| !open.is_done);

@@ -204,6 +204,11 @@ pub(super) fn has_address(address: Address) -> bool {
     is_loopback(address) || udp::has_address(address)
 }
 
+/// Whether the machine lacks this address, and not only the agent a file descriptor to find that out.
+pub(super) fn has_lost_address(address: Address) -> bool {
+    !has_address(address) && udp::can_check(address)
+}
+
 /// Whether a seed with this address is this node itself. `is_of_name`: the address comes from a name.
 pub(super) fn is_own(seed: Address, is_of_name: bool, advertised: Address, bound: Address) -> bool {
     // Often `/etc/hosts` maps the machine's own name to a loopback address. A seed with this name is this node, even if

@@ -233,7 +233,7 @@ impl<'s> Joining<'s> {
             return None;
         }
         let Status { own, alive, suspect, .. } = node.status();
-        let is_lost = !advertise::has_address(own.address);
+        let is_lost = advertise::has_lost_address(own.address);
         let may_move = is_wildcard(self.bound);
         if watch.note_lost(is_lost) {
             log_lines::lost_address(own.address, may_move);

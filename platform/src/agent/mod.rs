@@ -157,6 +157,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let founds = settings.council.bootstrap != Bootstrap::No;
     log_lines::log_start(node, bound, api, joining.seeds, founds);
     log_sealing(node);
+    log_lines::warn_of_few_descriptors();
     if !voting.is_durable() {
         log_lines::no_state_dir();
     }

@@ -7,8 +7,8 @@ use midge::limits::MTU_BYTES;
 use midge::{Address, Instant, Node, Transmit};
 use nix::errno::Errno;
 use nix::sys::socket::{
-    AddressFamily, Backlog, MsgFlags, SockType, SockaddrIn6, SockaddrStorage, getsockname, listen,
-    recvfrom, sendto, setsockopt, sockopt,
+    AddressFamily, Backlog, GetSockOpt, MsgFlags, SetSockOpt, SockType, SockaddrIn6,
+    SockaddrStorage, getsockname, listen, recvfrom, sendto, setsockopt, sockopt,
 };
 
 use super::networks::Networks;
@@ -23,8 +23,8 @@ use crate::socket::Socket;
 /// longer ones.
 pub(super) type Buffer = [u8; MTU_BYTES + 1];
 
-/// The least size of the send buffer, bytes. This is the most that Linux allows with its traditional `wmem_max`.
-const SEND_BUFFER: u32 = 416 * 1024;
+/// The least size of each buffer, bytes. Linux allows no more with its traditional `wmem_max` and `rmem_max`.
+const BUFFER_BYTES: usize = 416 * 1024;
 
 pub(super) enum Received {
     /// The sender and the length of the datagram.
@@ -84,10 +84,8 @@ impl<'s> Udp<'s> {
             let may_lose_vote = settings.state_dir.is_some() && !settings.council.keeps_vote;
             BindError { option: "bind", address: wanted, error, may_lose_vote }
         })?;
-        if socket.send_buffer().1 < SEND_BUFFER {
-            // Linux doubles the value. After an error, the limit only begins sooner.
-            let _ = setsockopt(&socket, sockopt::SndBuf, &(SEND_BUFFER as usize / 2));
-        }
+        enlarge_buffer(&socket, sockopt::SndBuf);
+        enlarge_buffer(&socket, sockopt::RcvBuf);
         let udp = Self {
             socket,
             is_readable: true,
@@ -177,6 +175,13 @@ impl<'s> Udp<'s> {
     fn watch(&self, poll: &Poll, interest: Interest) {
         // This fails only for a descriptor that is not registered.
         let _ = poll.modify(&self.socket, self.token, interest);
+    }
+}
+
+fn enlarge_buffer(socket: &Socket, option: impl GetSockOpt<Val = usize> + SetSockOpt<Val = usize>) {
+    if option.get(socket).is_ok_and(|size| size < BUFFER_BYTES) {
+        // Linux doubles the value. The agent also works with a smaller buffer.
+        let _ = option.set(socket, &(BUFFER_BYTES / 2));
     }
 }
 
@@ -284,6 +289,11 @@ pub(super) fn has_address(address: Address) -> bool {
         find_source(&socket, address, v6)
     });
     source.is_ok_and(|source| source.ip() == address.ip())
+}
+
+/// Whether the agent can open another socket for this address. Without one, [`has_address`] finds nothing.
+pub(super) fn can_check(address: Address) -> bool {
+    socket(address.octets_v4().is_none(), SockType::Datagram).is_ok()
 }
 
 fn find_source(socket: &Socket, target: Address, v6: bool) -> Result<Address, Errno> {

@@ -17,6 +17,7 @@ use midge::limits::MESSAGE_BYTES;
 use super::Api;
 use super::arguments::content_type;
 use super::inbox::INBOX;
+use super::leader_requests::token_in;
 use super::messages::number_in;
 use super::{METRICS, guest};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Verb};
@@ -216,6 +217,9 @@ impl<const N: usize> Api<'_, N> {
         match endpoint.access {
             Take => self.locks.abandon(self.now, ConnectionId::from_number(cursor.at)),
             Receive => self.abandon_next_message(request, cursor),
+            Read if matches!(endpoint.path, "/v1/leader" | "/v1/config") => {
+                self.node.cancel(token_in(cursor))
+            }
             Ask => self.abandon_list_keys(cursor),
             // A request to `/v1/inbox/ID` answers a message. While the request waits, the node has not accepted the
             // answer yet. So there is no work to stop.

@@ -19,6 +19,11 @@ const HAD_LEADER: u8 = 1;
 
 const SILENT: &str = "the leader did not answer, but may have carried out the request";
 
+/// The token in a cursor from [`Api::ask_leader`].
+pub(super) const fn token_in(cursor: Cursor) -> Token {
+    Token(((cursor.at >> 32) as u32).to_le_bytes())
+}
+
 impl<const N: usize> Api<'_, N> {
     /// Calls `ask`, which sends a request to the leader. Returns a cursor of this `kind`, with which
     /// [`leader_answer`](Self::leader_answer) finds the answer. Returns `None` if this method has answered the client
@@ -63,8 +68,7 @@ impl<const N: usize> Api<'_, N> {
         &mut self,
         cursor: Cursor,
     ) -> Result<Option<(Answered, Address)>, Next> {
-        let token = Token(((cursor.at >> 32) as u32).to_le_bytes());
-        match self.node.reply(self.now, token) {
+        match self.node.reply(self.now, token_in(cursor)) {
             LeaderReply::Pending(until) => {
                 Err(Next::Wait(cursor, until.min(self.now + CHECK_INTERVAL)))
             }

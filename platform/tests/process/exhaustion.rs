@@ -2,11 +2,17 @@
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
+use std::thread;
+use std::time::Duration;
 
 use midge_agent::http::WAITING;
+use nix::unistd::Pid;
 
 use crate::electing::{Council, LONG_LEASE, voters_at};
-use crate::harness::{eventually, midge, request, run, stderr};
+use crate::harness::{
+    Agent, Directory, Options, binary, eventually, limit_descriptors, midge, request, run, stderr,
+    write_program,
+};
 use crate::late_network::{DEFAULT_ROUTE, in_network, ip};
 
 /// The system asks for the hardware address of the lost voter during the whole test, and keeps its heartbeats in the
@@ -51,4 +57,20 @@ fn job_starts_although_streams_have_all_places_to_wait() {
     let job = midge(&["lead", "--api", leader.api().to_str().unwrap(), "--wait=60", "--", "true"]);
     assert!(job.status.success(), "{}", stderr(&job));
     run(leader, &["transfer"]);
+}
+
+#[test]
+fn agent_with_few_descriptors_says_so_and_does_not_blame_its_address() {
+    in_network(DEFAULT_ROUTE, || {
+        let directory = Directory::new();
+        let program = directory.path("limited");
+        write_program(&program, format!("#!/bin/sh\nulimit -S -n 64\nexec {:?} \"$@\"\n", binary()));
+        let agent =
+            Agent::start(&Options { program, bind: "10.1.0.2:6434".into(), ..Options::default() });
+        agent.wait_for_log(&["open_files=64 ", "raise `ulimit -n` to 256"]);
+        limit_descriptors(Pid::from_raw(agent.pid() as i32), 0);
+        // The agent checks its address every 2 s.
+        thread::sleep(Duration::from_secs(5));
+        assert!(!agent.log().contains("no longer has"), "{}", agent.log());
+    });
 }

@@ -350,7 +350,7 @@ impl<'s> Mini<'s> {
         }
         let own = self.node.status().own.address;
         self.former.update(now, self.node, &self.voting);
-        let is_lost = !advertise::has_address(own);
+        let is_lost = advertise::has_lost_address(own);
         // Without `--keep-vote`, a voter would take the same address again at the next start, so ending the program
         // would not help.
         let can_move = self.options.settings.council.keeps_vote || !self.node.council().has_vote();

@@ -215,6 +215,16 @@ fn check_disruption(endpoint: &str) {
 }
 
 #[test]
+fn client_that_gives_up_frees_its_request_to_the_leader() {
+    let mut world = founded(4, 1);
+    for _ in 0..midge::limits::OWN_REQUESTS {
+        drop(world.ask(&get("/v1/leader?confirm=1")));
+        world.settle();
+    }
+    assert_eq!(world.request_json("GET /v1/leader?confirm=1").1["valid"], "yes");
+}
+
+#[test]
 fn request_to_the_leader_is_refused_as_busy_if_too_many_are_open() {
     let mut world = founded(4, 1);
     let mut clients: Vec<_> = (0..midge::limits::OWN_REQUESTS + 1)
