@@ -239,6 +239,8 @@ pub enum Rule {
     AwaitOwnElection,
     /// The leader checks the disks before it starts that election.
     CheckDisksForMerge,
+    /// After a merge, a node asks for no lock while those of its former council may last.
+    AwaitFormerLocks,
     /// A node that changes over to another council loses its locks.
     LoseLocksOfFormerCouncil,
     /// A founder with a longer period waits longer for the members of an existing cluster.

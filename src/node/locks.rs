@@ -48,7 +48,9 @@ impl<const N: usize> Node<N> {
         }
         let clocks = self.protocols.clocks(now);
         let claim = self.claim(&clocks, locks);
-        let leader = self.announcements.known_leader(&self.protocols, now);
+        let waits = self.announcements.may_former_locks_last(now)
+            && self.protocols.council.follows(Rule::AwaitFormerLocks);
+        let leader = self.announcements.known_leader(&self.protocols, now).filter(|_| !waits);
         locks.handle_timeout(&clocks, claim.as_ref(), leader.map(|(address, _)| address));
     }
 }

@@ -18,8 +18,8 @@ const DOUBT: &str = "no leader: a member has said that this cluster has ended. I
 
 /// What to do if the members belong to two councils.
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
-To have one cluster, keep the one with the greater token (if equal, either one); stop midge on all nodes of the other \
-one, then remove the file `council` from their state directories, then start them";
+Unless they merge, keep the one with the only leader or the greater token; stop midge on all nodes \
+of the other one, then remove the file `council` from their state directories, then start them";
 
 /// Why a node with `--require-clockbound` cannot vote or lead now.
 struct NoClock {
@@ -140,10 +140,7 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
         if let Some(member) = self.node.other_council() {
             f.write_str("; ")?;
             self.write_names(f, &mut [member].into_iter())?;
-            write!(
-                f,
-                " is of another council. First give the two a minute to merge. {TO_HAVE_ONE_CLUSTER}"
-            )?;
+            write!(f, " is of another council. {TO_HAVE_ONE_CLUSTER}")?;
         } else if let Some(loss) = self.voting.lost_claim {
             write!(f, "; {loss}")?;
         }

@@ -64,7 +64,10 @@ fn agent_with_few_descriptors_says_so_and_does_not_blame_its_address() {
     in_network(DEFAULT_ROUTE, || {
         let directory = Directory::new();
         let program = directory.path("limited");
-        write_program(&program, format!("#!/bin/sh\nulimit -S -n 64\nexec {:?} \"$@\"\n", binary()));
+        write_program(
+            &program,
+            format!("#!/bin/sh\nulimit -S -n 64\nexec {:?} \"$@\"\n", binary()),
+        );
         let agent =
             Agent::start(&Options { program, bind: "10.1.0.2:6434".into(), ..Options::default() });
         agent.wait_for_log(&["open_files=64 ", "raise `ulimit -n` to 256"]);

@@ -1,14 +1,24 @@
 //! When a node changes over to another council, and how two unrelated councils become one that way. See "Merging" in
 //! `docs/council.md`.
 
-use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader};
+use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader, may_be_other};
 use crate::address::Address;
 use crate::council::{Announcement, Council, Relation, Role, Rule, Version, Voter};
+use crate::lock::LEASE;
 use crate::member::State;
 use crate::node::protocols::{Protocols, may_be_live};
 use crate::time::Instant;
 
+/// The blocks of lock tokens count from the Unix time of the founding, so they show which council is older. But if they
+/// differ by no more than this, the older council may just have risen above the other one.
+const SAME_AGE: u64 = 30;
+
 impl Announcements {
+    /// Whether this node has just changed over, and other members of its former council may still hold locks from it.
+    pub(in crate::node) fn may_former_locks_last(&self, now: Instant) -> bool {
+        now < self.former_locks_end_at
+    }
+
     /// Whether this node may change over to a rival or an unrelated council without a merge. That council must have a
     /// live leader, and its own council must have none.
     ///
@@ -45,14 +55,18 @@ impl Announcements {
         let wants_merge = merges && self.prefers(protocols, now, other);
         let is_above = other.id.is_above(own) || !council.follows(Rule::RiseBeforeMerge);
         let goes = if council.has_vote() {
-            // Other members may repeat old news.
-            let is_certain = from == leader && has_live_leader(protocols, other);
+            // Members without a vote may repeat old news.
+            let is_fellow = council.peers().any(|it| it.voter.address == from);
+            let is_certain = (is_fellow || other.addresses.contains(&from))
+                && may_be_other(protocols, &Voter { id: other.leader_id, address: leader });
             wants_merge && is_above && is_certain && has_lasting_quorum(protocols, other)
                 || self.can_switch(protocols, now, other)
         } else {
             (!merges || wants_merge && is_above) && self.can_switch(protocols, now, other)
         };
         if goes {
+            let promise = council.record().state.constants.promise();
+            self.former_locks_end_at = if merges { now + promise + LEASE } else { now };
             // Otherwise, the remaining voters might elect another leader first.
             self.passed_on = next_voter(council).map(|to| (to, other.clone()));
         } else if now.since(self.announced_at) >= ANNOUNCE_INTERVAL
@@ -85,10 +99,13 @@ impl Announcements {
     ) -> bool {
         let Protocols { council, swim, .. } = protocols;
         let (record, other_voters) = (council.record(), other.addresses.len());
-        let is_outranked = |voters| {
-            (other_voters, other.id.term, other.cluster)
-                > (voters, self.own_version(council).term, record.cluster)
+        let own = self.own_version(council);
+        let loses_tie = if own.lock_block().abs_diff(other.id.lock_block()) > SAME_AGE {
+            other.id.lock_block() < own.lock_block()
+        } else {
+            (other.id.term, other.cluster) > (own.term, record.cluster)
         };
+        let is_outranked = |voters| other_voters > voters || other_voters == voters && loses_tie;
         let is_leaderless = self.known_leader(protocols, now).is_none();
         if council.has_vote() {
             let configuration = &record.state.configuration;

@@ -91,6 +91,7 @@ pub(super) struct Announcements {
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
+    former_locks_end_at: Instant,
     /// When the leader of an unrelated council last announced that council. If the leader has not done so yet: when
     /// another member first announced the council.
     other_told_at: Instant,
@@ -132,6 +133,7 @@ impl Announcements {
         intention: Intention::NONE,
         unrelated: UnrelatedCouncil::NONE,
         leaderless: LeaderlessCouncil::NONE,
+        former_locks_end_at: Instant::ZERO,
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,
         sent: 0,

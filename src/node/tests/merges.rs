@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::council::Council;
+use crate::lock::{LEASE, Locks};
 
 /// The first hosts of the older council, of the younger one, and of a third one.
 const OLDER: u8 = 10;
@@ -17,7 +18,7 @@ impl Cluster {
             (first..first + size).for_each(|host| _ = cluster.start(host, None));
             cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
             cluster.hosts.splice(..0, others);
-            cluster.run(20_000 + 137 * (seed % 8));
+            cluster.run(40_000 + 137 * (seed % 8));
         }
         cluster
     }
@@ -54,14 +55,9 @@ impl Cluster {
 }
 
 #[test]
-fn council_with_more_voters_remains_or_else_the_one_with_the_greater_token() {
-    let cases = [
-        ([4, 4], YOUNGER),
-        ([2, 1], YOUNGER),
-        ([1, 2], YOUNGER),
-        ([3, 2], OLDER),
-        ([2, 3], YOUNGER),
-    ];
+fn council_with_more_voters_remains_or_else_the_older_one() {
+    let cases =
+        [([4, 4], OLDER), ([2, 1], OLDER), ([1, 2], OLDER), ([3, 2], OLDER), ([2, 3], YOUNGER)];
     for (seed, (sizes, remaining)) in (0..15).zip(cases.into_iter().cycle()) {
         let mut cluster = Cluster::with_councils(seed, &sizes);
         let id = cluster.council_at(remaining).record().cluster;
@@ -105,11 +101,12 @@ fn founder_joins_although_it_was_paused() {
 fn council_that_is_given_up_elects_no_further_leader() {
     for seed in 0..8 {
         let mut cluster = Cluster::with_councils(seed, &[5, 5]);
-        let terms: List<Term> = cluster.leading_versions().iter().map(|it| it.term).collect();
+        let given_up = cluster.council_at(YOUNGER).record().clone();
         cluster.meet(YOUNGER);
         for _ in 0..200 {
             cluster.run(50);
-            assert!(cluster.leading_versions().iter().all(|it| terms.contains(&it.term)));
+            let mut records = cluster.hosts.iter().map(|it| it.node.council().record());
+            assert!(records.all(|it| it.cluster != given_up.cluster || it.term == given_up.term));
         }
     }
 }
@@ -138,11 +135,11 @@ fn mutant_whose_members_change_over_twice_is_found() {
 #[test]
 fn voter_that_has_missed_the_merge_follows_although_the_others_are_gone() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let away = cluster.remove(2);
+    let away = cluster.remove(5);
     cluster.meet(YOUNGER);
     cluster.assert_merged_after(20);
-    cluster.hosts.drain(..2);
-    cluster.start(OLDER + 2, away.disk.as_ref());
+    cluster.hosts.truncate(3);
+    cluster.start(YOUNGER + 2, away.disk.as_ref());
     cluster.assert_merged_after(30);
 }
 
@@ -155,21 +152,61 @@ fn voter_without_a_quorum_joins_a_council_with_lower_tokens() {
 }
 
 #[test]
+fn voter_does_not_follow_a_leader_that_has_just_lost_its_quorum() {
+    let mut cluster = Cluster::with_councils(0, &[1, 3]);
+    cluster.hosts.truncate(2);
+    cluster.meet(YOUNGER);
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
+#[test]
 fn mutant_that_follows_a_leader_without_a_quorum_is_found() {
     assert_needed(
         Rule::MeetVotersBeforeMerge,
-        voter_without_a_quorum_joins_a_council_with_lower_tokens,
+        voter_does_not_follow_a_leader_that_has_just_lost_its_quorum,
     );
 }
 
 #[test]
-fn merge_needs_neither_disks_nor_a_link_between_the_leaders() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    cluster.hosts.iter_mut().for_each(|it| it.disk_hangs = true);
-    cluster.walls.push([OLDER, YOUNGER]);
-    cluster.meet(YOUNGER + 1);
-    cluster.run(20_000);
-    assert_eq!(cluster.leader(), Some(3));
+fn all_voters_follow_if_one_reaches_the_other_leader() {
+    for cut in [&[YOUNGER][..], &[YOUNGER + 1, YOUNGER + 2]] {
+        let mut cluster = Cluster::with_councils(0, &[3, 3]);
+        cluster.hosts[3..].iter_mut().for_each(|it| it.disk_hangs = true);
+        cluster.walls = cut.iter().map(|host| [OLDER, *host]).collect();
+        cluster.hosts[1].node.join(cluster.now, address(YOUNGER)).unwrap();
+        cluster.run(20_000);
+        let id = cluster.cluster_id();
+        assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == id));
+        assert!(cluster.leader().is_some());
+    }
+}
+
+#[test]
+fn node_asks_for_no_lock_while_those_of_its_former_council_may_last() {
+    let mut cluster = Cluster::with_councils(0, &[2, 3]);
+    let id = cluster.cluster_id();
+    cluster.meet(YOUNGER);
+    cluster.run_until("a change", |it| it.cluster_id() != id);
+    let (changed_at, mut locks) = (cluster.now, Locks::<4, 4>::EMPTY);
+    locks.init(address(OLDER), [1, 2, 3]);
+    locks.acquire(cluster.now, "job", 1).unwrap();
+    let asks = |_| {
+        cluster.run(100);
+        cluster.deliver_datagrams();
+        let mut node = cluster.hosts[0].node.with_locks(&mut locks);
+        node.poll_transmit(cluster.now, &mut [0; MTU_BYTES]).is_some()
+    };
+    assert!((0..100).any(asks));
+    assert!(cluster.now.since(changed_at) > LEASE);
+}
+
+#[test]
+fn mutant_that_asks_for_locks_at_once_is_found() {
+    assert_needed(
+        Rule::AwaitFormerLocks,
+        node_asks_for_no_lock_while_those_of_its_former_council_may_last,
+    );
 }
 
 #[test]

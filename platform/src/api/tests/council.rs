@@ -23,9 +23,8 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
     let names = vec![&*name; most].join(", ");
     let end = "; this node is not a voter: the file `council` is from another address; old voters: \
                3 of 7 answer, 4 needed; new voters: 3 of 7 answer, 4 needed. See: midge recover --plan; \
-               is of another council. First give the two a minute to merge. \
-               To have one cluster, keep the one with the greater token (if equal, either \
-               one); stop midge on all nodes of the other one, then remove the file `council` from their state \
+               is of another council. Unless they merge, keep the one with the only leader or the greater token; \
+               stop midge on all nodes of the other one, then remove the file `council` from their state \
                directories, then start them";
     let ids = format!(
         "; {name}, {name} have the same node id, so neither votes: stop midge on one of them, remove the \
@@ -98,7 +97,8 @@ fn status_names_the_leader_or_the_missing_voters() {
     assert_eq!(world.request_json("GET /v1/status").1["council"]["valid"], "no");
 }
 
-/// Two nodes that have not met, and lead a council each. The second council has the greater tokens.
+/// Two nodes that have not met, and lead a council each. The second council has the greater tokens. They do not
+/// merge, because they leave that to the founding claim.
 fn two_councils() -> Cluster {
     let mut cluster = started(2);
     cluster.nodes[1].handle_unix_time(START, 3_000_000_000_000);
@@ -107,6 +107,7 @@ fn two_councils() -> Cluster {
         node.found_by_claim(START, Constants::DEFAULT).unwrap();
     }
     cluster.run(Duration::from_secs(1));
+    cluster.nodes.iter_mut().for_each(|node| node.set_checks_end(true));
     cluster
 }
 
@@ -118,7 +119,7 @@ fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
     cluster.run(Duration::from_secs(20));
     let text = world(cluster).text("/v1/recover");
     assert!(text.contains("No recovery here: 10.0.0.2:6434 leads another council here"), "{text}");
-    assert!(text.contains("keep the one with the greater token"), "{text}");
+    assert!(text.contains("keep the one with the only leader"), "{text}");
 }
 
 #[test]
@@ -147,9 +148,8 @@ fn status_names_a_member_of_another_council() {
     let text = world.text("/v1/status");
     assert!(
         text.contains(
-            "; node-1 is of another council. First give the two a minute to merge. \
-               To have one cluster, keep the one with the greater token (if equal, \
-             either one); stop midge on all nodes of the other one, then remove"
+            "; node-1 is of another council. Unless they merge, keep the one with the only leader or the greater token; \
+               stop midge on all nodes of the other one, then remove"
         ),
         "{text}"
     );
