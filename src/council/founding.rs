@@ -115,7 +115,7 @@ impl Council {
         // founder that has not committed its first version proposes it again.
         let is_first =
             !self.has_council() || state.id.seq == 0 || self.may_have_given_up_founding();
-        let least_seq = state.id.lock_block().saturating_add(1).saturating_sub(term.number());
+        let least_seq = self.block_to_exceed().saturating_add(1).saturating_sub(term.number());
         Version { term: *term, seq: if is_first { 1 } else { least_seq.max(2) } }
     }
 

@@ -2,8 +2,12 @@
 //! tokens of the other one. See "Merging" in `docs/council.md`.
 
 use super::{
-    Announcement, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term, Version, has_origin_of_claim,
+    Announcement, Council, Now, OF_CLAIMANT, Record, Role, Rule, Version, has_origin_of_claim,
 };
+use crate::time::{Duration, Instant};
+
+/// The first commit of a leader counts as a check of the disks for this long.
+const FRESH_COMMIT: Duration = Duration::from_secs(3);
 
 impl Council {
     /// Whether this council may join the `other` one. If it has a founding claim, that claim decides instead.
@@ -34,17 +38,30 @@ impl Council {
         }
     }
 
+    /// Whether this node is elected, and has not begun to lead.
+    pub(crate) fn is_before_first_lease(&self) -> bool {
+        self.role == Role::Leader && self.leadership.first_lease_at == Instant::FAR_FUTURE
+    }
+
+    /// The block of lock tokens that the next version has to exceed. A rise needs no more than that if the term of this
+    /// leader is of a later generation.
+    pub(super) fn block_to_exceed(&self) -> u64 {
+        let (least, own) = (self.leadership.rises_above, self.record.state.id.lock_block());
+        if self.record.term > least { own.max(least.number()) } else { own }
+    }
+
     /// Starts the election for greater tokens as soon as a new version has shown that a quorum can write. Without that
     /// check, this leader could give up its term for an election that nobody wins.
     pub(crate) fn continue_rise(&mut self, now: &Now) {
-        let least = self.leadership.rises_above;
-        if least == Term::ZERO || self.check_may_propose(now).is_err() {
+        let least = Version { term: self.leadership.rises_above, seq: 0 };
+        if self.record.state.id.is_above(least) || self.check_may_propose(now).is_err() {
             return;
         }
-        if self.leadership.check_for_rise == self.record.state.id
-            || !self.follows(Rule::CheckDisksForMerge)
-        {
-            self.enter_term(now, self.record.term.greatest_parts(least));
+        let have_disks_worked = self.leadership.check_for_rise == self.record.state.id
+            || now.mono.since(self.leadership.first_commit_at()) < FRESH_COMMIT
+            || !self.follows(Rule::CheckDisksForMerge);
+        if have_disks_worked && self.record.term <= least.term {
+            self.enter_term(now, self.record.term.greatest_parts(least.term));
             self.start_election(now);
         } else if self.renew_version(now).is_ok() {
             self.leadership.check_for_rise = self.record.state.id;

@@ -239,6 +239,8 @@ pub enum Rule {
     AwaitOwnElection,
     /// The leader checks the disks before it starts that election.
     CheckDisksForMerge,
+    /// An elected node that knows of the other leader rises before it begins to lead.
+    RiseBeforeLeading,
     /// After a merge, a node asks for no lock while those of its former council may last.
     AwaitFormerLocks,
     /// A node that changes over to another council loses its locks.

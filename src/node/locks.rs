@@ -21,6 +21,14 @@ impl<const N: usize> Node<N> {
         WithParts { node: self, parts: locks }
     }
 
+    /// Whether this node sends no requests about locks, because it has just joined an unrelated council. Members of its
+    /// former council may still hold locks, for 5 s and the longest promise there.
+    #[must_use]
+    pub fn awaits_former_locks(&self, now: Instant) -> bool {
+        self.announcements.may_former_locks_last(now)
+            && self.protocols.council.follows(Rule::AwaitFormerLocks)
+    }
+
     /// Returns this node's claim to lead, or `None` if it has none.
     ///
     /// The previous leader may have told clients for how long it will lead. After a transfer, the new leader waits
@@ -48,9 +56,10 @@ impl<const N: usize> Node<N> {
         }
         let clocks = self.protocols.clocks(now);
         let claim = self.claim(&clocks, locks);
-        let waits = self.announcements.may_former_locks_last(now)
-            && self.protocols.council.follows(Rule::AwaitFormerLocks);
-        let leader = self.announcements.known_leader(&self.protocols, now).filter(|_| !waits);
+        let leader = self
+            .announcements
+            .known_leader(&self.protocols, now)
+            .filter(|_| !self.awaits_former_locks(now));
         locks.handle_timeout(&clocks, claim.as_ref(), leader.map(|(address, _)| address));
     }
 }

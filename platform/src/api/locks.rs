@@ -26,8 +26,6 @@ const RELEASED: &str = "$b\n|{\"name\":$a,\"token\":#a,\"released\":?b}\n";
 /// The last line of the answer to a request with `hold=1`. It says why the connection no longer holds the lock.
 const END: &str = "$a\n|{\"error\":$a,\"code\":$b}\n";
 
-pub(super) const NO_ANSWER: &str = "the leader has not answered";
-
 const LOST: Refusal = (StatusCode::Lost, "this node has lost the lock");
 pub(super) const LEAVING: Refusal = (StatusCode::NotReady, "leaving");
 const REPEATED: Refusal = (StatusCode::Conflict, "another connection has repeated this request");
@@ -69,6 +67,14 @@ type Space = ([u8; LOCK_NAME_BYTES], [u8; REQUEST_BYTES]);
 const SPACE: Space = ([0; _], [0; _]);
 
 impl<const N: usize> Api<'_, N> {
+    pub(super) fn why_no_answer(&self) -> &'static str {
+        if self.node.awaits_former_locks(self.now) {
+            "this node has just joined another cluster, and waits until the locks of its former one have ended"
+        } else {
+            "the leader has not answered"
+        }
+    }
+
     pub(super) fn take_lock(
         &mut self,
         request: &Request<'_>,
@@ -178,7 +184,7 @@ impl<const N: usize> Api<'_, N> {
             {
                 return Progress::NoLeader;
             }
-            Some(State::Asking) if is_late => (StatusCode::Leaderless, NO_ANSWER),
+            Some(State::Asking) if is_late => (StatusCode::Leaderless, self.why_no_answer()),
             Some(State::Asking | State::Delayed | State::Queued(_)) => {
                 return Progress::Waits(client.map_or(self.now, |client| client.until));
             }

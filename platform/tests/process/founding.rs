@@ -66,6 +66,11 @@ fn clusters_that_were_founded_apart_merge_when_they_meet() {
         let is_merged = named.iter().all(|it| *it == named[0] && it.0 >= tokens.into_iter().max());
         is_merged.then_some(()).ok_or_else(|| format!("{named:?}"))
     });
+    eventually("the nodes of one cluster tell of the merge", || {
+        let tell =
+            [&council, &other].map(|it| it.agents.iter().all(|it| it.log().contains("merged=yes")));
+        tell.contains(&true).then_some(()).ok_or_else(String::new)
+    });
 }
 
 /// All hosts run the same command with `--bootstrap`.

@@ -64,6 +64,12 @@ impl Announcements {
         } else {
             (!merges || wants_merge && is_above) && self.can_switch(protocols, now, other)
         };
+        // A new leader would otherwise begin beside the other one, with a lower token.
+        let rises_first = merges
+            && !wants_merge
+            && council.is_before_first_lease()
+            && has_live_leader(protocols, other)
+            && council.follows(Rule::RiseBeforeLeading);
         if goes {
             let promise = council.record().state.constants.promise();
             self.former_locks_end_at = if merges { now + promise + LEASE } else { now };
@@ -86,6 +92,9 @@ impl Announcements {
                 self.announced_at = now;
                 self.send_announcement_to(leader);
             }
+        }
+        if rises_first {
+            protocols.council.rise_above(other.id);
         }
         goes
     }

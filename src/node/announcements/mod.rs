@@ -290,6 +290,8 @@ impl Announcements {
                 if announcement.leader() == Some(from) {
                     self.former_leader = from;
                 }
+                // That leader may have granted locks with greater tokens.
+                protocols.council.rise_above(id);
                 // Other members may only repeat old news.
                 if announcement.addresses.contains(&from) {
                     protocols.council.wait_for_predecessor(&clocks);

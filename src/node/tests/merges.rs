@@ -219,6 +219,39 @@ fn member_of_a_lost_council_makes_the_tokens_rise() {
 }
 
 #[test]
+fn slow_voters_do_not_begin_to_lead_with_a_lower_token_after_a_power_cut() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    for host in core::mem::take(&mut cluster.hosts) {
+        cluster.start(host.address.octets()[15], host.disk.as_ref());
+    }
+    cluster.hosts[..3].iter_mut().for_each(|it| it.write_time = Duration::from_secs(8));
+    for _ in 0..900 {
+        cluster.run(100);
+        assert!(cluster.leading_versions().len() <= 1);
+    }
+    cluster.assert_merged_after(1);
+}
+
+#[test]
+fn new_leader_rises_although_no_request_reaches_it() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    let other = cluster.council_at(YOUNGER).committed();
+    let rules = mutation::rules().and_without(Rule::MergeCouncils);
+    cluster.hosts[3].node.protocols.council.set_rules(rules);
+    cluster.meet(YOUNGER);
+    cluster.run(10_000);
+    cluster.remove(0);
+    cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(3));
+    cluster.run_until("the next leader", |it| it.leading_versions().len() == 2);
+    assert!(cluster.leading_versions()[0].is_above(other));
+}
+
+#[test]
+fn mutant_that_leads_before_it_rises_is_found() {
+    assert_needed(Rule::RiseBeforeLeading, new_leader_rises_although_no_request_reaches_it);
+}
+
+#[test]
 fn councils_with_slow_disks_merge() {
     for sizes in [[3, 3], [3, 2]] {
         let mut cluster = Cluster::with_councils(0, &sizes);

@@ -38,6 +38,28 @@ impl Cluster {
     }
 }
 
+#[test]
+fn recovered_council_exceeds_the_lock_tokens_of_an_old_leader_without_an_election() {
+    let (mut cluster, lost) = Cluster::recovered_with_three_voters(0, 2_000);
+    let token = cluster.token(0);
+    cluster.walls = walls_between(&[1, 2], &[3, 4, 5]);
+    // After a restart, the old voters take their term from the clock.
+    for (host, old) in (1..).zip(&lost) {
+        let at = cluster.start(host, old.disk.as_ref());
+        cluster.hosts[at].node.handle_unix_time(cluster.now, IN_2027.as_micros() / 1_000);
+    }
+    cluster.hosts[4].node.join(cluster.now, address(1)).unwrap();
+    cluster.run(40_000);
+    let block =
+        |it: &Cluster, at: usize| it.hosts[at].node.council().record().state.id.lock_block();
+    let old = block(&cluster, 3);
+    assert!(old > block(&cluster, 0));
+    cluster.walls.clear();
+    cluster.run(30_000);
+    assert!(block(&cluster, 0) > old);
+    assert_eq!(cluster.token(0), token);
+}
+
 /// The old voters have a leader behind a wall. The leader of the recovered council is killed, and the wall falls.
 #[test]
 fn old_leader_has_time_to_hear_of_a_node_that_has_read_the_claim() {

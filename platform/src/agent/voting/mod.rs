@@ -190,6 +190,10 @@ impl Voting {
     pub(super) fn note_council<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> Instant {
         let cluster = node.council().record().cluster;
         let known = self.known_council.filter(|(known, _)| *known == cluster);
+        if known.is_none() && node.awaits_former_locks(now) {
+            let note = "this node has joined a cluster that was founded apart; check midge config and midge voters";
+            say(Level::Warn, format_args!("merged=yes note=\"{note}\""));
+        }
         self.known_council.insert(known.unwrap_or((cluster, now))).1
     }
 

@@ -148,8 +148,8 @@ fn status_names_a_member_of_another_council() {
     let text = world.text("/v1/status");
     assert!(
         text.contains(
-            "; node-1 is of another council. Unless they merge, keep the one with the only leader or the greater token; \
-               stop midge on all nodes of the other one, then remove"
+            "; node-1 is of another council. Unless they merge, keep the one with the only leader or the greater \
+             token; stop midge on all nodes of the other one, then remove"
         ),
         "{text}"
     );
