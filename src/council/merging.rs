@@ -10,15 +10,21 @@ use crate::time::{Duration, Instant};
 const FRESH_COMMIT: Duration = Duration::from_secs(3);
 
 impl Council {
-    /// Whether this council may join the `other` one. If it has a founding claim, that claim decides instead.
+    /// Whether this node may join the `other` council by the rules of a merge. A founding claim binds the voters of its
+    /// council, and has rules of its own if the other council has it, too.
     pub(crate) fn may_merge_with(&self, other: &Announcement) -> bool {
         let Record { cluster, term, .. } = *self.record();
         // The id of a recovered council does not show its origin for certain.
         let may_share_claim =
             cluster & OF_CLAIMANT != 0 && has_origin_of_claim(other.cluster, other.id.term);
-        cluster != 0
-            && !(self.checks_end() || has_origin_of_claim(cluster, term) || may_share_claim)
-            && self.follows(Rule::MergeCouncils)
+        let has_claim = self.checks_end() || has_origin_of_claim(cluster, term) || may_share_claim;
+        let is_bound = has_claim && (self.has_vote() || other.cluster & OF_CLAIMANT != 0);
+        cluster != 0 && !is_bound && self.follows(Rule::MergeCouncils)
+    }
+
+    /// This node changes over to an unrelated council, so it must not name the leader that it has heard last.
+    pub(crate) const fn forget_leader(&mut self) {
+        self.election.forget_leader();
     }
 
     /// The announcement that asks the leader of an unrelated council to rise above this version. That leader recognises

@@ -172,6 +172,10 @@ impl Election {
         self.earlier_leases = Promise::NONE;
     }
 
+    pub(crate) const fn forget_leader(&mut self) {
+        self.last_leader = None;
+    }
+
     pub(crate) const fn mark_transfer(&mut self) {
         self.is_transfer = true;
     }

@@ -10,6 +10,9 @@ const NODES: u8 = 41;
 const BYTE_TIME: Duration = Duration::from_micros(4);
 const HEADER_BYTES: usize = 60;
 
+/// Each datagram has its time of arrival, its sender, its receiver and its bytes.
+type Queue = VecDeque<(Instant, Address, Address, Vec<u8>)>;
+
 type Nodes = Vec<Box<Messages<64, 64, 4>>>;
 
 /// Runs the calls that `start` makes. Programs answer with this many bytes. Each other node has to take part in one
@@ -22,8 +25,7 @@ fn assert_short_queues(answer_bytes: usize, start: impl FnOnce(&mut Nodes, Insta
         node.accept(Kind::Broadcast, true);
     }
     start(&mut nodes, now);
-    // Each datagram has its time of arrival, its sender, its receiver and its bytes.
-    let mut queues: [VecDeque<(Instant, Address, Address, Vec<u8>)>; 2] = Default::default();
+    let mut queues: [Queue; 2] = Default::default();
     let (mut taken, mut answers) = (vec![], 0);
     while answers < NODES - 1 {
         now += Duration::from_millis(2);

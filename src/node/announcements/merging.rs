@@ -64,39 +64,56 @@ impl Announcements {
         } else {
             (!merges || wants_merge && is_above) && self.can_switch(protocols, now, other)
         };
-        // A new leader would otherwise begin beside the other one, with a lower token.
-        let rises_first = merges
-            && !wants_merge
-            && council.is_before_first_lease()
-            && has_live_leader(protocols, other)
-            && council.follows(Rule::RiseBeforeLeading);
         if goes {
             let promise = council.record().state.constants.promise();
             self.former_locks_end_at = if merges { now + promise + LEASE } else { now };
             // Otherwise, the remaining voters might elect another leader first.
             self.passed_on = next_voter(council).map(|to| (to, other.clone()));
-        } else if now.since(self.announced_at) >= ANNOUNCE_INTERVAL
-            && leader != protocols.own_address()
-        {
-            let is_leaderless = self.known_leader(protocols, now).is_none();
-            if wants_merge || is_leaderless && council.may_have_been_given_up() {
-                self.announced_at = now;
-                self.passed_on = council.request_to_rise(own).map(|request| (leader, request));
-                for voter in &other.addresses {
-                    if protocols.swim.present_id(*voter).is_none() {
-                        protocols.swim.request_details(*voter);
-                    }
-                }
-            } else if council.role() == Role::Leader {
-                // In a large cluster, gossip seldom brings two leaders together.
-                self.announced_at = now;
-                self.send_announcement_to(leader);
-            }
+            protocols.council.forget_leader();
+            return true;
         }
-        if rises_first {
+        // A new leader would otherwise begin beside the other one, with a lower token.
+        if merges
+            && !wants_merge
+            && council.is_before_first_lease()
+            && has_live_leader(protocols, other)
+            && council.follows(Rule::RiseBeforeLeading)
+        {
             protocols.council.rise_above(other.id);
         }
-        goes
+        if now.since(self.announced_at) >= ANNOUNCE_INTERVAL {
+            self.contact_other_council(protocols, now, other, wants_merge);
+        }
+        false
+    }
+
+    /// A node that wants to change over asks the other leader to rise, and its voters for their ids. A leader that
+    /// stays announces itself: in a large cluster, gossip seldom brings two leaders together.
+    fn contact_other_council<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        other: &Announcement,
+        wants_merge: bool,
+    ) {
+        let Some(leader) = other.leader().filter(|it| *it != protocols.own_address()) else {
+            return;
+        };
+        let is_leaderless = self.known_leader(protocols, now).is_none();
+        let Protocols { council, swim, .. } = protocols;
+        if wants_merge || is_leaderless && council.may_have_been_given_up() {
+            self.announced_at = now;
+            self.passed_on =
+                council.request_to_rise(self.own_version(council)).map(|it| (leader, it));
+            for voter in &other.addresses {
+                if swim.present_id(*voter).is_none() {
+                    swim.request_details(*voter);
+                }
+            }
+        } else if council.role() == Role::Leader {
+            self.announced_at = now;
+            self.send_announcement_to(leader);
+        }
     }
 
     /// Whether this node would rather belong to the other council than to its own.

@@ -211,11 +211,23 @@ fn mutant_that_asks_for_locks_at_once_is_found() {
 
 #[test]
 fn member_of_a_lost_council_makes_the_tokens_rise() {
-    let mut cluster = Cluster::with_councils(0, &[3, 2]);
-    let lost = cluster.remove(3).node.council().committed();
-    cluster.meet(YOUNGER + 1);
-    cluster.assert_merged_after(30);
-    assert!(cluster.leading_versions()[0].is_above(lost));
+    for reads_claim in [false, true] {
+        let mut cluster = Cluster::with_councils(0, &[3, 2]);
+        let lost = cluster.remove(3).node.council().committed();
+        cluster.hosts[3].node.set_checks_end(reads_claim);
+        cluster.meet(YOUNGER + 1);
+        cluster.assert_merged_after(30);
+        assert!(cluster.leading_versions()[0].is_above(lost));
+    }
+}
+
+#[test]
+fn follower_that_has_changed_over_names_the_other_leader_at_once() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let id = cluster.cluster_id();
+    cluster.meet(YOUNGER);
+    cluster.run_until("a change", |it| it.council_at(YOUNGER + 1).record().cluster == id);
+    assert_eq!(cluster.hosts[4].node.leader(cluster.now, None).leader, Some(address(OLDER)));
 }
 
 #[test]
