@@ -403,7 +403,8 @@ impl<const N: usize> Node<N> {
     /// Updates what depends on the state of the council. Call this whenever that state may have changed.
     fn follow_council(&mut self, now: Instant) {
         let Self { protocols, announcements, tasks, .. } = self;
-        protocols.council.continue_rise(&protocols.clocks(now));
+        let clocks = protocols.clocks(now);
+        protocols.council.continue_rise(&clocks);
         let leads = protocols.council.role() == Role::Leader;
         if leads {
             announcements.follow_successor(protocols, now);
@@ -415,7 +416,7 @@ impl<const N: usize> Node<N> {
         if self.first_term == Term::ZERO || !protocols.council.has_council() {
             self.first_term = protocols.council.record().state.id.term;
         }
-        let claim_at = protocols.council.claim_starts_at(&protocols.clocks(now));
+        let claim_at = protocols.council.claim_starts_at(&clocks);
         self.lease_check_at =
             claim_at.map_or(Instant::FAR_FUTURE, |at| at.max(now + LEASE_CHECK_INTERVAL));
     }

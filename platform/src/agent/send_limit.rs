@@ -99,7 +99,8 @@ impl SendLimit {
         *self.count(from) = 0;
     }
 
-    /// The port does not count, because all nodes of a machine have one hardware address.
+    /// The port does not count, because all nodes of a machine have one hardware address. Unlike `rng::mix`, this hash
+    /// gives each address of a /24 network its own count.
     fn count(&mut self, address: Address) -> &mut u8 {
         const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
         let mix = |hash: u64, byte: &u8| (hash ^ hash >> 32 ^ u64::from(*byte)).wrapping_mul(ODD);

@@ -136,11 +136,16 @@ impl Announcements {
         if council.has_vote() {
             let configuration = &record.state.configuration;
             let voters = configuration.voters().count();
-            let is_live =
-                |id| configuration.voters().any(|it| it.id == id && may_be_live(swim, it));
+            let are_quorum = |counts: &dyn Fn(&Voter) -> bool| {
+                configuration
+                    .has_quorum(&|id| configuration.voters().any(|it| it.id == id && counts(it)))
+            };
+            let may_return = |it: &Voter| swim.present_id(it.address).is_none_or(|id| id == it.id);
             is_outranked(voters)
-                || is_leaderless && other_voters == voters && !configuration.has_quorum(&is_live)
-                || is_leaderless && are_most_voters_replaced(protocols)
+                || is_leaderless
+                    && other_voters == voters
+                    && !are_quorum(&|it| may_be_live(swim, it))
+                || is_leaderless && !are_quorum(&may_return)
         } else {
             let voters = self.latest.addresses.len();
             let known = self.voters().filter_map(|(address, id)| Some(Voter { id: id?, address }));
@@ -184,14 +189,6 @@ fn has_lasting_quorum<const N: usize>(protocols: &Protocols<N>, council: &Announ
     };
     council.addresses.iter().filter(stays).count() > council.addresses.len() / 2
         || !protocols.council.follows(Rule::MeetVotersBeforeMerge)
-}
-
-/// Whether the council of this voter has no quorum without voters whose addresses other nodes have now.
-fn are_most_voters_replaced<const N: usize>(protocols: &Protocols<N>) -> bool {
-    let configuration = &protocols.council.record().state.configuration;
-    let may_return =
-        |it: &Voter| protocols.swim.present_id(it.address).is_none_or(|id| id == it.id);
-    !configuration.has_quorum(&|id| configuration.voters().any(|it| it.id == id && may_return(it)))
 }
 
 /// The voter after this one, in a circle. `None` if there is no other one, or this node is none.

@@ -46,7 +46,7 @@ impl Cluster {
         (cluster, token)
     }
 
-    fn join(&mut self, host: u8, seed: u8) {
+    pub(super) fn join(&mut self, host: u8, seed: u8) {
         let at = self.position(host);
         self.hosts[at].node.join(self.now, address(seed)).unwrap();
     }

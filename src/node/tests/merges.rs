@@ -23,10 +23,6 @@ impl Cluster {
         cluster
     }
 
-    fn meet(&mut self, host: u8) {
-        self.hosts[0].node.join(self.now, address(host)).unwrap();
-    }
-
     fn council_at(&self, host: u8) -> &Council {
         self.hosts[self.position(host)].node.council()
     }
@@ -61,7 +57,7 @@ fn council_with_more_voters_remains_or_else_the_older_one() {
     for (seed, (sizes, remaining)) in (0..15).zip(cases.into_iter().cycle()) {
         let mut cluster = Cluster::with_councils(seed, &sizes);
         let id = cluster.council_at(remaining).record().cluster;
-        cluster.meet(YOUNGER);
+        cluster.join(OLDER, YOUNGER);
         cluster.assert_merged_after(12);
         assert_eq!(cluster.council_at(OLDER).record().cluster, id, "{sizes:?}");
         cluster.run(60_000);
@@ -79,8 +75,8 @@ fn mutant_that_joins_a_council_with_lower_tokens_is_found() {
 fn three_councils_become_one() {
     for (seed, sizes) in (0..).zip([[3, 3, 3], [1, 1, 1], [1, 3, 2], [2, 4, 4]]) {
         let mut cluster = Cluster::with_councils(seed, &sizes);
-        cluster.meet(YOUNGER);
-        cluster.meet(THIRD);
+        cluster.join(OLDER, YOUNGER);
+        cluster.join(OLDER, THIRD);
         cluster.assert_merged_after(30);
     }
 }
@@ -93,7 +89,7 @@ fn founder_joins_although_it_was_paused() {
     cluster.hosts.push(founder);
     cluster.run(10_000);
     assert!(cluster.council_at(YOUNGER).committed().seq > 1);
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(12);
 }
 
@@ -102,7 +98,7 @@ fn council_that_is_given_up_elects_no_further_leader() {
     for seed in 0..8 {
         let mut cluster = Cluster::with_councils(seed, &[5, 5]);
         let given_up = cluster.council_at(YOUNGER).record().clone();
-        cluster.meet(YOUNGER);
+        cluster.join(OLDER, YOUNGER);
         for _ in 0..200 {
             cluster.run(50);
             let mut records = cluster.hosts.iter().map(|it| it.node.council().record());
@@ -119,7 +115,7 @@ fn members_of_the_remaining_council_stay_during_its_election() {
     };
     let before = ids(&cluster);
     cluster.hosts[..8].iter_mut().for_each(|it| it.write_time = Duration::from_secs(4));
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(40);
     assert_eq!(ids(&cluster), before);
 }
@@ -136,7 +132,7 @@ fn mutant_whose_members_change_over_twice_is_found() {
 fn voter_that_has_missed_the_merge_follows_although_the_others_are_gone() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
     let away = cluster.remove(5);
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(20);
     cluster.hosts.truncate(3);
     cluster.start(YOUNGER + 2, away.disk.as_ref());
@@ -147,7 +143,7 @@ fn voter_that_has_missed_the_merge_follows_although_the_others_are_gone() {
 fn voter_without_a_quorum_joins_a_council_with_lower_tokens() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
     cluster.hosts.truncate(4);
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(30);
 }
 
@@ -155,7 +151,7 @@ fn voter_without_a_quorum_joins_a_council_with_lower_tokens() {
 fn voter_does_not_follow_a_leader_that_has_just_lost_its_quorum() {
     let mut cluster = Cluster::with_councils(0, &[1, 3]);
     cluster.hosts.truncate(2);
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.run(30_000);
     assert_eq!(cluster.leader(), Some(0));
 }
@@ -174,7 +170,7 @@ fn all_voters_follow_if_one_reaches_the_other_leader() {
         let mut cluster = Cluster::with_councils(0, &[3, 3]);
         cluster.hosts[3..].iter_mut().for_each(|it| it.disk_hangs = true);
         cluster.walls = cut.iter().map(|host| [OLDER, *host]).collect();
-        cluster.hosts[1].node.join(cluster.now, address(YOUNGER)).unwrap();
+        cluster.join(OLDER + 1, YOUNGER);
         cluster.run(20_000);
         let id = cluster.cluster_id();
         assert!(cluster.hosts.iter().all(|it| it.node.council().record().cluster == id));
@@ -186,7 +182,7 @@ fn all_voters_follow_if_one_reaches_the_other_leader() {
 fn node_asks_for_no_lock_while_those_of_its_former_council_may_last() {
     let mut cluster = Cluster::with_councils(0, &[2, 3]);
     let id = cluster.cluster_id();
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.run_until("a change", |it| it.cluster_id() != id);
     let (changed_at, mut locks) = (cluster.now, Locks::<4, 4>::EMPTY);
     locks.init(address(OLDER), [1, 2, 3]);
@@ -215,7 +211,7 @@ fn member_of_a_lost_council_makes_the_tokens_rise() {
         let mut cluster = Cluster::with_councils(0, &[3, 2]);
         let lost = cluster.remove(3).node.council().committed();
         cluster.hosts[3].node.set_checks_end(reads_claim);
-        cluster.meet(YOUNGER + 1);
+        cluster.join(OLDER, YOUNGER + 1);
         cluster.assert_merged_after(30);
         assert!(cluster.leading_versions()[0].is_above(lost));
     }
@@ -225,7 +221,7 @@ fn member_of_a_lost_council_makes_the_tokens_rise() {
 fn follower_that_has_changed_over_names_the_other_leader_at_once() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
     let id = cluster.cluster_id();
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.run_until("a change", |it| it.council_at(YOUNGER + 1).record().cluster == id);
     assert_eq!(cluster.hosts[4].node.leader(cluster.now, None).leader, Some(address(OLDER)));
 }
@@ -233,9 +229,7 @@ fn follower_that_has_changed_over_names_the_other_leader_at_once() {
 #[test]
 fn slow_voters_do_not_begin_to_lead_with_a_lower_token_after_a_power_cut() {
     let mut cluster = Cluster::with_councils(0, &[3, 1]);
-    for host in core::mem::take(&mut cluster.hosts) {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
-    }
+    cluster.restart_all();
     cluster.hosts[..3].iter_mut().for_each(|it| it.write_time = Duration::from_secs(8));
     for _ in 0..900 {
         cluster.run(100);
@@ -250,7 +244,7 @@ fn new_leader_rises_although_no_request_reaches_it() {
     let other = cluster.council_at(YOUNGER).committed();
     let rules = mutation::rules().and_without(Rule::MergeCouncils);
     cluster.hosts[3].node.protocols.council.set_rules(rules);
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     cluster.run(10_000);
     cluster.remove(0);
     cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(3));
@@ -268,7 +262,7 @@ fn councils_with_slow_disks_merge() {
     for sizes in [[3, 3], [3, 2]] {
         let mut cluster = Cluster::with_councils(0, &sizes);
         cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(7));
-        cluster.meet(YOUNGER);
+        cluster.join(OLDER, YOUNGER);
         cluster.assert_merged_after(120);
     }
 }
@@ -291,7 +285,7 @@ fn merge_with_faults(seed: u64) {
         host.write_time = Duration::from_millis([0, 5, 300, 2_000][below(4)]);
         cluster.distant.push((host.address.octets()[15], Duration::from_millis(below(20) as u64)));
     }
-    cluster.meet(YOUNGER);
+    cluster.join(OLDER, YOUNGER);
     for _ in 0..4 {
         cluster.run(below(3_000) as u64);
         // The first host is the seed of nodes that restart.

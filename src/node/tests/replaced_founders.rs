@@ -55,6 +55,9 @@ fn founder_does_not_disturb_a_slow_election() {
         // The check of the disks, two votes and the first version take one write each.
         cluster.run(4 * write_s * 1_000 + 10_000);
         assert!(cluster.leader().is_some_and(|it| it != 3), "{write_s} s");
+        cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::ZERO);
+        cluster.run(100_000);
+        cluster.assert_all_in_council_of(2);
     }
 }
 
