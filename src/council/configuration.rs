@@ -137,6 +137,11 @@ impl Configuration {
         is_majority(&self.old, agrees) && (!self.is_joint() || is_majority(&self.new, agrees))
     }
 
+    /// Whether the voters that `count` are a quorum.
+    pub(crate) fn has_quorum_of(&self, counts: &dyn Fn(&Voter) -> bool) -> bool {
+        self.has_quorum(&|id| self.voters().any(|it| it.id == id && counts(it)))
+    }
+
     /// Whether a majority of the old voters agrees, or a majority of the new ones. In a joint configuration, this is
     /// less than a quorum.
     pub(crate) fn has_majority_of_one_set(&self, agrees: &dyn Fn(u64) -> bool) -> bool {

@@ -86,6 +86,8 @@ pub enum ClaimStep {
         /// The founder in the first claim that was read for the council.
         founder: u64,
     },
+    /// The council has an [old origin](super::Past::has_old_origin).
+    OldOrigin,
 }
 
 impl ClaimStep {

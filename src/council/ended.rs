@@ -121,10 +121,16 @@ pub(crate) const fn is_of_other_claimant(cluster: u64, claimant: u64) -> bool {
     cluster & OF_CLAIMANT != 0 && origin(cluster) != origin(claimant)
 }
 
-/// Whether the council with this cluster id and term has its origin from the founding claim. A council of the first
-/// release may have the bit by chance, and gets a generation from the clock when it is recovered.
+/// Whether this cluster id and term suggest a founding claim. A council of the first release may have the bit by
+/// chance, and gets a generation from the clock when it is recovered, or rises in a merge.
+pub(crate) const fn suggests_claim(cluster: u64, term: Term) -> bool {
+    cluster & OF_CLAIMANT != 0 && !term.has_generation_from_0()
+}
+
+/// The same for a council that was not recovered. Its origin is from the claim, unless its members know of an [old
+/// origin](super::Past::has_old_origin).
 pub(crate) fn has_origin_of_claim(cluster: u64, term: Term) -> bool {
-    cluster & OF_CLAIMANT != 0 && !is_recovered(cluster) && !term.has_generation_from_0()
+    suggests_claim(cluster, term) && !is_recovered(cluster)
 }
 
 /// The cluster id of a council that the node `id` founds with the founding claim. Both ids have the same upper half, so

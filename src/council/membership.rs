@@ -203,6 +203,7 @@ impl Council {
         self.recovers_from = None;
         self.participation.is_replaced = false;
         self.participation.has_removed_itself = false;
+        self.participation.has_old_origin = false;
         self.participation.held_at = Instant::ZERO;
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;

@@ -2,7 +2,8 @@
 //! tokens of the other one. See "Merging" in `docs/council.md`.
 
 use super::{
-    Announcement, Council, Now, OF_CLAIMANT, Record, Role, Rule, Version, has_origin_of_claim,
+    Announcement, ClaimCheck, ClaimStep, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term,
+    Version, has_origin_of_claim, suggests_claim,
 };
 use crate::time::{Duration, Instant};
 
@@ -16,10 +17,35 @@ impl Council {
         let Record { cluster, term, .. } = *self.record();
         // The id of a recovered council does not show its origin for certain.
         let may_share_claim =
-            cluster & OF_CLAIMANT != 0 && has_origin_of_claim(other.cluster, other.id.term);
-        let has_claim = self.checks_end() || has_origin_of_claim(cluster, term) || may_share_claim;
+            suggests_claim(cluster, term) && has_origin_of_claim(other.cluster, other.id.term);
+        let has_origin = has_origin_of_claim(cluster, term) && !self.has_old_origin();
+        let has_claim = self.checks_end() || has_origin || may_share_claim;
         let is_bound = has_claim && (self.has_vote() || other.cluster & OF_CLAIMANT != 0);
         cluster != 0 && !is_bound && self.follows(Rule::MergeCouncils)
+    }
+
+    /// See [`Past::has_old_origin`](super::Past::has_old_origin).
+    pub(crate) const fn has_old_origin(&self) -> bool {
+        self.participation.has_old_origin
+    }
+
+    /// A member has told this node that its council has an old origin.
+    pub(crate) const fn note_old_origin(&mut self) {
+        self.participation.has_old_origin = true;
+    }
+
+    /// The `term` of this node's first version shows an old origin, too.
+    pub(crate) fn note_first_term(&mut self, term: Term) {
+        self.participation.has_old_origin |= self.has_council()
+            && term.has_generation_from_0()
+            && has_origin_of_claim(self.record.cluster, self.record.term);
+    }
+
+    /// What this node adds to each announcement of its council. A new member needs it before it reads the claim.
+    pub(crate) fn origin_news(&self) -> Option<ClaimCheck> {
+        let news =
+            ClaimCheck { cluster: self.record.cluster, age_ms: 0, step: ClaimStep::OldOrigin };
+        (self.has_old_origin() && self.follows(Rule::TellOldOrigin)).then_some(news)
     }
 
     /// This node changes over to an unrelated council, so it must not name the leader that it has heard last.

@@ -88,7 +88,7 @@ pub use doubt::{ClaimCheck, ClaimStep};
 pub(crate) use doubt::{Rumour, TELLING_TIME};
 pub use ended::{EndedCouncil, ToldEnd};
 pub(crate) use ended::{
-    OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant,
+    OF_CLAIMANT, cluster_of_claimant, has_origin_of_claim, is_of_other_claimant, suggests_claim,
 };
 pub use inquiry::{Inquiry, Reading};
 pub use known_constants::{AnnouncedPromise, KnownConstants};

@@ -60,6 +60,9 @@ pub struct Past {
     pub promise: AnnouncedPromise,
     /// The cluster id and the term of a council that has replaced the one in the record, if a member has told of one.
     pub successor: Option<(u64, Term)>,
+    /// The first release has founded the council in the record, although its cluster id and its generation look like
+    /// those of a council that was founded with the claim.
+    pub has_old_origin: bool,
 }
 
 impl Past {
@@ -74,6 +77,7 @@ impl Past {
         constants: KnownConstants::NONE,
         promise: AnnouncedPromise::NONE,
         successor: None,
+        has_old_origin: false,
     };
 }
 
@@ -81,6 +85,7 @@ impl Council {
     pub(crate) fn past(&self, other: ToldClaim, successor: Option<(u64, Term)>) -> Past {
         Past {
             successor,
+            has_old_origin: self.has_old_origin(),
             other_founder: other.founder,
             other_read_at: other.read_at,
             councils: self.participation.former,
@@ -100,6 +105,7 @@ impl Council {
         if self.participation.former[0] == FormerCouncil::NONE {
             self.participation.former = past.councils;
         }
+        self.participation.has_old_origin |= past.has_old_origin && self.record.cluster != 0;
         self.restore_releases(now, past.releases);
         self.keep_constants(past.constants);
         self.keep_announced_promise(self.record.cluster, past.promise);

@@ -241,6 +241,10 @@ pub enum Rule {
     CheckDisksForMerge,
     /// An elected node that knows of the other leader rises before it begins to lead.
     RiseBeforeLeading,
+    /// A council with a founding claim has a higher rank than any council without one.
+    RankByClaim,
+    /// The members of a council of the first release tell each other of that origin once the council has risen.
+    TellOldOrigin,
     /// After a merge, a node asks for no lock while those of its former council may last.
     AwaitFormerLocks,
     /// A node that changes over to another council loses its locks.

@@ -2,8 +2,8 @@
 //! So it tells them. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::{
-    ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Now, OF_CLAIMANT, Record, Role,
-    Rule, Term,
+    ClaimCheck, ClaimMark, ClaimStep, Council, Inquiry, NOBODY, Now, Record, Role, Rule, Term,
+    suggests_claim,
 };
 use crate::time::{Duration, Instant};
 
@@ -128,10 +128,10 @@ impl Council {
 
     fn ask_for_held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
         let Record { cluster, term, .. } = *self.record;
-        // A council of the first release may have the bit by chance.
-        let uses_claim = cluster & OF_CLAIMANT != 0 && !term.has_generation_from_0();
-        (uses_claim && !self.inquiry.is_open() && self.follows(Rule::ShareHeldClaim))
-            .then_some(ClaimCheck { cluster, age_ms, step: ClaimStep::HeldQuestion })
+        (suggests_claim(cluster, term)
+            && !self.inquiry.is_open()
+            && self.follows(Rule::ShareHeldClaim))
+        .then_some(ClaimCheck { cluster, age_ms, step: ClaimStep::HeldQuestion })
     }
 
     /// Handles [`ClaimStep::Held`], which may have the start of a reading.

@@ -185,7 +185,9 @@ impl<const N: usize> Node<N> {
     /// Then a claim of another origin is a later one, even if this node has never read that of its council.
     #[must_use]
     pub fn has_origin_of_claim(&self) -> bool {
-        has_origin_of_claim(self.protocols.council.record().cluster, self.earliest_known_term())
+        let council = &self.protocols.council;
+        has_origin_of_claim(council.record().cluster, self.earliest_known_term())
+            && !council.has_old_origin()
     }
 
     /// The [`first_term`](Self::first_term), or the present term if this node has no version.

@@ -326,6 +326,10 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.told_first_founder = founder;
                 None
             }
+            ClaimStep::OldOrigin => {
+                council.note_old_origin();
+                None
+            }
             ClaimStep::Denial => {
                 if let Some(at) = read_at {
                     council.note_denied_claim(now, at);

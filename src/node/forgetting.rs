@@ -98,6 +98,16 @@ impl<const N: usize> Node<N> {
         self.last_lease_by_traces(self.protocols.council.ended().filter(EndedCouncil::is_inferred)?)
     }
 
+    /// Whether the `founder` in the founding claim has the mark of a council that has merged into the one of this node:
+    /// the ids of the members show that most voters have left it, and this council has a leader. The driver then
+    /// replaces the claim, which would otherwise end this council at its next outage.
+    #[must_use]
+    pub fn has_absorbed(&self, now: Instant, founder: u64) -> bool {
+        self.is_marked(founder)
+            && self.may_have_leader(now)
+            && self.last_lease_by_traces(EndedCouncil::of_claim(founder)).is_some()
+    }
+
     fn last_lease_by_traces(&self, ended: EndedCouncil) -> Option<Duration> {
         Trace::find_majority(ended.cluster, self.members(0).map(|(_, member)| member.id))
     }

@@ -416,6 +416,7 @@ impl<const N: usize> Node<N> {
         if self.first_term == Term::ZERO || !protocols.council.has_council() {
             self.first_term = protocols.council.record().state.id.term;
         }
+        protocols.council.note_first_term(self.first_term);
         let claim_at = protocols.council.claim_starts_at(&clocks);
         self.lease_check_at =
             claim_at.map_or(Instant::FAR_FUTURE, |at| at.max(now + LEASE_CHECK_INTERVAL));

@@ -179,14 +179,13 @@ impl<const N: usize> Protocols<N> {
         let relation = self.council.relation_to(cluster, term);
         if self.council.has_council() || relation != Relation::Successor {
             let mut id = self.draw_id();
-            if relation == Relation::Unrelated
-                && self.council.checks_end()
-                && self.council.has_vote()
-            {
+            if relation == Relation::Unrelated && self.council.has_vote() {
                 // The claim may still name the former council. The trace lets other nodes replace that claim.
                 let own = self.council.as_inferred_end();
                 id = self.council.id_after_end(&own, NOBODY, id);
-                self.council.note_forgotten(&own, NOBODY);
+                if self.council.checks_end() {
+                    self.council.note_forgotten(&own, NOBODY);
+                }
             }
             self.council.replace_id(clocks, id);
             self.swim.set_id(clocks.mono, id);

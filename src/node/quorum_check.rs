@@ -275,12 +275,8 @@ impl<const N: usize> Others<'_, N> {
     fn are_quorum(&self, counts: &dyn Fn(&Voter) -> bool, counts_me: bool) -> bool {
         let council = &self.protocols.council;
         let configuration = &council.record().state.configuration;
-        configuration.has_quorum(&|id| {
-            if id == council.me().id {
-                return counts_me;
-            }
-            configuration.voters().any(|it| it.id == id && counts(it))
-        })
+        configuration
+            .has_quorum_of(&|it| if it.id == council.me().id { counts_me } else { counts(it) })
     }
 
     /// Whether a leader can choose voters that are a quorum without those that stop. It also counts if the leader can

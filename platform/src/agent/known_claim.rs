@@ -285,14 +285,14 @@ impl KnownClaim {
         Offer { id: self.offered_id, only_gives }
     }
 
-    /// Whether the entry is a claim that the first release has made for this council, and this node has not found that
-    /// at its last reading. A new member learns the ids of the voters only after a while.
+    /// Whether the entry is [due to this council](is_due_to_council), and this node has not found that at its last
+    /// reading. It learns the ids of the members only after a while.
     pub(super) fn may_be_renewed<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
         let founder = self.entry.founder;
         !self.is_outdated()
             && founder != 0
             && !node.council().has_claimant(founder)
-            && node.has_voter_as_founder(now, founder)
+            && is_due_to_council(now, node, founder)
     }
 
     /// The program has failed. The store may not allow it to replace an entry, so the next run only reads that.
@@ -460,7 +460,7 @@ impl KnownClaim {
         let Entry { founder, ended } = self.entry;
         let council = node.council();
         if founder != 0 && council.claimant().is_some() && !council.has_claimant(founder) {
-            if self.has_no_council(founder, council) || node.has_voter_as_founder(now, founder) {
+            if self.has_no_council(founder, council) || is_due_to_council(now, node, founder) {
                 return Standing::Outdated;
             } else if occasion == Occasion::Precaution {
                 return Standing::Foreign;
@@ -526,6 +526,12 @@ impl KnownClaim {
             Standing::Fitting
         }
     }
+}
+
+/// Whether a claim with the `founder` of another origin belongs to the council of this node all the same: the first
+/// release has made it for this council, or its own council has merged into this one.
+fn is_due_to_council<const N: usize>(now: Instant, node: &Node<N>, founder: u64) -> bool {
+    node.has_voter_as_founder(now, founder) || node.has_absorbed(now, founder)
 }
 
 /// The mark that this node has to write unless the claim has it already.

@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 614 | 1 | 1 if the council has an [old origin](Past::has_old_origin); else 0 |
 //! | 615 | 16 | the cluster id and the term of the council's [successor](Past::successor); or zeroes |
 //! | 631 | 20 | the [announced promise](Past::promise): term, `seq`, and 4 bytes of milliseconds; or zeroes |
 //! | 651 | 33 | the [newest constants](Past::constants): term, `seq`, 4 numbers of 4 bytes, voters; or zeroes |
@@ -68,6 +69,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const OLD_ORIGIN_AT: usize = SUCCESSOR_AT - 1;
 const SUCCESSOR_AT: usize = PROMISE_AT - 16;
 const PROMISE_AT: usize = VERSION_AT - 20;
 const VERSION_AT: usize = CONSTANTS_AT - 16;
@@ -166,7 +168,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..SUCCESSOR_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OLD_ORIGIN_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -260,6 +262,7 @@ impl ClaimNotes {
         slot[NEWS_AT..DOUBT_AT].copy_from_slice(&self.past.news.to_le_bytes());
         slot[BOOT_AT..CLOCK_ORIGIN_AT].copy_from_slice(&self.clock.boot.to_le_bytes());
         slot[CLOCK_ORIGIN_AT..OTHER_READ_AT].copy_from_slice(&self.clock.origin.to_le_bytes());
+        slot[OLD_ORIGIN_AT] = self.past.has_old_origin.into();
         slot[DOUBT_AT] = self.past.doubts_end.into();
         encode_constants(&self.past.constants, slot);
         encode_version(self.past.promise.id, &mut slot[PROMISE_AT..]);
@@ -301,6 +304,7 @@ impl ClaimNotes {
                     promise_ms: number(&slot[PROMISE_AT + 16..VERSION_AT]) as u32,
                 },
                 successor: council(SUCCESSOR_AT).map(|it| (it.cluster, it.term)),
+                has_old_origin: slot[OLD_ORIGIN_AT] == 1,
                 doubts_end: slot[DOUBT_AT] == 1,
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),

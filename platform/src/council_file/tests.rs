@@ -196,6 +196,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
                 constants: largest().state.constants,
             },
             doubts_end: true,
+            has_old_origin: true,
             news: 0x7654_3210,
             other_founder: u64::MAX - 2,
             other_read_at: Instant::from_micros(1 << 60),

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use crate::claim_store::{REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
 use crate::harness::{
     Agent, Directory, Options, eventually, midge, request, stderr, write_program,
@@ -71,6 +72,33 @@ fn clusters_that_were_founded_apart_merge_when_they_meet() {
             [&council, &other].map(|it| it.agents.iter().all(|it| it.log().contains("merged=yes")));
         tell.contains(&true).then_some(()).ok_or_else(String::new)
     });
+}
+
+/// A member without a vote has made a claim for the cluster that is given up.
+#[test]
+fn remaining_cluster_gets_the_claim_and_survives_a_restart() {
+    let [mut council, mut other] =
+        [3, 1].map(|count| Council::found(count, &["--state-dir=STATE"]));
+    other.leader_after(0);
+    let store = Store::new(REPLACING_COMMAND);
+    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
+    let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
+    other.join(vec![Options { join: vec![other.agents[0].addr().to_string()], ..member }]);
+    let wait_for_claim_of = |council: &Council| {
+        eventually("the claim names the cluster", || {
+            let (voters, claim) = (council.agents[0].get("/v1/voters")?, store.claim());
+            let origin = &voters["cluster"].as_str().ok_or("no cluster")?[..8];
+            claim.starts_with(origin).then_some(()).ok_or(claim)
+        });
+    };
+    wait_for_claim_of(&other);
+    assert!(
+        other.agents[1].client(&["join", &council.agents[0].addr().to_string()]).status.success()
+    );
+    wait_for_claim_of(&council);
+    let last = council.leader_after(0);
+    council.restart(&[0, 1, 2]);
+    council.leader_after(last.token);
 }
 
 /// All hosts run the same command with `--bootstrap`.

@@ -45,6 +45,7 @@ const HELD_UNCHECKED: u8 = 8;
 const HELD_QUESTION: u8 = 9;
 const QUESTION_OF_ELECTED: u8 = 10;
 const FIRST_FOUNDER: u8 = 11;
+const OLD_ORIGIN: u8 = 12;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -238,6 +239,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             }
         }
         DENIAL => ClaimStep::Denial,
+        OLD_ORIGIN => ClaimStep::OldOrigin,
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
@@ -389,6 +391,7 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 put_term(b, term);
                 b.put_varint(news);
             }
+            ClaimStep::OldOrigin => b.put(&[OLD_ORIGIN]),
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),

@@ -52,6 +52,8 @@ pub(crate) struct Participation {
     pub(crate) former: [FormerCouncil; FORMER_COUNCILS],
     /// The driver has passed what it has stored of these.
     pub(crate) has_past: bool,
+    /// See [`Past::has_old_origin`].
+    pub(crate) has_old_origin: bool,
 
     /// When the last reading began that is known to have named this council; zero = none is known.
     pub(crate) held_at: Instant,
@@ -84,6 +86,7 @@ impl Participation {
         successor_term: Term::ZERO,
         former: Past::NONE.councils,
         has_past: false,
+        has_old_origin: false,
         held_at: Instant::ZERO,
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,

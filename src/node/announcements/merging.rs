@@ -3,7 +3,7 @@
 
 use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, Council, Relation, Role, Rule, Version, Voter};
+use crate::council::{Announcement, Council, Relation, Role, Rule, Version, Voter, suggests_claim};
 use crate::lock::LEASE;
 use crate::member::State;
 use crate::node::protocols::{Protocols, may_be_live};
@@ -53,6 +53,7 @@ impl Announcements {
         // A leader of the first release would not rise.
         let merges = council.may_merge_with(other) && !swim.runs_first_release(leader);
         let wants_merge = merges && self.prefers(protocols, now, other);
+        self.unrelated.is_preferred = wants_merge;
         let is_above = other.id.is_above(own) || !council.follows(Rule::RiseBeforeMerge);
         let goes = if council.has_vote() {
             // Members without a vote may repeat old news.
@@ -131,21 +132,22 @@ impl Announcements {
         } else {
             (other.id.term, other.cluster) > (own.term, record.cluster)
         };
-        let is_outranked = |voters| other_voters > voters || other_voters == voters && loses_tie;
+        let [own_claim, other_claim] =
+            [(record.cluster, own), (other.cluster, other.id)].map(|(cluster, id)| {
+                suggests_claim(cluster, id.term) && council.follows(Rule::RankByClaim)
+            });
+        let is_outranked =
+            |voters| (other_claim, other_voters, loses_tie) > (own_claim, voters, false);
         let is_leaderless = self.known_leader(protocols, now).is_none();
         if council.has_vote() {
             let configuration = &record.state.configuration;
             let voters = configuration.voters().count();
-            let are_quorum = |counts: &dyn Fn(&Voter) -> bool| {
-                configuration
-                    .has_quorum(&|id| configuration.voters().any(|it| it.id == id && counts(it)))
-            };
             let may_return = |it: &Voter| swim.present_id(it.address).is_none_or(|id| id == it.id);
             is_outranked(voters)
                 || is_leaderless
                     && other_voters == voters
-                    && !are_quorum(&|it| may_be_live(swim, it))
-                || is_leaderless && !are_quorum(&may_return)
+                    && !configuration.has_quorum_of(&|it| may_be_live(swim, it))
+                || is_leaderless && !configuration.has_quorum_of(&may_return)
         } else {
             let voters = self.latest.addresses.len();
             let known = self.voters().filter_map(|(address, id)| Some(Voter { id: id?, address }));

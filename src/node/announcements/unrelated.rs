@@ -31,6 +31,8 @@ pub(super) struct UnrelatedCouncil {
     promise_ms: u32,
     /// When that leader said that it leads no more; `None` = it has not.
     retracted_at: Option<Instant>,
+    /// This node would rather belong to that council than to its own.
+    pub(super) is_preferred: bool,
 }
 
 impl UnrelatedCouncil {
@@ -42,6 +44,7 @@ impl UnrelatedCouncil {
         voters: Vec::new(),
         promise_ms: 0,
         retracted_at: None,
+        is_preferred: false,
     };
 
     /// Whether this node should know the announced council instead. Members may repeat old announcements, so these must
@@ -182,6 +185,14 @@ impl Announcements {
         let UnrelatedCouncil { member, told_at, .. } = self.unrelated;
         let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
         (is_recent && is_live(&protocols.swim, &member)).then_some(member.address)
+    }
+
+    /// Whether this node waits until it can change over to an unrelated council, which has a live leader.
+    pub(in crate::node) fn awaits_merge<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        let other = &self.unrelated;
+        other.is_preferred
+            && other.is_unrelated(protocols)
+            && other.live_leader(protocols).is_some()
     }
 
     /// See [`Node::recovery_obstacle`](crate::Node::recovery_obstacle).

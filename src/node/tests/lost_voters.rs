@@ -175,6 +175,7 @@ fn member_tells_the_voters_of_the_council_that_it_has_changed_over_from() {
         }
         let next = cluster.hosts[0].node.council().record().cluster;
         let voter = cluster.start(2, disks[0].as_ref());
+        cluster.keep_councils_apart();
         cluster.hosts[voter].node.join(cluster.now, address(4)).unwrap();
         cluster.run_until("the voter", |it| it.hosts[1].node.hears_former_council(it.now));
         let node = &mut cluster.hosts[1].node;
@@ -295,6 +296,7 @@ fn member_tells_the_voters_of_another_generation_of_a_former_council() {
         let council = &mut cluster.hosts[1].node.protocols.council;
         council.note_former(FormerCouncil { ended, exit: Exit::Inferred }, false);
         let voter = cluster.start(2, Some(lost));
+        cluster.keep_councils_apart();
         cluster.run(10_000);
         assert_eq!(
             cluster.hosts[voter].node.council().record().cluster,

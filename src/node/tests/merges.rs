@@ -1,7 +1,7 @@
-//! Two councils were founded separately, without a founding claim. Then their members meet.
+//! Two councils were founded separately, and at most one has a founding claim. Then their members meet.
 
 use super::*;
-use crate::council::Council;
+use crate::council::{Council, OF_CLAIMANT};
 use crate::lock::{LEASE, Locks};
 
 /// The first hosts of the older council, of the younger one, and of a third one.
@@ -21,6 +21,17 @@ impl Cluster {
             cluster.run(40_000 + 137 * (seed % 8));
         }
         cluster
+    }
+
+    /// Restarts the first `count` hosts with edited records, apart from the others.
+    fn restart_with_records(&mut self, count: usize, edit: impl Fn(&mut Record)) {
+        let others = self.hosts.split_off(count);
+        for Host { mut disk, address, .. } in core::mem::take(&mut self.hosts) {
+            disk.iter_mut().for_each(&edit);
+            self.start(address.octets()[15], disk.as_ref());
+        }
+        self.hosts.extend(others);
+        self.run(40_000);
     }
 
     fn council_at(&self, host: u8) -> &Council {
@@ -69,6 +80,63 @@ fn council_with_more_voters_remains_or_else_the_older_one() {
 #[test]
 fn mutant_that_joins_a_council_with_lower_tokens_is_found() {
     assert_needed(Rule::RiseBeforeMerge, member_of_a_lost_council_makes_the_tokens_rise);
+}
+
+#[test]
+fn council_with_a_claim_remains_although_it_has_fewer_voters() {
+    let mut cluster = Cluster::with_councils(0, &[1, 5]);
+    cluster.restart_with_records(1, |it| it.cluster |= OF_CLAIMANT);
+    let id = cluster.cluster_id();
+    cluster.join(OLDER, YOUNGER);
+    cluster.assert_merged_after(20);
+    assert_eq!(cluster.cluster_id(), id);
+}
+
+#[test]
+fn mutant_that_waits_for_the_council_with_the_claim_is_found() {
+    assert_needed(Rule::RankByClaim, council_with_a_claim_remains_although_it_has_fewer_voters);
+}
+
+#[test]
+fn claim_of_the_other_council_is_free_only_after_the_merge() {
+    for sizes in [[3, 3], [3, 1]] {
+        let mut cluster = Cluster::with_councils(0, &sizes);
+        let other = cluster.council_at(YOUNGER);
+        let founder = other.mark().written_into(other.claimant().unwrap());
+        let count = |it: &Cluster| {
+            it.hosts.iter().filter(|host| host.node.has_absorbed(it.now, founder)).count()
+        };
+        assert_eq!(count(&cluster), 0);
+        cluster.join(OLDER, YOUNGER);
+        cluster.assert_merged_after(20);
+        assert_eq!(count(&cluster), cluster.hosts.len());
+    }
+}
+
+#[test]
+fn council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    cluster.restart_with_records(3, |it| {
+        let term = Term::ZERO.next();
+        (it.cluster, it.term, it.state.id.term) = (it.cluster | OF_CLAIMANT, term, term);
+    });
+    cluster.join(OLDER, YOUNGER);
+    cluster.assert_merged_after(20);
+    assert!(!cluster.council_at(OLDER).is_of_first_release());
+    let new = cluster.start_with_claim(THIRD);
+    cluster.run_until("the council", |it| it.hosts[new].node.knows_council());
+    cluster.run(50);
+    cluster.restart_host(THIRD);
+    assert_ne!(cluster.council_at(THIRD).record().cluster & OF_CLAIMANT, 0);
+    assert!(cluster.hosts.iter().all(|it| !it.node.has_origin_of_claim()));
+}
+
+#[test]
+fn mutant_that_hides_an_old_origin_is_found() {
+    assert_needed(
+        Rule::TellOldOrigin,
+        council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise,
+    );
 }
 
 #[test]
@@ -274,11 +342,8 @@ fn merge_survives_random_faults() {
 }
 
 fn merge_with_faults(seed: u64) {
-    let mut draws = seed << 16;
-    let mut below = |end: usize| {
-        draws += 1;
-        (crate::rng::mix(draws) % end as u64) as usize
-    };
+    let mut rng = crate::rng::Rng::new(seed);
+    let mut below = |end: usize| rng.below(end as u32) as usize;
     let sizes = [(); 2].map(|()| 1 + below(5) as u8);
     let mut cluster = Cluster::with_councils(seed, &sizes);
     for host in &mut cluster.hosts {

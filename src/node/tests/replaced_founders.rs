@@ -68,7 +68,9 @@ fn leader_starts_no_election_for_the_founder_while_most_disks_hang() {
     (0..3).for_each(|at| cluster.hosts[at].disk_hangs = Some(at) != leader);
     cluster.hosts[3].cut = false;
     cluster.run(60_000);
-    cluster.remove(3);
+    cluster.hosts[3].node.stop(cluster.now);
+    cluster.run(6_000);
+    assert!(cluster.remove(3).node.may_stop());
     assert_eq!(cluster.leader(), leader);
 }
 
