@@ -262,6 +262,12 @@ impl<const N: usize> Swim<N> {
             // This node sends a hello, not a challenge. The member would ignore a challenge without an echo, because it
             // could be a recording.
             self.introduce_to(slot);
+        } else if let Some(slot) = live.filter(|_| datagram.has(kind::CHALLENGE)) {
+            // Both nodes may send from new source addresses, so that neither believes the challenges of the other one.
+            if self.start_introduction(slot) {
+                let hello = Reply::Hello { echo: None };
+                self.queue_reply(sender.address, u16::MAX, Some(Form::Plain), hello);
+            }
         } else if !is_reply && (!datagram.header.leaving || has_failed) {
             // A reply is not answered with a challenge. Otherwise, two nodes that do not know each other would
             // challenge each other for ever.

@@ -278,14 +278,14 @@ impl<const N: usize> Swim<N> {
                     let owner = if echo.is_none() { self.owner_of_first_token(&to) } else { to };
                     self.encode_hello_with(out, &to, self.token_for(&owner), echo);
                 }
-                Reply::Challenge { echo, mut observed } => {
+                Reply::Challenge { echo, observed } => {
                     let token = self.token_for(&to);
-                    loop {
-                        self.start(out, &to, echo.is_some(), false);
+                    // A challenge that is too long goes without the observed address. If it has no echo, it goes
+                    // without the advertised one.
+                    for (announce, observed) in [(true, observed), (echo.is_some(), None)] {
+                        self.start(out, &to, announce, false);
                         Challenge { token, echo, observed }.encode(&mut out.builder);
-                        // If the challenge is too long, it is encoded again without the observed address.
-                        let fits = out.builder.len() <= usize::from(max_bytes);
-                        if fits || observed.take().is_none() {
+                        if out.builder.len() <= usize::from(max_bytes) {
                             break;
                         }
                     }

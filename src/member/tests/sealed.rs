@@ -69,6 +69,33 @@ fn nodes_with_one_key_form_a_cluster_without_a_plain_datagram() {
     assert_eq!(refutations, 0);
 }
 
+/// A machine with a second address may send from that one, and still receive at the first.
+#[test]
+fn members_stay_alive_when_all_source_addresses_change_at_once() {
+    for size in [2, 3, 9] {
+        for (is_sealed, mut world) in
+            [(false, World::cluster(size)), (true, World::sealed_cluster(size))]
+        {
+            world.run_ms(30_000);
+            for first in [100, 200] {
+                world
+                    .peers
+                    .iter_mut()
+                    .zip(first..)
+                    .for_each(|(it, host)| it.source = Some(address(host)));
+                let has_failure =
+                    |it: &World| (0..size.into()).any(|at| it.view(at).len() < size.into());
+                assert_eq!(
+                    world.run_until(60_000, has_failure),
+                    None,
+                    "{size} {is_sealed} {first}"
+                );
+                assert!(world.is_one_view(size.into()));
+            }
+        }
+    }
+}
+
 #[test]
 fn stranger_without_the_key_stays_outside_and_is_reported() {
     for (key, event) in [

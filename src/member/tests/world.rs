@@ -24,6 +24,8 @@ pub(super) fn address(host: u8) -> Address {
 pub(super) struct Peer {
     pub(super) node: Box<Node<N>>,
     pub(super) address: Address,
+    /// The source address of its datagrams, if that is another one. It receives at both addresses.
+    pub(super) source: Option<Address>,
     pub(super) up: bool,
     pub(super) events: Vec<Event>,
     /// How late the node handles its next timer.
@@ -73,7 +75,7 @@ impl World {
         let number = self.peers.len();
         node.init(&config, [number as u8; 32], number as u64, self.now).unwrap();
         let (address, late) = (config.advertise, Duration::ZERO);
-        self.peers.push(Peer { node, address, up: true, events: Vec::new(), late });
+        self.peers.push(Peer { node, address, source: None, up: true, events: Vec::new(), late });
         self.peers.len() - 1
     }
 
@@ -104,7 +106,7 @@ impl World {
                 recorded.push((peer.address, transmit.to, bytes.clone()));
             }
             let arrives = self.now + Duration::from_millis(1);
-            self.wire.push_back((arrives, peer.address, transmit.to, bytes));
+            self.wire.push_back((arrives, peer.source.unwrap_or(peer.address), transmit.to, bytes));
         }
         while let Some(event) = peer.node.poll_event() {
             peer.events.push(event);
@@ -146,7 +148,8 @@ impl World {
                 continue;
             }
             for at in 0..self.peers.len() {
-                if self.peers[at].up && self.peers[at].address == to {
+                let Peer { up, address, source, .. } = self.peers[at];
+                if up && (address == to || source == Some(to)) {
                     let _ = self.peers[at].node.handle_datagram(self.now, from, &bytes);
                     self.drain(at);
                 }
