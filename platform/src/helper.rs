@@ -63,10 +63,17 @@ pub(crate) fn fork(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno
     let kept = [socket.raw(), work.directory.map_or(-1, |fd| fd.as_raw_fd())];
     // SAFETY: nothing in this copy uses the closed descriptors, or drops the values that own them.
     unsafe { os::close_files(libc::STDERR_FILENO + 1, &kept) };
+    os::survive_failed_writes();
     work.run(&socket);
     // SAFETY: the copy ends here; nothing of the agent is run or dropped in it.
     unsafe { libc::_exit(0) }
 }
+
+/// Does the work in the calling thread, which waits for it. The result has to fit into the buffer of the socket.
+pub(crate) const IN_PLACE: Start = |work, socket| {
+    work.run(&socket);
+    Ok(0)
+};
 
 /// A helper whose result has not been read completely.
 #[derive(Debug)]

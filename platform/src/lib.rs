@@ -183,7 +183,7 @@ unsafe fn begin(
     environment: *const *const c_char,
 ) -> (Strings, Strings) {
     os::open_standard_files();
-    os::ignore_closed_pipes();
+    os::survive_failed_writes();
     // SAFETY: the conditions of this function include those of `Strings::new`.
     let (mut arguments, environment) =
         unsafe { (Strings::new(arguments), Strings::new(environment)) };

@@ -142,10 +142,12 @@ pub(crate) fn open_standard_files() {
     }
 }
 
-/// After this call, a write to a pipe without a reader fails, instead of killing the process.
-pub(crate) fn ignore_closed_pipes() {
+/// After this call, a write to a pipe without a reader, or beyond the limit for the size of files (`ulimit -f`), fails
+/// instead of killing the process.
+pub(crate) fn survive_failed_writes() {
     let mut signals = SigSet::empty();
     signals.add(Signal::SIGPIPE);
+    signals.add(Signal::SIGXFSZ);
     // This fails only for wrong arguments.
     let _ = signals.thread_block();
 }

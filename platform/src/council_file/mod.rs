@@ -433,7 +433,9 @@ impl CouncilFile {
         };
         let directory = Some(directory);
         let work = Work { run: write, kind, directory, input: &self.last };
-        match Helper::start(self.start_helper, poll, token, &work) {
+        let start = |how| Helper::start(how, poll, token, &work);
+        // Other programs may have used up the processes of all voters. To wait for the disk is better than not to vote.
+        match start(self.start_helper).or_else(|_| start(helper::IN_PLACE)) {
             Ok(helper) => {
                 self.helper = Some(helper);
                 self.started_at = now;

@@ -1,17 +1,19 @@
 //! The leader goes on working when other work uses up a resource of its agent.
 
+use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
 use midge_agent::http::WAITING;
-use nix::unistd::Pid;
+use nix::unistd::{Pid, geteuid};
 
-use crate::electing::{Council, LONG_LEASE, voters_at};
+use crate::electing::{Council, LONG_LEASE, hosts, voters_at};
 use crate::harness::{
-    Agent, Directory, Options, binary, eventually, limit_descriptors, midge, request, run, stderr,
-    write_program,
+    Agent, Directory, Options, Running, binary, command_of, eventually, limit_descriptors, midge,
+    request, run, stderr, write_program,
 };
 use crate::late_network::{DEFAULT_ROUTE, in_network, ip};
 
@@ -63,11 +65,7 @@ fn job_starts_although_streams_have_all_places_to_wait() {
 fn agent_with_few_descriptors_says_so_and_does_not_blame_its_address() {
     in_network(DEFAULT_ROUTE, || {
         let directory = Directory::new();
-        let program = directory.path("limited");
-        write_program(
-            &program,
-            format!("#!/bin/sh\nulimit -S -n 64\nexec {:?} \"$@\"\n", binary()),
-        );
+        let program = starter(&directory, "ulimit -S -n 64; exec");
         let agent =
             Agent::start(&Options { program, bind: "10.1.0.2:6434".into(), ..Options::default() });
         agent.wait_for_log(&["open_files=64 ", "raise `ulimit -n` to 256"]);
@@ -75,5 +73,50 @@ fn agent_with_few_descriptors_says_so_and_does_not_blame_its_address() {
         // The agent checks its address every 2 s.
         thread::sleep(Duration::from_secs(5));
         assert!(!agent.log().contains("no longer has"), "{}", agent.log());
+    });
+}
+
+/// A program that starts the agent with the shell command `start`, which ends with the word before the agent's path.
+fn starter(directory: &Directory, start: &str) -> PathBuf {
+    let program = directory.path("limited");
+    write_program(&program, format!("#!/bin/sh\n{start} {:?} \"$@\"\n", binary()));
+    program
+}
+
+#[test]
+fn voters_elect_a_leader_although_they_may_start_no_process() {
+    // The limit does not apply to the real user root, or with these capabilities.
+    let user = if geteuid().is_root() {
+        "setpriv --ruid=65534 --bounding-set=-sys_admin,-sys_resource"
+    } else {
+        ""
+    };
+    let (directory, hosts) = (Directory::new(), hosts(3));
+    let program = starter(&directory, &format!("exec {user} prlimit --nproc=1"));
+    let founders = format!("--bootstrap-members={}", hosts.join(","));
+    let mut options = voters_at(&hosts, &[&founders, "--state-dir=STATE"]);
+    options.iter_mut().for_each(|it| it.program.clone_from(&program));
+    let mut council = Council::start(options);
+    let first = council.leader_after(0);
+    council.restart(&[0, 1, 2]);
+    council.leader_after(first.token);
+    council.check_claims();
+}
+
+/// The limit also leaves no room for the far mirrors of the file `council`.
+#[test]
+fn agent_leads_although_its_log_has_the_greatest_allowed_size() {
+    let directory = Directory::new();
+    let [log, state, api] = ["log", "state", "api"].map(|name| directory.path(name));
+    fs::write(&log, [b'\n'; 8_192]).unwrap();
+    let mut agent =
+        command_of(&starter(&directory, "exec prlimit --fsize=8192"), &["agent", "--bootstrap"]);
+    agent.arg("--state-dir").arg(state);
+    agent.arg("--api").arg(&api).stderr(File::options().append(true).open(&log).unwrap());
+    let _agent = Running::start(&mut agent);
+    eventually("the node leads", || {
+        let (status, answer) =
+            request(&api, "GET", "/readyz?leads=1").map_err(|it| it.to_string())?;
+        (status == 200).then_some(()).ok_or(answer.to_string())
     });
 }
