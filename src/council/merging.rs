@@ -2,8 +2,8 @@
 //! tokens of the other one. See "Merging" in `docs/council.md`.
 
 use super::{
-    Announcement, ClaimCheck, ClaimStep, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term,
-    Version, has_origin_of_claim, suggests_claim,
+    Announcement, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term, Version,
+    has_origin_of_claim, suggests_claim,
 };
 use crate::time::{Duration, Instant};
 
@@ -11,17 +11,25 @@ use crate::time::{Duration, Instant};
 const FRESH_COMMIT: Duration = Duration::from_secs(3);
 
 impl Council {
-    /// Whether this node may join the `other` council by the rules of a merge. A founding claim binds the voters of its
-    /// council, and has rules of its own if the other council has it, too.
+    /// Whether this node may join the `other` council by the rules of a merge.
     pub(crate) fn may_merge_with(&self, other: &Announcement) -> bool {
+        self.record.cluster != 0 && !self.is_bound(other) && self.follows(Rule::MergeCouncils)
+    }
+
+    /// Whether a founding claim keeps this node from merging into the `other` council. The claim binds the voters of
+    /// its council, and has rules of its own if the other council has it, too.
+    pub(crate) fn is_bound(&self, other: &Announcement) -> bool {
+        self.has_claim_beside(other) && (self.has_vote() || other.cluster & OF_CLAIMANT != 0)
+    }
+
+    /// Whether this council counts as one with a founding claim when it meets the `other` one.
+    pub(crate) fn has_claim_beside(&self, other: &Announcement) -> bool {
         let Record { cluster, term, .. } = *self.record();
         // The id of a recovered council does not show its origin for certain.
         let may_share_claim =
             suggests_claim(cluster, term) && has_origin_of_claim(other.cluster, other.id.term);
-        let has_origin = has_origin_of_claim(cluster, term) && !self.has_old_origin();
-        let has_claim = self.checks_end() || has_origin || may_share_claim;
-        let is_bound = has_claim && (self.has_vote() || other.cluster & OF_CLAIMANT != 0);
-        cluster != 0 && !is_bound && self.follows(Rule::MergeCouncils)
+        self.checks_end()
+            || (has_origin_of_claim(cluster, term) || may_share_claim) && !self.has_old_origin()
     }
 
     /// See [`Past::has_old_origin`](super::Past::has_old_origin).
@@ -39,13 +47,6 @@ impl Council {
         self.participation.has_old_origin |= self.has_council()
             && term.has_generation_from_0()
             && has_origin_of_claim(self.record.cluster, self.record.term);
-    }
-
-    /// What this node adds to each announcement of its council. A new member needs it before it reads the claim.
-    pub(crate) fn origin_news(&self) -> Option<ClaimCheck> {
-        let news =
-            ClaimCheck { cluster: self.record.cluster, age_ms: 0, step: ClaimStep::OldOrigin };
-        (self.has_old_origin() && self.follows(Rule::TellOldOrigin)).then_some(news)
     }
 
     /// This node changes over to an unrelated council, so it must not name the leader that it has heard last.

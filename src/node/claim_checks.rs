@@ -326,6 +326,8 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.told_first_founder = founder;
                 None
             }
+            // The code for the announcement in the same datagram uses this.
+            ClaimStep::Bound => None,
             ClaimStep::OldOrigin => {
                 council.note_old_origin();
                 None

@@ -226,11 +226,13 @@ impl EndNews {
         now: Instant,
         from: Address,
         told: &Announcement,
+        has_old_origin: bool,
     ) {
         if told.addresses.contains(&from) {
             self.suspect_announced(
                 council,
                 EndedCouncil { cluster: told.cluster, term: told.id.term },
+                has_old_origin,
             );
             self.note_voter(council, now, from, told.cluster);
         }
@@ -242,7 +244,7 @@ impl EndNews {
 
     /// There is one claim at a time. So if it names the council of this node, the `heard` one has ended, provided that
     /// it has used the claim. Its cluster id may show that, or this node may have known another generation of it.
-    fn suspect_announced(&mut self, council: &Council, heard: EndedCouncil) {
+    fn suspect_announced(&mut self, council: &Council, heard: EndedCouncil, has_old_origin: bool) {
         let EndedCouncil { cluster, term } = heard;
         let includes = |ended: EndedCouncil| {
             ended.cluster == cluster && term.generation() <= ended.term.generation()
@@ -250,7 +252,7 @@ impl EndNews {
         let is_forgotten = council.former_council(cluster).is_some_and(|it| includes(it.ended));
         let may_have_had_claim = council.has_former_origin(cluster)
             || self.ended.is_founded_by(cluster)
-            || has_origin_of_claim(cluster, term);
+            || has_origin_of_claim(cluster, term) && !has_old_origin;
         let is_other = council.claimant().is_some() && !council.has_claimant(cluster);
         if is_other && may_have_had_claim && !is_forgotten && !includes(self.ended) {
             self.suspect(heard.inferred());

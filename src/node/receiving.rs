@@ -3,8 +3,8 @@
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, KnownConstants, Refused,
-    SentRequest,
+    Announcement, Answered, Append, Body, ClaimStep, Exit, FormerCouncil, Inquiry, KnownConstants,
+    Refused, SentRequest,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -67,7 +67,19 @@ impl<const N: usize> Node<N> {
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
-                self.end_news.note_announcement(&self.protocols.council, now, from, &announcement);
+                let (council, cluster) = (&self.protocols.council, announcement.cluster);
+                let has_news = |step| {
+                    let mut checks =
+                        received.sections.of_part(kind::CLAIM_CHECK..=kind::CLAIM_CHECK);
+                    checks.any(|it| {
+                        it.claim_check().is_some_and(|it| it.cluster == cluster && it.step == step)
+                    })
+                };
+                if has_news(ClaimStep::Bound) {
+                    self.announcements.note_bound(council, cluster);
+                }
+                let has_old_origin = has_news(ClaimStep::OldOrigin);
+                self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
                 let mut added = received.sections.of_part(kind::CONSTANTS..=kind::CONSTANTS);
                 let added = added.next().and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement, added);

@@ -173,11 +173,12 @@ impl Shutdown {
         let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
         let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
-        // Members of the other council take no vote here, and the fleet has a leader without this node.
-        let is_dispensable = now >= until && announcements.awaits_merge(protocols);
         if let Self::Checking(_, check) = self {
             let has_time =
                 check.last_resort.update(protocols, now, while_needed, begun_at + longest);
+            // Members of the other council take no vote here, and the fleet has a leader without this node.
+            let is_dispensable =
+                now >= until && council.is_only_voter() && announcements.awaits_merge(protocols);
             let is_in_time = (now < while_needed || has_time) && !is_dispensable;
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
             if is_in_time && check.run(protocols, id_conflicts, now) {
@@ -187,7 +188,7 @@ impl Shutdown {
             return self.run(protocols, announcements, id_conflicts, ending, progress, now);
         }
         let departure = Departure { protocols, is_leaving, begun_at, now };
-        let deadline = match (departure.is_needed() && !is_dispensable, is_leaving) {
+        let deadline = match (departure.is_needed(), is_leaving) {
             (true, true) if departure.may_strand_members(ending) => {
                 while_needed.max(begun_at + LONGEST_LEAVE)
             }

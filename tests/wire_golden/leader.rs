@@ -216,7 +216,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         any::<u32>().prop_map(OwnedSection::ShortestLease),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..13_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..14_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
@@ -232,6 +232,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Held { is_unchecked: true },
                     ClaimStep::FirstFounder { founder: !cluster },
                     ClaimStep::OldOrigin,
+                    ClaimStep::Bound,
                 ][step];
                 OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
             }

@@ -424,7 +424,8 @@ impl KnownClaim {
         match self.standing {
             // The node may have gone over to the council of this entry since it has read it.
             Standing::Foreign if council.claimant().is_some() && !is_own => {
-                (ended.is_some() || self.has_other_founder(council)).then_some(LostClaim::ToFounder)
+                (ended.is_some() || self.has_other_founder(council) || node.is_marked(founder))
+                    .then_some(LostClaim::ToFounder)
             }
             Standing::Replaced if is_own => {
                 // The record of a member without a vote may have an earlier generation than its council.

@@ -46,6 +46,7 @@ const HELD_QUESTION: u8 = 9;
 const QUESTION_OF_ELECTED: u8 = 10;
 const FIRST_FOUNDER: u8 = 11;
 const OLD_ORIGIN: u8 = 12;
+const BOUND: u8 = 13;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -240,6 +241,7 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         }
         DENIAL => ClaimStep::Denial,
         OLD_ORIGIN => ClaimStep::OldOrigin,
+        BOUND => ClaimStep::Bound,
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
@@ -392,6 +394,7 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 b.put_varint(news);
             }
             ClaimStep::OldOrigin => b.put(&[OLD_ORIGIN]),
+            ClaimStep::Bound => b.put(&[BOUND]),
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),

@@ -74,7 +74,7 @@ impl Announcements {
         }
     }
 
-    /// Encodes an announcement, with the newest constants of its council and any news of its origin. Returns `false`
+    /// Encodes an announcement, with the newest constants of its council and any news for a merge. Returns `false`
     /// if the announcement has no room.
     pub(super) fn encode_with_constants<const N: usize>(
         &self,
@@ -97,12 +97,10 @@ impl Announcements {
         }
         let known = council.constants_to_tell();
         let is_encoded = leader::encode_beacon(&announcement, &mut out.builder);
-        if is_encoded && is_own && !protocols.swim.runs_first_release(out.to) {
+        if is_encoded && !protocols.swim.runs_first_release(out.to) {
             // Without room, the member gets these with another announcement.
-            if let Some(news) = council.origin_news() {
-                leader::encode_claim_check(&news, &mut out.builder);
-            }
-            if known.is_valid() {
+            self.encode_merge_news(protocols, announcement.cluster, out);
+            if is_own && known.is_valid() {
                 leader::encode_known_constants(&known, &mut out.builder);
             }
         }

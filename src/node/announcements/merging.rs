@@ -3,11 +3,14 @@
 
 use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, Council, Relation, Role, Rule, Version, Voter, suggests_claim};
+use crate::council::{
+    Announcement, ClaimCheck, ClaimStep, Council, Relation, Role, Rule, Version, Voter,
+};
 use crate::lock::LEASE;
 use crate::member::State;
 use crate::node::protocols::{Protocols, may_be_live};
 use crate::time::Instant;
+use crate::wire::{Outgoing, leader};
 
 /// The blocks of lock tokens count from the Unix time of the founding, so they show which council is older. But if they
 /// differ by no more than this, the older council may just have risen above the other one.
@@ -17,6 +20,45 @@ impl Announcements {
     /// Whether this node has just changed over, and other members of its former council may still hold locks from it.
     pub(in crate::node) fn may_former_locks_last(&self, now: Instant) -> bool {
         now < self.former_locks_end_at
+    }
+
+    /// The leader of the council with this `cluster` id has said that it is [bound](ClaimStep::Bound).
+    pub(in crate::node) fn note_bound(&mut self, council: &Council, cluster: u64) {
+        if cluster != council.record().cluster {
+            self.bound_cluster = cluster;
+        }
+    }
+
+    /// Adds what the `cluster` id in an announcement does not show about the founding claim.
+    pub(super) fn encode_merge_news<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        cluster: u64,
+        out: &mut Outgoing<'_>,
+    ) {
+        let council = &protocols.council;
+        let is_own = cluster == council.record().cluster;
+        let mut encode = |step| {
+            leader::encode_claim_check(&ClaimCheck { cluster, age_ms: 0, step }, &mut out.builder)
+        };
+        if is_own && council.has_old_origin() && council.follows(Rule::TellOldOrigin) {
+            encode(ClaimStep::OldOrigin);
+        }
+        let is_bound = if is_own {
+            council.role() == Role::Leader
+                && self.unrelated.is_refused
+                && self.unrelated.is_led(protocols)
+        } else {
+            cluster == self.bound_cluster
+        };
+        if is_bound {
+            encode(ClaimStep::Bound);
+        }
+    }
+
+    /// Whether this node waits until it can change over to an unrelated council, which has a live leader.
+    pub(in crate::node) fn awaits_merge<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.unrelated.is_preferred && self.unrelated.is_led(protocols)
     }
 
     /// Whether this node may change over to a rival or an unrelated council without a merge. That council must have a
@@ -54,6 +96,7 @@ impl Announcements {
         let merges = council.may_merge_with(other) && !swim.runs_first_release(leader);
         let wants_merge = merges && self.prefers(protocols, now, other);
         self.unrelated.is_preferred = wants_merge;
+        self.unrelated.is_refused = council.is_bound(other);
         let is_above = other.id.is_above(own) || !council.follows(Rule::RiseBeforeMerge);
         let goes = if council.has_vote() {
             // Members without a vote may repeat old news.
@@ -132,10 +175,8 @@ impl Announcements {
         } else {
             (other.id.term, other.cluster) > (own.term, record.cluster)
         };
-        let [own_claim, other_claim] =
-            [(record.cluster, own), (other.cluster, other.id)].map(|(cluster, id)| {
-                suggests_claim(cluster, id.term) && council.follows(Rule::RankByClaim)
-            });
+        let own_claim = council.has_claim_beside(other);
+        let other_claim = other.cluster == self.bound_cluster && council.follows(Rule::RankByClaim);
         let is_outranked =
             |voters| (other_claim, other_voters, loses_tie) > (own_claim, voters, false);
         let is_leaderless = self.known_leader(protocols, now).is_none();

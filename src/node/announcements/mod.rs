@@ -91,6 +91,8 @@ pub(super) struct Announcements {
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
+    /// The last other council whose leader has said that it will not merge into this one; 0 = none.
+    bound_cluster: u64,
     former_locks_end_at: Instant,
     /// When the leader of an unrelated council last announced that council. If the leader has not done so yet: when
     /// another member first announced the council.
@@ -133,6 +135,7 @@ impl Announcements {
         intention: Intention::NONE,
         unrelated: UnrelatedCouncil::NONE,
         leaderless: LeaderlessCouncil::NONE,
+        bound_cluster: 0,
         former_locks_end_at: Instant::ZERO,
         other_told_at: Instant::ZERO,
         announced_at: Instant::ZERO,

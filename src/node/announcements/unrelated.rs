@@ -33,6 +33,8 @@ pub(super) struct UnrelatedCouncil {
     retracted_at: Option<Instant>,
     /// This node would rather belong to that council than to its own.
     pub(super) is_preferred: bool,
+    /// A founding claim keeps this node from merging into that council.
+    pub(super) is_refused: bool,
 }
 
 impl UnrelatedCouncil {
@@ -45,6 +47,7 @@ impl UnrelatedCouncil {
         promise_ms: 0,
         retracted_at: None,
         is_preferred: false,
+        is_refused: false,
     };
 
     /// Whether this node should know the announced council instead. Members may repeat old announcements, so these must
@@ -77,6 +80,11 @@ impl UnrelatedCouncil {
     fn is_unrelated<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
         self.cluster != 0
             && protocols.council.relation_to(self.cluster, self.term) == Relation::Unrelated
+    }
+
+    /// Whether that council also has a [live leader](Self::live_leader).
+    pub(super) fn is_led<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.is_unrelated(protocols) && self.live_leader(protocols).is_some()
     }
 
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
@@ -185,14 +193,6 @@ impl Announcements {
         let UnrelatedCouncil { member, told_at, .. } = self.unrelated;
         let is_recent = now.since(told_at) < UNRELATED_TIMEOUT;
         (is_recent && is_live(&protocols.swim, &member)).then_some(member.address)
-    }
-
-    /// Whether this node waits until it can change over to an unrelated council, which has a live leader.
-    pub(in crate::node) fn awaits_merge<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        let other = &self.unrelated;
-        other.is_preferred
-            && other.is_unrelated(protocols)
-            && other.live_leader(protocols).is_some()
     }
 
     /// See [`Node::recovery_obstacle`](crate::Node::recovery_obstacle).

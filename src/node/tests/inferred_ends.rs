@@ -340,7 +340,7 @@ fn node_tells_of_an_inferred_end_only_soon_after_it_has_read_the_claim() {
         let (from, told) =
             (cluster.hosts[leader].address, cluster.hosts[leader].node.announcement().clone());
         let node = &mut cluster.hosts[0].node;
-        node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
+        node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told, false);
         cluster.run(20_000);
         assert_eq!(cluster.leader().is_none(), reads_again);
     }

@@ -62,7 +62,7 @@ fn former_voter_does_not_end_its_council_after_a_pause() {
     let leader = &cluster.hosts[cluster.leader().unwrap()];
     let (from, told) = (leader.address, leader.node.announcement().clone());
     let node = &mut paused.node;
-    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told);
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, &told, false);
     cluster.hosts.push(paused);
     cluster.run(20_000);
     let leader = &cluster.hosts[cluster.leader().unwrap()].node;
@@ -175,7 +175,6 @@ fn member_tells_the_voters_of_the_council_that_it_has_changed_over_from() {
         }
         let next = cluster.hosts[0].node.council().record().cluster;
         let voter = cluster.start(2, disks[0].as_ref());
-        cluster.keep_councils_apart();
         cluster.hosts[voter].node.join(cluster.now, address(4)).unwrap();
         cluster.run_until("the voter", |it| it.hosts[1].node.hears_former_council(it.now));
         let node = &mut cluster.hosts[1].node;
@@ -232,7 +231,7 @@ fn reading_from_before_a_pause_ends_no_council() {
     let (from, told) = (cluster.hosts[leader].address, cluster.hosts[leader].node.announcement());
     let node = &mut paused.node;
     node.handle_timeout(cluster.now);
-    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, told);
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, from, told, false);
     node.note_claim_read_at(began_at);
     node.handle_own_claim(cluster.now, node.council().record().cluster);
     cluster.hosts.push(paused);
@@ -256,7 +255,7 @@ fn member_that_was_paused_ends_no_unknown_council_before_its_leader_answers() {
     node.set_checks_end(true);
     node.join(cluster.now, address(7)).unwrap();
     node.handle_timeout(cluster.now);
-    node.end_news.note_announcement(&node.protocols.council, cluster.now, address(7), told);
+    node.end_news.note_announcement(&node.protocols.council, cluster.now, address(7), told, false);
     node.note_claim_read_at(cluster.now);
     node.handle_own_claim(cluster.now, node.council().record().cluster);
     cluster.hosts.push(paused);
@@ -296,7 +295,6 @@ fn member_tells_the_voters_of_another_generation_of_a_former_council() {
         let council = &mut cluster.hosts[1].node.protocols.council;
         council.note_former(FormerCouncil { ended, exit: Exit::Inferred }, false);
         let voter = cluster.start(2, Some(lost));
-        cluster.keep_councils_apart();
         cluster.run(10_000);
         assert_eq!(
             cluster.hosts[voter].node.council().record().cluster,

@@ -84,12 +84,64 @@ fn mutant_that_joins_a_council_with_lower_tokens_is_found() {
 
 #[test]
 fn council_with_a_claim_remains_although_it_has_fewer_voters() {
-    let mut cluster = Cluster::with_councils(0, &[1, 5]);
-    cluster.restart_with_records(1, |it| it.cluster |= OF_CLAIMANT);
-    let id = cluster.cluster_id();
+    for origin in [OF_CLAIMANT, 0] {
+        let mut cluster = Cluster::with_councils(0, &[1, 5]);
+        cluster.restart_with_records(1, |it| it.cluster |= origin);
+        cluster.hosts[0].node.set_checks_end(origin == 0);
+        let id = cluster.cluster_id();
+        cluster.join(OLDER, YOUNGER);
+        cluster.assert_merged_after(20);
+        assert_eq!(cluster.cluster_id(), id);
+    }
+}
+
+#[test]
+fn recovered_council_does_not_get_the_rank_of_a_claim_by_its_id() {
+    let mut cluster = Cluster::with_councils(0, &[1, 3]);
+    cluster.restart_with_records(1, |it| it.cluster |= OF_CLAIMANT | 7);
+    cluster.hosts[1..].iter_mut().for_each(|it| it.node.set_checks_end(true));
     cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(20);
-    assert_eq!(cluster.cluster_id(), id);
+}
+
+#[test]
+fn two_councils_with_old_origins_merge() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    for _ in 0..2 {
+        cluster.restart_with_records(3, |it| it.cluster |= OF_CLAIMANT);
+        cluster.hosts.rotate_left(3);
+    }
+    cluster.hosts.iter_mut().for_each(|it| it.node.protocols.council.note_old_origin());
+    cluster.join(OLDER, YOUNGER);
+    cluster.assert_merged_after(20);
+}
+
+#[test]
+fn holder_of_a_claim_does_not_take_a_council_with_an_old_origin_for_an_ended_one() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    cluster.restart_with_records(3, |it| it.cluster |= OF_CLAIMANT);
+    cluster.hosts[..3].iter_mut().for_each(|it| it.node.protocols.council.note_old_origin());
+    cluster.hosts[3].node.set_checks_end(true);
+    cluster.keep_councils_apart();
+    cluster.join(OLDER, YOUNGER);
+    cluster.run(10_000);
+    let holder = &cluster.hosts[3].node;
+    assert!(holder.other_council().is_some() && !holder.hears_former_council(cluster.now));
+}
+
+#[test]
+fn voters_that_leave_during_a_waiting_merge_pass_their_votes_on() {
+    let mut cluster = Cluster::with_councils(0, &[3, 6]);
+    cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
+    cluster.hosts[3..].iter_mut().for_each(|it| it.write_time = Duration::from_secs(2));
+    cluster.join(OLDER, YOUNGER);
+    cluster.run(5_000);
+    let voters = cluster.hosts[3..].iter_mut().filter(|it| it.node.council().has_vote());
+    voters.for_each(|it| it.node.leave(cluster.now));
+    cluster.run(60_000);
+    cluster.hosts.retain(|it| !it.disk_hangs && !it.node.has_left());
+    cluster.run(20_000);
+    assert!(cluster.hosts.len() == 3 && cluster.leader().is_some());
 }
 
 #[test]

@@ -89,6 +89,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
             ClaimStep::OldOrigin => ("old_origin", None),
+            ClaimStep::Bound => ("bound", None),
             ClaimStep::FirstFounder { founder } => {
                 output.hex("founder", founder, 16);
                 ("first_founder", None)
