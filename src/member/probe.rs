@@ -2,6 +2,7 @@
 
 use super::incarnation::State;
 use super::row::{Flags, Slot};
+use super::state::introductions::Reply;
 use super::state::probing::Stage;
 use super::swim::Swim;
 use super::timers::Timer;
@@ -177,6 +178,11 @@ impl<const N: usize> Swim<N> {
         } else {
             let worse = helper_count.max(1);
             self.change_health(worse.min(HEALTH_OF_SILENCE.saturating_sub(self.health.score)), 0);
+            // This node may send from a new address, at which it gets no challenges. The answer to a hello shows that.
+            if !self.introductions.sends_advertised {
+                let target = self.probing.probe.target;
+                self.queue_reply(&target, u16::MAX, None, Reply::Hello { echo: None });
+            }
         }
         let suspects_helpers = self.setup.lifeguard
             && (silent == helper_count || silent > 1 && self.probing.has_last_probe_failed);

@@ -72,11 +72,13 @@ fn nodes_with_one_key_form_a_cluster_without_a_plain_datagram() {
 /// A machine with a second address may send from that one, and still receive at the first.
 #[test]
 fn members_stay_alive_when_all_source_addresses_change_at_once() {
-    for size in [2, 3, 9] {
+    for (size, has_firewall) in [2, 3, 9].into_iter().flat_map(|size| [(size, false), (size, true)])
+    {
         for (is_sealed, mut world) in
             [(false, World::cluster(size)), (true, World::sealed_cluster(size))]
         {
             world.run_ms(30_000);
+            world.has_firewall = has_firewall;
             for first in [100, 200] {
                 world
                     .peers
@@ -88,7 +90,7 @@ fn members_stay_alive_when_all_source_addresses_change_at_once() {
                 assert_eq!(
                     world.run_until(60_000, has_failure),
                     None,
-                    "{size} {is_sealed} {first}"
+                    "{size} {has_firewall} {is_sealed} {first}"
                 );
                 assert!(world.is_one_view(size.into()));
             }

@@ -24,7 +24,7 @@ pub(super) fn address(host: u8) -> Address {
 pub(super) struct Peer {
     pub(super) node: Box<Node<N>>,
     pub(super) address: Address,
-    /// The source address of its datagrams, if that is another one. It receives at both addresses.
+    /// The source address of its datagrams, if that is another one.
     pub(super) source: Option<Address>,
     pub(super) up: bool,
     pub(super) events: Vec<Event>,
@@ -47,6 +47,8 @@ pub(super) struct World {
     pub(super) recorded: Option<Vec<(Address, Address, Vec<u8>)>>,
     /// Datagrams to this node are lost.
     pub(super) cut_off: Option<Address>,
+    /// Nodes receive nothing at their other [source addresses](Peer::source).
+    pub(super) has_firewall: bool,
     rng: Rng,
 }
 
@@ -54,7 +56,15 @@ impl World {
     pub(super) fn new() -> Self {
         let now = Instant::from_micros(5_000_000);
         let (peers, wire) = (Vec::new(), VecDeque::new());
-        Self { now, peers, wire, recorded: None, cut_off: None, rng: Rng::new(1) }
+        Self {
+            now,
+            peers,
+            wire,
+            recorded: None,
+            cut_off: None,
+            has_firewall: false,
+            rng: Rng::new(1),
+        }
     }
 
     pub(super) fn start(&mut self, host: u8, epoch: u64) -> usize {
@@ -149,7 +159,7 @@ impl World {
             }
             for at in 0..self.peers.len() {
                 let Peer { up, address, source, .. } = self.peers[at];
-                if up && (address == to || source == Some(to)) {
+                if up && (address == to || source == Some(to) && !self.has_firewall) {
                     let _ = self.peers[at].node.handle_datagram(self.now, from, &bytes);
                     self.drain(at);
                 }
