@@ -338,6 +338,7 @@ impl KnownClaim {
         entry: Entry,
         occasion: Option<Occasion>,
     ) {
+        let former_loss = self.loss(node);
         let is_later = self.follows_unknown_founder(node, entry);
         let occasion = occasion.map(|it| if is_later { Occasion::Doubt } else { it });
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
@@ -374,7 +375,7 @@ impl KnownClaim {
         let before_own = ended.filter(|_| council.has_claimant(founder));
         self.predecessor = council.ended().or(before_own).or(self.predecessor);
         node.set_first_founder(self.first_founder(node.council()));
-        if has_changed {
+        if has_changed || self.loss(node) != former_loss {
             self.warn_of_end(now, node);
         }
     }
@@ -502,6 +503,12 @@ impl KnownClaim {
         // The node may have forgotten its council by now.
         if node.council().has_claimant(founder) {
             self.standing_of_own(node)
+        } else if node.is_marked(founder)
+            && node.may_have_leader(now)
+            && node.end_check_since().is_none()
+        {
+            // The cluster id shows no claim. But the voters would give way to this one in their next inquiry.
+            Standing::Foreign
         } else {
             Standing::Fitting
         }

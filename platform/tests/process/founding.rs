@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use crate::claim_store::{REPLACING_COMMAND, Store};
+use crate::claim_store::{REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
 use crate::harness::{
     Agent, Directory, Options, eventually, midge, request, stderr, write_program,
@@ -99,6 +99,18 @@ fn remaining_cluster_gets_the_claim_and_survives_a_restart() {
     let last = council.leader_after(0);
     council.restart(&[0, 1, 2]);
     council.leader_after(last.token);
+}
+
+/// The voters of that cluster are gone, so nothing shows that it has merged into this one.
+#[test]
+fn member_warns_if_its_first_claim_has_the_mark_of_another_cluster() {
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    let store = Store::new(REPLACING_COMMAND);
+    store.put_claim(&marked_claim("1234567800000000", council.leader_after(0).token));
+    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
+    let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
+    council.join(vec![Options { join: vec![council.agents[0].addr().to_string()], ..member }]);
+    council.agents[1].wait_for_log(&["bootstrap_claim=other", "remove the claim"]);
 }
 
 /// All hosts run the same command with `--bootstrap`.
