@@ -70,6 +70,9 @@ impl fmt::Display for Trouble {
             Self::Failed(Errno::EACCES) => f.write_str(
                 "Permission denied; the agent's user needs access to --state-dir, and to all its files, `council.new` among them",
             ),
+            Self::Failed(Errno::EAGAIN) => f.write_str(
+                "the limit for processes is reached (ulimit -u, TasksMax=), or an earlier agent still writes",
+            ),
             Self::Failed(error) => Reason(*error).fmt(f),
             Self::Killed => f.write_str("the process that writes to the disk was killed"),
         }
@@ -129,6 +132,8 @@ pub struct CouncilFile {
     former: Option<Address>,
     /// The owner is away from its vote, so each write keeps the addresses that the file has.
     pub(crate) keeps_addresses: bool,
+    /// If no helper can start, [`run`](Self::run) writes by itself, and waits for the disk.
+    pub(crate) may_block: bool,
     /// The notes that were read, or that the next write stores.
     notes: ClaimNotes,
     /// `former` or the notes have changed since the last write began.
@@ -170,6 +175,7 @@ impl CouncilFile {
             start_helper: helper::fork,
             former: None,
             keeps_addresses: false,
+            may_block: false,
             notes: ClaimNotes::NONE,
             has_changed: false,
             next_write: NextWrite::after(0),
@@ -434,8 +440,8 @@ impl CouncilFile {
         let directory = Some(directory);
         let work = Work { run: write, kind, directory, input: &self.last };
         let start = |how| Helper::start(how, poll, token, &work);
-        // Other programs may have used up the processes of all voters. To wait for the disk is better than not to vote.
-        match start(self.start_helper).or_else(|_| start(helper::IN_PLACE)) {
+        let in_place = |error| if self.may_block { start(helper::IN_PLACE) } else { Err(error) };
+        match start(self.start_helper).or_else(in_place) {
             Ok(helper) => {
                 self.helper = Some(helper);
                 self.started_at = now;

@@ -99,7 +99,14 @@ fn voters_elect_a_leader_although_they_may_start_no_process() {
     let mut council = Council::start(options);
     let first = council.leader_after(0);
     council.restart(&[0, 1, 2]);
-    council.leader_after(first.token);
+    let second = council.leader_after(first.token);
+    // Beside a leader, no node waits for its disk. So the copy of the record fails.
+    council
+        .agents
+        .iter()
+        .for_each(|it| _ = it.wait_for_log(&["the limit for processes is reached"]));
+    council.agents[second.agent].crash();
+    council.leader_other_than(second.agent);
     council.check_claims();
 }
 

@@ -310,6 +310,10 @@ impl Voting {
             };
             file.set_notes(now, notes);
         }
+        // Other programs may have used up the processes of all voters. A loop that waits for a slow disk would end the
+        // lease of a leader, so only an election is worth that.
+        file.may_block = node.poll_persist().is_some()
+            && !(has_commit_in_term(node.council()) && node.may_have_leader(now));
         let lacked_reserve = file.lacks_reserve;
         loop {
             let wanted = match &away_record {
