@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::claim_store::{REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
 use crate::harness::{
-    Agent, Directory, Options, eventually, midge, request, stderr, write_program,
+    Agent, Directory, Options, eventually, midge, request, run, stderr, write_program,
 };
 use crate::nameserver::{Manner, Nameserver};
 
@@ -74,6 +74,13 @@ fn clusters_that_were_founded_apart_merge_when_they_meet() {
     });
 }
 
+/// Adds a member that never votes, and is the only one with `--bootstrap-cmd`.
+fn add_reader(council: &mut Council, store: &Store) {
+    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
+    let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
+    council.join(vec![Options { join: vec![council.agents[0].addr().to_string()], ..member }]);
+}
+
 /// A member without a vote has made a claim for the cluster that is given up.
 #[test]
 fn remaining_cluster_gets_the_claim_and_survives_a_restart() {
@@ -81,9 +88,7 @@ fn remaining_cluster_gets_the_claim_and_survives_a_restart() {
         [3, 1].map(|count| Council::found(count, &["--state-dir=STATE"]));
     other.leader_after(0);
     let store = Store::new(REPLACING_COMMAND);
-    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
-    let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
-    other.join(vec![Options { join: vec![other.agents[0].addr().to_string()], ..member }]);
+    add_reader(&mut other, &store);
     let wait_for_claim_of = |council: &Council| {
         eventually("the claim names the cluster", || {
             let (voters, claim) = (council.agents[0].get("/v1/voters")?, store.claim());
@@ -92,9 +97,7 @@ fn remaining_cluster_gets_the_claim_and_survives_a_restart() {
         });
     };
     wait_for_claim_of(&other);
-    assert!(
-        other.agents[1].client(&["join", &council.agents[0].addr().to_string()]).status.success()
-    );
+    run(&other.agents[1], &["join", council.agents[0].addr()]);
     wait_for_claim_of(&council);
     let last = council.leader_after(0);
     council.restart(&[0, 1, 2]);
@@ -107,9 +110,7 @@ fn member_warns_if_its_first_claim_has_the_mark_of_another_cluster() {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
     let store = Store::new(REPLACING_COMMAND);
     store.put_claim(&marked_claim("1234567800000000", council.leader_after(0).token));
-    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
-    let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
-    council.join(vec![Options { join: vec![council.agents[0].addr().to_string()], ..member }]);
+    add_reader(&mut council, &store);
     council.agents[1].wait_for_log(&["bootstrap_claim=other", "remove the claim"]);
 }
 
