@@ -88,7 +88,7 @@ pub enum ClaimStep {
     },
     /// The council has an [old origin](super::Past::has_old_origin).
     OldOrigin,
-    /// A founding claim keeps the leader of the council from merging into another one.
+    /// A founding claim keeps a voter of the council from merging into another one.
     Bound,
 }
 

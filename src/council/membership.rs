@@ -204,6 +204,7 @@ impl Council {
         self.participation.is_replaced = false;
         self.participation.has_removed_itself = false;
         self.participation.has_old_origin = false;
+        self.participation.has_bound_voter = false;
         self.participation.held_at = Instant::ZERO;
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;

@@ -28,8 +28,24 @@ impl Council {
         // The id of a recovered council does not show its origin for certain.
         let may_share_claim =
             suggests_claim(cluster, term) && has_origin_of_claim(other.cluster, other.id.term);
-        self.checks_end()
-            || (has_origin_of_claim(cluster, term) || may_share_claim) && !self.has_old_origin()
+        self.checks_end() || self.shows_claim() || may_share_claim && !self.has_old_origin()
+    }
+
+    /// Whether each member can see from the cluster id that this council has a founding claim.
+    fn shows_claim(&self) -> bool {
+        has_origin_of_claim(self.record.cluster, self.record.term) && !self.has_old_origin()
+    }
+
+    /// Whether a founding claim binds a voter, and the cluster id does not show that. All members have to know this
+    /// before they meet another council. Otherwise some would join that one while its voters join this one.
+    pub(crate) fn has_hidden_claim(&self) -> bool {
+        (self.participation.has_bound_voter || self.checks_end() && self.has_vote())
+            && !self.shows_claim()
+    }
+
+    /// A member has said that a founding claim binds a voter of this council.
+    pub(crate) const fn note_bound_voter(&mut self) {
+        self.participation.has_bound_voter = true;
     }
 
     /// See [`Past::has_old_origin`](super::Past::has_old_origin).

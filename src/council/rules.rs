@@ -241,7 +241,7 @@ pub enum Rule {
     CheckDisksForMerge,
     /// An elected node that knows of the other leader rises before it begins to lead.
     RiseBeforeLeading,
-    /// A council whose leader is bound by a founding claim has a higher rank than any council without one.
+    /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.
     TellOldOrigin,

@@ -326,8 +326,10 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.told_first_founder = founder;
                 None
             }
-            // The code for the announcement in the same datagram uses this.
-            ClaimStep::Bound => None,
+            ClaimStep::Bound => {
+                council.note_bound_voter();
+                None
+            }
             ClaimStep::OldOrigin => {
                 council.note_old_origin();
                 None

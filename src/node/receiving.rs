@@ -165,7 +165,10 @@ impl<const N: usize> Node<N> {
         let before = protocols.council.as_inferred_end();
         announcements.handle_announcement(protocols, reports, now, from, announcement, added);
         let council = &mut protocols.council;
+        // After a merge, this node must not tell the other voters of an end. They follow when they reach this council.
+        let has_merged = announcements.may_former_locks_last(now);
         if before.cluster != 0
+            && !has_merged
             && !council.has_claimant(before.cluster)
             && council.former_council(before.cluster).is_none()
         {

@@ -54,6 +54,8 @@ pub(crate) struct Participation {
     pub(crate) has_past: bool,
     /// See [`Past::has_old_origin`].
     pub(crate) has_old_origin: bool,
+    /// A member has said that a founding claim binds a voter of this council.
+    pub(crate) has_bound_voter: bool,
 
     /// When the last reading began that is known to have named this council; zero = none is known.
     pub(crate) held_at: Instant,
@@ -87,6 +89,7 @@ impl Participation {
         former: Past::NONE.councils,
         has_past: false,
         has_old_origin: false,
+        has_bound_voter: false,
         held_at: Instant::ZERO,
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,

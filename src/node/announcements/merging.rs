@@ -22,7 +22,7 @@ impl Announcements {
         now < self.former_locks_end_at
     }
 
-    /// The leader of the council with this `cluster` id has said that it is [bound](ClaimStep::Bound).
+    /// A member has said that the council with this `cluster` id is [bound](ClaimStep::Bound).
     pub(in crate::node) fn note_bound(&mut self, council: &Council, cluster: u64) {
         if cluster != council.record().cluster {
             self.bound_cluster = cluster;
@@ -45,9 +45,10 @@ impl Announcements {
             encode(ClaimStep::OldOrigin);
         }
         let is_bound = if is_own {
-            council.role() == Role::Leader
-                && self.unrelated.is_refused
-                && self.unrelated.is_led(protocols)
+            council.has_hidden_claim()
+                || council.role() == Role::Leader
+                    && self.unrelated.is_refused
+                    && self.unrelated.is_led(protocols)
         } else {
             cluster == self.bound_cluster
         };
@@ -175,7 +176,7 @@ impl Announcements {
         } else {
             (other.id.term, other.cluster) > (own.term, record.cluster)
         };
-        let own_claim = council.has_claim_beside(other);
+        let own_claim = council.has_claim_beside(other) || council.has_hidden_claim();
         let other_claim = other.cluster == self.bound_cluster && council.follows(Rule::RankByClaim);
         let is_outranked =
             |voters| (other_claim, other_voters, loses_tie) > (own_claim, voters, false);

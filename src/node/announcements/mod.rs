@@ -91,7 +91,7 @@ pub(super) struct Announcements {
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
-    /// The last other council whose leader has said that it will not merge into this one; 0 = none.
+    /// The last other council that a founding claim is known to bind; 0 = none.
     bound_cluster: u64,
     former_locks_end_at: Instant,
     /// When the leader of an unrelated council last announced that council. If the leader has not done so yet: when

@@ -96,6 +96,41 @@ fn council_with_a_claim_remains_although_it_has_fewer_voters() {
 }
 
 #[test]
+fn all_voters_stay_if_one_of_them_reads_the_claim() {
+    for reader in [3, 4] {
+        let mut cluster = Cluster::with_councils(0, &[3, 3]);
+        cluster.hosts[reader].node.set_checks_end(true);
+        cluster.run(30_000);
+        let voters = |it: &Cluster| [3, 4, 5].map(|at| it.hosts[at].node.council().me());
+        let before = voters(&cluster);
+        cluster.join(OLDER, YOUNGER + 2);
+        cluster.assert_merged_after(20);
+        assert_eq!(voters(&cluster), before);
+    }
+}
+
+/// The other voters do not reach the council with the claim, so they would have no leader.
+#[test]
+fn voter_that_has_merged_does_not_end_its_former_council() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    cluster.hosts[3].node.set_checks_end(true);
+    cluster.walls = std::vec![[OLDER, YOUNGER], [OLDER + 1, YOUNGER]];
+    let (own, other) = (cluster.cluster_id(), cluster.council_at(YOUNGER).record().cluster);
+    cluster.join(OLDER + 2, YOUNGER);
+    for _ in 0..60 {
+        cluster.run(500);
+        let holder = &mut cluster.hosts[3].node;
+        holder.note_claim_read_at(cluster.now);
+        holder.dismiss_told_end(cluster.now);
+    }
+    assert_eq!(cluster.council_at(OLDER + 2).record().cluster, other);
+    cluster.remove(3);
+    cluster.run(40_000);
+    cluster.assert_all_in_council_of(OLDER);
+    assert_eq!(cluster.cluster_id(), own);
+}
+
+#[test]
 fn recovered_council_does_not_get_the_rank_of_a_claim_by_its_id() {
     let mut cluster = Cluster::with_councils(0, &[1, 3]);
     cluster.restart_with_records(1, |it| it.cluster |= OF_CLAIMANT | 7);
