@@ -64,7 +64,10 @@ impl<const N: usize> Node<N> {
         });
         let are_traces_enough =
             old.iter().filter(leaves_trace).count() > old.len().max(new.len()) / 2;
+        // The traces may be from a merge. Then this node has to follow, and must not found a third council.
+        let may_follow = council.has_hidden_claim() && self.other_council().is_some();
         if council.has_vote()
+            && !may_follow
             && Trace::is_left_by(me, configuration)
             && lacks_majority
             && are_traces_enough

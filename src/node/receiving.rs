@@ -162,11 +162,12 @@ impl<const N: usize> Node<N> {
     ) {
         let cluster = announcement.cluster;
         let Self { protocols, announcements, reports, .. } = self;
-        let before = protocols.council.as_inferred_end();
+        let (before, had_vote) =
+            (protocols.council.as_inferred_end(), protocols.council.has_vote());
         announcements.handle_announcement(protocols, reports, now, from, announcement, added);
         let council = &mut protocols.council;
-        // After a merge, this node must not tell the other voters of an end. They follow when they reach this council.
-        let has_merged = announcements.may_former_locks_last(now);
+        // After a merge, a voter must not tell the other ones of an end. They follow when they reach this council.
+        let has_merged = had_vote && announcements.may_former_locks_last(now);
         if before.cluster != 0
             && !has_merged
             && !council.has_claimant(before.cluster)

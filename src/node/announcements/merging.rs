@@ -48,7 +48,7 @@ impl Announcements {
             council.has_hidden_claim()
                 || council.role() == Role::Leader
                     && self.unrelated.is_refused
-                    && self.unrelated.is_led(protocols)
+                    && self.unrelated.has_live_voter(protocols)
         } else {
             cluster == self.bound_cluster
         };
@@ -93,8 +93,11 @@ impl Announcements {
         let Some(leader) = other.leader() else { return false };
         let Protocols { council, swim, .. } = &*protocols;
         let own = self.own_version(council);
+        // Voters that do not read the claim may have merged without this one.
+        let is_left_behind = council.has_hidden_claim() && are_most_voters_replaced(protocols);
         // A leader of the first release would not rise.
-        let merges = council.may_merge_with(other) && !swim.runs_first_release(leader);
+        let merges =
+            (council.may_merge_with(other) || is_left_behind) && !swim.runs_first_release(leader);
         let wants_merge = merges && self.prefers(protocols, now, other);
         self.unrelated.is_preferred = wants_merge;
         self.unrelated.is_refused = council.is_bound(other);
@@ -184,12 +187,11 @@ impl Announcements {
         if council.has_vote() {
             let configuration = &record.state.configuration;
             let voters = configuration.voters().count();
-            let may_return = |it: &Voter| swim.present_id(it.address).is_none_or(|id| id == it.id);
             is_outranked(voters)
                 || is_leaderless
                     && other_voters == voters
                     && !configuration.has_quorum_of(&|it| may_be_live(swim, it))
-                || is_leaderless && !configuration.has_quorum_of(&may_return)
+                || is_leaderless && are_most_voters_replaced(protocols)
         } else {
             let voters = self.latest.addresses.len();
             let known = self.voters().filter_map(|(address, id)| Some(Voter { id: id?, address }));
@@ -233,6 +235,13 @@ fn has_lasting_quorum<const N: usize>(protocols: &Protocols<N>, council: &Announ
     };
     council.addresses.iter().filter(stays).count() > council.addresses.len() / 2
         || !protocols.council.follows(Rule::MeetVotersBeforeMerge)
+}
+
+/// Whether this node votes, and other nodes have the addresses of so many voters that the rest is no quorum.
+fn are_most_voters_replaced<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    let may_return = |it: &Voter| swim.present_id(it.address).is_none_or(|id| id == it.id);
+    council.has_vote() && !council.record().state.configuration.has_quorum_of(&may_return)
 }
 
 /// The voter after this one, in a circle. `None` if there is no other one, or this node is none.

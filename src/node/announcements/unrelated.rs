@@ -87,6 +87,11 @@ impl UnrelatedCouncil {
         self.is_unrelated(protocols) && self.live_leader(protocols).is_some()
     }
 
+    /// Whether that council is still unrelated, and has a [live voter](Self::live_voter).
+    pub(super) fn has_live_voter<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
+        self.is_unrelated(protocols) && self.live_voter(protocols).is_some()
+    }
+
     /// The leader, if it is a live member, and has not said that it leads no more. In a large cluster, minutes may pass
     /// between two announcements, so this does not expire.
     fn live_leader<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Address> {

@@ -130,6 +130,43 @@ fn voter_that_has_merged_does_not_end_its_former_council() {
     assert_eq!(cluster.cluster_id(), own);
 }
 
+/// The first voter that changes over may pass the news on to the one that is down.
+#[test]
+fn both_live_voters_join_the_council_with_the_claim() {
+    for (seed, down) in (0..6).zip([2, 3].into_iter().cycle()) {
+        let mut cluster = Cluster::with_councils(seed, &[1, 3]);
+        cluster.restart_with_records(1, |it| it.cluster |= OF_CLAIMANT);
+        cluster.remove(down);
+        cluster.join(OLDER, YOUNGER);
+        cluster.assert_merged_after(30);
+    }
+}
+
+#[test]
+fn only_reader_of_the_claim_follows_the_voters_that_have_merged_without_it() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let away = cluster.remove(5);
+    cluster.join(OLDER, YOUNGER);
+    cluster.assert_merged_after(20);
+    cluster.walls = (OLDER..OLDER + 3).map(|host| [host, YOUNGER + 2]).collect();
+    let reader = cluster.start(YOUNGER + 2, away.disk.as_ref());
+    cluster.hosts[reader].node.set_checks_end(true);
+    cluster.run(15_000);
+    cluster.hosts[reader].node.give_up_half_forgotten_council(cluster.now);
+    assert_eq!(cluster.council_at(YOUNGER + 2).ended(), None, "it would found a third council");
+    cluster.walls.clear();
+    cluster.assert_merged_after(30);
+}
+
+#[test]
+fn member_remembers_the_council_whose_voters_were_lost() {
+    let mut cluster = Cluster::with_councils(0, &[3, 2]);
+    let lost = cluster.remove(3).node.council().record().cluster;
+    cluster.join(OLDER, YOUNGER + 1);
+    cluster.assert_merged_after(30);
+    assert!(cluster.council_at(YOUNGER + 1).former_council(lost).is_some());
+}
+
 #[test]
 fn recovered_council_does_not_get_the_rank_of_a_claim_by_its_id() {
     let mut cluster = Cluster::with_councils(0, &[1, 3]);
