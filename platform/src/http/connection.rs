@@ -130,6 +130,11 @@ impl Connection {
         matches!(self.phase, Phase::Wait(_))
     }
 
+    /// Whether the last answer is sent, and the connection only waits for the client to close it.
+    pub(super) fn is_draining(&self) -> bool {
+        self.phase == Phase::Drain
+    }
+
     /// Whether the client has closed the connection while its answer waits. Over TCP, the server may learn this only
     /// after it has sent something.
     pub(super) fn is_abandoned(&self) -> bool {

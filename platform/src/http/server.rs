@@ -23,7 +23,7 @@ pub struct Server<'b, L: Listener> {
     listeners: [Option<L>; LISTENERS],
     /// The token of the first listener. The tokens of the other listeners follow, then those of the slots.
     first_token: usize,
-    memory: &'b mut Buffers,
+    pub(super) memory: &'b mut Buffers,
     /// One bit for each slot. It is 1 if the connection may have something to do.
     ready: u64,
     /// The slot that has the first turn in the next run.
@@ -127,6 +127,15 @@ impl<'b, L: Listener> Server<'b, L> {
     pub fn run<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) -> bool {
         self.expire(now, app);
         self.close_abandoned(app);
+        // A client that closes and connects again then gets the same buffers, and the agent needs no further memory.
+        for slot in 0..self.memory.connections.len() {
+            let is_ready = self.ready & 1 << slot != 0;
+            if is_ready
+                && self.memory.connections[slot].as_ref().is_some_and(Connection::is_draining)
+            {
+                self.serve(slot, now, poll, app);
+            }
+        }
         self.accept_all(now, poll);
         let first = self.first_slot;
         self.first_slot = (first + 1) % SLOTS;

@@ -305,6 +305,17 @@ fn interrupted_accept_is_not_counted_as_an_error() {
 }
 
 #[test]
+fn client_that_connects_again_at_once_gets_the_same_slot() {
+    let mut world = World::new();
+    for _ in 0..3 {
+        let mut client = world.connect();
+        client.send(b"GET /hello HTTP/1.0\r\n\r\n");
+        world.settle();
+        assert_eq!(world.server.memory.connections.len(), 1);
+    }
+}
+
+#[test]
 fn closed_connection_frees_its_slot() {
     let mut world = World::new();
     for request in [&get("/list")[..], b"GET /hel", b"", &get("/wait"), &get("/feed")] {
