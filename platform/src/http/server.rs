@@ -127,15 +127,7 @@ impl<'b, L: Listener> Server<'b, L> {
     pub fn run<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) -> bool {
         self.expire(now, app);
         self.close_abandoned(app);
-        // A client that closes and connects again then gets the same buffers, and the agent needs no further memory.
-        for slot in 0..self.memory.connections.len() {
-            let is_ready = self.ready & 1 << slot != 0;
-            if is_ready
-                && self.memory.connections[slot].as_ref().is_some_and(Connection::is_draining)
-            {
-                self.serve(slot, now, poll, app);
-            }
-        }
+        self.serve_draining(now, poll, app);
         self.accept_all(now, poll);
         let first = self.first_slot;
         self.first_slot = (first + 1) % SLOTS;
@@ -238,6 +230,17 @@ impl<'b, L: Listener> Server<'b, L> {
         for slot in 0..self.memory.connections.len() {
             if self.memory.connections[slot].as_ref().is_some_and(Connection::is_abandoned) {
                 self.close(slot, app);
+            }
+        }
+    }
+
+    /// Gives a turn to connections that only wait for their clients to close them. So a client that connects again at
+    /// once gets the same buffers, and the agent needs no further memory.
+    fn serve_draining<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) {
+        for slot in 0..self.memory.connections.len() {
+            let connection = self.memory.connections[slot].as_ref();
+            if self.ready & 1 << slot != 0 && connection.is_some_and(Connection::is_draining) {
+                self.serve(slot, now, poll, app);
             }
         }
     }

@@ -102,9 +102,14 @@ fi"#;
         fs::remove_file(self.directory.path("store.claim")).unwrap();
     }
 
+    /// The option that lets an agent use this store.
+    pub(crate) fn option(&self) -> String {
+        format!("--bootstrap-cmd=sh {}", self.program().display())
+    }
+
     /// Options of nodes that leave at SIGTERM, and that know each other's addresses.
     pub(crate) fn options(&self, hosts: &[String]) -> Vec<Options> {
-        let command = format!("--bootstrap-cmd=sh {}", self.program().display());
+        let command = self.option();
         let join = format!("--join={}", hosts.join(","));
         voters_at(hosts, &[&command, &join, "--state-dir=STATE", "--on-term=leave"])
     }

@@ -76,7 +76,7 @@ fn clusters_that_were_founded_apart_merge_when_they_meet() {
 
 /// Adds a member that never votes, and is the only one with `--bootstrap-cmd`.
 fn add_reader(council: &mut Council, store: &Store) {
-    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
+    let command = store.option();
     let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
     council.join(vec![Options { join: vec![council.agents[0].addr().to_string()], ..member }]);
 }

@@ -151,7 +151,7 @@ fn slow_disks_only_delay_an_election() {
 fn founder_with_a_slow_disk_marks_its_claim() {
     let (disk, store) = (SlowDisk::new(), Store::new(REPLACING_COMMAND));
     disk.slow_down();
-    let command = format!("--bootstrap-cmd=sh {}", store.program().display());
+    let command = store.option();
     let council = Council::start(vec![disk.voter(&["--state-dir=STATE", &command])]);
     store.wait_until_read(&council.agents);
 }
