@@ -20,14 +20,14 @@ use super::networks::allows;
 use super::signals::{Request, Signals};
 use super::systemd::Manager;
 use super::udp::{Buffer, Received, Sent, Udp};
-use super::voting::{Voting, warn_of_kept_vote};
+use super::voting::Voting;
 use super::{
     CAPACITY, DISK, EMBEDDER, Embedder, NAMES, PROGRAM, SIGNALS, Settings, StartError, UDP,
     log_lines, start_node_with_locks,
 };
 use crate::address::can_send_to;
-use crate::api::Api;
 use crate::api::events::Kind;
+use crate::api::{Api, KeptVote};
 use crate::arena::allocations;
 use crate::keys::SessionWatch;
 use crate::keys::orders::KeyOrders;
@@ -187,7 +187,10 @@ impl<E: Embedder> Driver<'_, E> {
                 // A node that has left cannot renew the leases of its locks, and the loop does not wake up when they
                 // end. So the clients lose their locks at once.
                 self.locks.lose_leases();
-                warn_of_kept_vote(self.node);
+                if let Some(kept) = KeptVote::of(self.node) {
+                    say(Level::Warn, format_args!("vote=kept note=\"{kept}\""));
+                }
+                self.api.wake();
             }
             self.lose_messages();
             self.flush();

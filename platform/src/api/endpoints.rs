@@ -152,7 +152,7 @@ impl<const N: usize> Api<'_, N> {
             row(Monitor, "/metrics", Pages(Self::metrics, Self::resume_metrics), "metrics for Prometheus"),
             row(Read, "/", Page(Self::status_page), "the status page, for a browser"),
             row(Change, "/v1/join", Page(Self::join), "adds an address or a name to join through"),
-            row(Change, "/v1/leave", Page(Self::leave), "leaves the cluster"),
+            row(Change, "/v1/leave", Pages(Self::leave, Self::resume_leave), "leaves the cluster"),
             row(Change, "/v1/forget", Page(Self::forget), "marks a failed member as left"),
             row(Change, "/v1/tags", Page(Self::change_tags), "sets or removes a tag of this node"),
             row(Change, "/v1/log", Page(Self::change_log), "sets the level of the log"),

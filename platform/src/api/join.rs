@@ -1,4 +1,4 @@
-//! `POST /v1/join` and `POST /v1/leave`: join a cluster and leave it.
+//! `POST /v1/join`: joins a cluster.
 
 use midge::{JoinError, State};
 
@@ -74,17 +74,5 @@ impl<const N: usize> Api<'_, N> {
                 Ok(())
             }
         }
-    }
-
-    /// If the node is leaving already, this request changes nothing.
-    pub(super) fn leave(&mut self, _: &Request<'_>, content: ContentType, reply: &mut Reply<'_>) {
-        if self.node.may_stop() {
-            let why = "this agent has stopped, and is about to exit: its node stays a member";
-            return reply.error(StatusCode::Conflict, content, &why);
-        }
-        self.locks.stop_waiting(self.now);
-        self.node.leave(self.now);
-        let templates = "leaving\n|{\"leaving\":true}\n";
-        reply.answer(StatusCode::Accepted, content, templates, &Values::NONE);
     }
 }

@@ -12,7 +12,7 @@
 //! - `locks`: takes, renews and releases locks; `lock_list`: lists them
 //! - `messages`: sends messages; `inbox`: gives messages to programs; `answers`: writes messages into HTTP answers
 //! - `keys`: lists and changes the encryption keys of the cluster
-//! - `join`, `forget`: change the membership; `settings`: changes tags and the log level
+//! - `join`, `leave`, `forget`: change the membership; `settings`: changes tags and the log level
 //! - `table`: writes text in columns
 
 pub mod events;
@@ -33,6 +33,7 @@ mod join;
 mod keys;
 mod leader;
 mod leader_requests;
+mod leave;
 mod lock_list;
 mod locks;
 mod members;
@@ -61,6 +62,7 @@ pub use crate::address::{
 };
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
+pub(crate) use leave::KeptVote;
 pub(crate) use locks::{Progress, WRONG_NAME};
 pub(crate) use messages::explain_failure;
 pub(crate) use settings::{changed_tags, find_truncating_member};
@@ -137,7 +139,7 @@ impl<const N: usize> App for Api<'_, N> {
 
     /// `midge lead` needs the first two, and an operator has to be able to relieve a busy leader.
     fn is_urgent(&self, request: &Request<'_>) -> bool {
-        matches!(request.path, "/v1/leader" | "/v1/config" | "/v1/transfer")
+        matches!(request.path, "/v1/leader" | "/v1/config" | "/v1/transfer" | "/v1/leave")
     }
 
     fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {

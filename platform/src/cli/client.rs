@@ -10,7 +10,8 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::isatty;
 
 use super::connection::{
-    LEAVE_TIMEOUT_SECS, TIMEOUT_SECS, connect_to_agent, explain, receive, send_all, wait_for_end,
+    LEAVE_TIMEOUT_SECS, TIMEOUT_SECS, connect_to_agent, explain, receive, receive_from_leaving,
+    send_all,
 };
 use super::options::Options;
 use super::response::{BUFFER_BYTES, BodySink, Broken, Response, Source, error_text};
@@ -20,6 +21,7 @@ use crate::http::{PAGE_BYTES, TextBuffer};
 use crate::lines::{items, trim};
 use crate::logger::complain;
 use crate::os;
+use crate::socket::Socket;
 use crate::text::{Excerpt, cut};
 
 const WATCH_INTERVAL_MS: u16 = 1_000;
@@ -184,7 +186,7 @@ pub(super) fn join(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-const LEAVE: &str = "POST /v1/leave";
+const LEAVE: &str = "POST /v1/leave?wait=1";
 
 pub(super) const TEXT: &str = "text/plain";
 const JSON: &str = "application/json";
@@ -360,12 +362,25 @@ pub(super) fn ask_with_body(
     for part in [request.written(), body] {
         send_all(&stream, part, TIMEOUT_SECS).map_err(explain)?;
     }
-    let mut read = |space: &mut [u8]| receive(&stream, space, timeout_secs);
-    receive_response(&mut read, sink).map_err(explain)?;
     if start.written() == LEAVE.as_bytes() {
-        wait_for_end(&stream, LEAVE_TIMEOUT_SECS).map_err(explain)?;
+        return receive_until_exit(&stream, sink).map_err(explain);
     }
-    Ok(())
+    receive_response(&mut |space| receive(&stream, space, timeout_secs), sink).map_err(explain)
+}
+
+/// Receives the answer to [`LEAVE`], and waits until the agent closes the connection. By then, the agent has closed its
+/// UDP port, so another agent can use the port.
+fn receive_until_exit(stream: &Socket, sink: &mut BodySink<'_>) -> Result<(), Broken> {
+    let mut has_answered = false;
+    let mut read = |space: &mut [u8]| {
+        if core::mem::replace(&mut has_answered, true) {
+            receive_from_leaving(stream, space, LEAVE_TIMEOUT_SECS)
+        } else {
+            receive(stream, space, TIMEOUT_SECS)
+        }
+    };
+    receive_response(&mut read, sink)?;
+    read(&mut [0]).map(drop)
 }
 
 fn receive_response(source: &mut Source<'_>, sink: &mut BodySink<'_>) -> Result<(), Broken> {

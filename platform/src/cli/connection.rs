@@ -57,12 +57,15 @@ pub(super) fn api_paths(
     }
 }
 
-/// Waits until a leaving agent closes this connection, for `secs` seconds at most. By then, the agent has closed its
-/// UDP port, so another agent can use the port.
-pub(super) fn wait_for_end(stream: &Socket, secs: u16) -> Result<(), Broken> {
-    match receive(stream, &mut [0], secs) {
+/// Like [`receive`], for an agent that is silent until it has left.
+pub(super) fn receive_from_leaving(
+    stream: &Socket,
+    space: &mut [u8],
+    secs: u16,
+) -> Result<usize, Broken> {
+    match receive(stream, space, secs) {
         Err(Broken::Silent(secs)) => Err(Broken::Leaving(secs)),
-        result => result.map(drop),
+        result => result,
     }
 }
 
@@ -200,9 +203,9 @@ mod tests {
         let (near, far) = UnixStream::pair().unwrap();
         near.set_nonblocking(true).unwrap();
         let near = Socket::from(std::os::fd::OwnedFd::from(near));
-        assert_eq!(wait_for_end(&near, 0), Err(Broken::Leaving(0)));
+        assert_eq!(receive_from_leaving(&near, &mut [0], 0), Err(Broken::Leaving(0)));
         drop(far);
-        assert_eq!(wait_for_end(&near, 0), Ok(()));
+        assert_eq!(receive_from_leaving(&near, &mut [0], 0), Ok(0));
     }
 
     /// If a hook of cluster `a` runs `midge leave --cluster b`, the agent of `a` must not leave.

@@ -373,9 +373,13 @@ fn answers_are_as_described() {
     check(alone.api(), "GET /v1/events?since=0");
     // The agent goes on using its last good copy of the file, and reports the damage in the field `trouble`.
     fs::write(directory.path("clock"), "damaged").unwrap();
-    for request in
-        ["GET /v1/status", "GET /v1/leader", "GET /v1/clock", "GET /v1/recover", "POST /v1/leave"]
-    {
+    for request in [
+        "GET /v1/status",
+        "GET /v1/leader",
+        "GET /v1/clock",
+        "GET /v1/recover",
+        "POST /v1/leave?wait=1",
+    ] {
         check(alone.api(), request);
     }
 

@@ -14,7 +14,7 @@ use nix::sys::signal::Signal;
 use crate::electing::{Council, hosts, voter};
 use crate::harness::{
     Agent, DEADLINE, Directory, Options, Running, cluster, command, command_with_default_signals,
-    eventually, takes_less_than, wait_for_one_view,
+    eventually, request, takes_less_than, wait_for_one_view,
 };
 use crate::hooks::{leading_with, wait_for_lines};
 
@@ -309,7 +309,12 @@ fn only_voter_beside_a_member_that_never_votes() -> Council {
 #[test]
 fn only_voter_warns_if_it_leaves_without_a_successor() {
     let council = only_voter_beside_a_member_that_never_votes();
-    assert!(council.agents[0].client(&["leave"]).status.success());
+    let output = council.agents[0].client(&["leave"]);
+    assert!(output.status.success());
+    assert!(
+        output.stdout.starts_with(b"leaving\nwarning: no other node has taken over the vote"),
+        "{output:?}"
+    );
     council.agents[0].wait_for_log(&["warn vote=kept", "midge recover --plan"]);
 }
 
@@ -321,4 +326,28 @@ fn only_voter_warns_if_it_leaves_beside_a_failed_member() {
     council.agents[0].wait_for_state(council.agents[1].addr(), "failed");
     assert!(council.agents[0].client(&["leave"]).status.success());
     council.agents[0].wait_for_log(&["warn vote=kept"]);
+}
+
+#[test]
+fn request_that_waits_for_the_leave_learns_whether_the_vote_was_kept() {
+    let council = only_voter_beside_a_member_that_never_votes();
+    assert_eq!(request(council.agents[0].api(), "POST", "/v1/leave?wait=yes").unwrap().0, 400);
+    for (agent, is_kept) in council.agents.iter().zip([true, false]) {
+        let answer = request(agent.api(), "POST", "/v1/leave?wait=1").unwrap();
+        assert_eq!(answer, (202, format!("{{\"leaving\":true,\"kept_vote\":{is_kept}}}\n")));
+    }
+}
+
+#[test]
+fn command_fails_if_the_agent_is_killed_before_it_has_left() {
+    let mut council = Council::found(3, &["--state-dir=STATE"]);
+    council.agents[1..].iter_mut().for_each(Agent::crash);
+    let api = council.agents[0].api();
+    let mut leave = Running::start(
+        command(&["leave", "--api"]).arg(api).stdout(Stdio::piped()).stderr(Stdio::null()),
+    );
+    let mut lines = BufReader::new(leave.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "leaving");
+    council.agents[0].crash();
+    assert_eq!(leave.wait().unwrap().code(), Some(4));
 }

@@ -6,7 +6,7 @@ mod moves;
 use log::Level;
 use midge::council::{Constants, Council, Past, Record, Term};
 use midge::node::FoundError;
-use midge::{Address, Instant, Node, State, node_id};
+use midge::{Address, Instant, Node, node_id};
 
 use self::moves::past_with_news;
 use super::clock::ClockWatch;
@@ -419,25 +419,4 @@ fn new_id(bootstrap: Bootstrap) -> Result<u64, StartError> {
     let mut random = [0; 8];
     fill_random(&mut random)?;
     Ok(node_id(u64::from_le_bytes(random), bootstrap == Bootstrap::Alone))
-}
-
-/// Warns if this node has left with its vote, while other members may remain. Those that seem to have failed may only
-/// be out of reach.
-pub(super) fn warn_of_kept_vote<const N: usize>(node: &Node<N>) {
-    let council = node.council();
-    let has_others = node.members(0).any(|(_, it)| !it.own && it.state != State::Left)
-        || council.record().state.configuration.voters().any(|it| it.id != council.me().id);
-    if has_others && (council.has_vote() || council.may_still_have_vote()) {
-        // A council in doubt may have ended, and then must not be recovered.
-        let doubts_end = node.past().doubts_end;
-        let other_way =
-            if doubts_end { "" } else { ", or run on another node: midge recover --plan" };
-        say(
-            Level::Warn,
-            format_args!(
-                "vote=kept note=\"no other node has taken over the vote of this one. If nobody leads now, start this \
-                 node again with its state directory{other_way}\""
-            ),
-        );
-    }
 }

@@ -1,0 +1,92 @@
+//! `POST /v1/leave`: leaves the cluster, and says whether the node has kept its vote.
+
+use core::fmt;
+
+use midge::{Instant, Node, State};
+
+use super::Api;
+use super::arguments::{content_type, read_switch, refuse_with};
+use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values};
+
+/// The warning that a node has left with its vote.
+pub(crate) struct KeptVote {
+    /// A council in doubt may have ended, and then must not be recovered.
+    doubts_end: bool,
+}
+
+impl KeptVote {
+    /// `None` if the node has no vote, or if no other member remains. Those that seem to have failed count, because
+    /// they may only be out of reach.
+    pub(crate) fn of<const N: usize>(node: &Node<N>) -> Option<Self> {
+        let council = node.council();
+        let has_others = node.members(0).any(|(_, it)| !it.own && it.state != State::Left)
+            || council.record().state.configuration.voters().any(|it| it.id != council.me().id);
+        let is_kept = has_others && (council.has_vote() || council.may_still_have_vote());
+        is_kept.then(|| Self { doubts_end: node.past().doubts_end })
+    }
+}
+
+impl fmt::Display for KeptVote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "no other node has taken over the vote of this one. If nobody leads now, start this node again with its \
+             state directory",
+        )?;
+        f.write_str(if self.doubts_end {
+            ""
+        } else {
+            ", or run on another node: midge recover --plan"
+        })
+    }
+}
+
+impl<const N: usize> Api<'_, N> {
+    /// If the node is leaving already, this request changes nothing.
+    pub(super) fn leave(
+        &mut self,
+        request: &Request<'_>,
+        content: ContentType,
+        reply: &mut Reply<'_>,
+    ) -> Next {
+        let Some(waits) = read_switch(request, "wait") else {
+            return refuse_with(reply, content, (StatusCode::BadRequest, "wait is 0 or 1"));
+        };
+        if self.node.may_stop() {
+            let why = "this agent has stopped, and is about to exit: its node stays a member";
+            return refuse_with(reply, content, (StatusCode::Conflict, why));
+        }
+        self.locks.stop_waiting(self.now);
+        self.node.leave(self.now);
+        // Other clients must not keep the node from leaving, even if they have all places to wait.
+        if !waits || !reply.may_wait() {
+            reply.answer(
+                StatusCode::Accepted,
+                content,
+                "leaving\n|{\"leaving\":true}\n",
+                &Values::NONE,
+            );
+            return Next::Done;
+        }
+        reply.answer(StatusCode::Accepted, content, "leaving\n|{\"leaving\":true,", &Values::NONE);
+        self.resume_leave(request, Cursor::default(), reply)
+    }
+
+    /// Ends the answer when the node has left. The agent wakes the server then.
+    pub(super) fn resume_leave(
+        &mut self,
+        request: &Request<'_>,
+        cursor: Cursor,
+        reply: &mut Reply<'_>,
+    ) -> Next {
+        if !self.node.has_left() {
+            return Next::Wait(cursor, Instant::FAR_FUTURE);
+        }
+        let kept = KeptVote::of(self.node);
+        if content_type(request) != ContentType::Text {
+            reply.page().display(&format_args!("\"kept_vote\":{}}}\n", kept.is_some()));
+        } else if let Some(kept) = kept {
+            reply.page().display(&format_args!("warning: {kept}\n"));
+        }
+        Next::Done
+    }
+}
