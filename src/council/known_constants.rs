@@ -176,6 +176,13 @@ impl Council {
     }
 }
 
+impl Constants {
+    /// Whether the drift limit is greater than the `other` one, and than the default.
+    pub(super) fn has_raised_drift_above(self, other: Self) -> bool {
+        self.drift_ppm > other.drift_ppm.max(Self::DEFAULT.drift_ppm)
+    }
+}
+
 /// Takes the lease and the drift limit from the `other` constants, each if it is greater than the own one and the
 /// default. The lease also has to fit the own promise.
 fn raised_within_promise(mut own: Constants, other: Constants) -> Constants {
@@ -187,7 +194,7 @@ fn raised_within_promise(mut own: Constants, other: Constants) -> Constants {
     {
         (own.lease_ms, own.heartbeat_ms) = (other.lease_ms, other.heartbeat_ms);
     }
-    if other.drift_ppm > own.drift_ppm.max(Constants::DEFAULT.drift_ppm) {
+    if other.has_raised_drift_above(own) {
         own.drift_ppm = other.drift_ppm;
     }
     own

@@ -211,6 +211,7 @@ impl Council {
         self.removal = Removal::NONE;
         self.doubt = Doubt::NONE;
         self.missed = MissedVersions::NONE;
+        self.election.forget_leader();
         self.election.set_earliest(Instant::ZERO);
         self.update_peers();
         self.restart_election_timeout(now);

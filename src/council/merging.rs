@@ -2,7 +2,7 @@
 //! tokens of the other one. See "Merging" in `docs/council.md`.
 
 use super::{
-    Announcement, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term, Version,
+    Announcement, Constants, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term, Version,
     has_origin_of_claim, suggests_claim,
 };
 use crate::time::{Duration, Instant};
@@ -65,11 +65,6 @@ impl Council {
             && has_origin_of_claim(self.record.cluster, self.record.term);
     }
 
-    /// This node changes over to an unrelated council, so it must not name the leader that it has heard last.
-    pub(crate) const fn forget_leader(&mut self) {
-        self.election.forget_leader();
-    }
-
     /// The announcement that asks the leader of an unrelated council to rise above this version. That leader recognises
     /// it by `seq` 1, so the term takes the rest of `seq`.
     pub(crate) fn request_to_rise(&self, Version { term, seq }: Version) -> Option<Announcement> {
@@ -84,6 +79,32 @@ impl Council {
         if self.role == Role::Leader && !self.record.state.id.is_above(other) {
             let least = &mut self.leadership.rises_above;
             *least = least.greatest_parts(other.term.raised_by(other.seq));
+        }
+    }
+
+    /// Whether the clock of this node may drift by more than a council with the `other` constants allows.
+    pub(crate) fn needs_more_drift_than(&self, other: Constants) -> bool {
+        self.constants_to_tell().constants.has_raised_drift_above(other)
+            && self.follows(Rule::KeepDriftInMerge)
+    }
+
+    /// The members of a council with the `other` constants join this one, and may get votes here.
+    pub(crate) fn allow_drift_of(&mut self, other: Constants) {
+        if other.has_raised_drift_above(self.record.state.constants)
+            && self.follows(Rule::KeepDriftInMerge)
+        {
+            let needed = &mut self.leadership.needed_drift_ppm;
+            *needed = other.drift_ppm.max(*needed);
+        }
+    }
+
+    /// Proposes the drift limit that they need, as soon as this node can.
+    fn raise_drift(&mut self, now: &Now) {
+        let (own, drift_ppm) = (self.record.state.constants, self.leadership.needed_drift_ppm);
+        if drift_ppm <= own.drift_ppm
+            || self.change_constants(now, Constants { drift_ppm, ..own }).is_ok()
+        {
+            self.leadership.needed_drift_ppm = 0;
         }
     }
 
@@ -102,6 +123,7 @@ impl Council {
     /// Starts the election for greater tokens as soon as a new version has shown that a quorum can write. Without that
     /// check, this leader could give up its term for an election that nobody wins.
     pub(crate) fn continue_rise(&mut self, now: &Now) {
+        self.raise_drift(now);
         let least = Version { term: self.leadership.rises_above, seq: 0 };
         if self.record.state.id.is_above(least) || self.check_may_propose(now).is_err() {
             return;

@@ -233,6 +233,8 @@ pub enum Rule {
     MergeCouncils,
     /// Its nodes wait until the other one has greater fencing tokens.
     RiseBeforeMerge,
+    /// That council takes their drift limit if an operator has raised it, and they wait for this, too.
+    KeepDriftInMerge,
     /// Its voters also wait until they have met most voters of the other one.
     MeetVotersBeforeMerge,
     /// The members of the remaining council stay in it during the election for these tokens.

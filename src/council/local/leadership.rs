@@ -49,6 +49,8 @@ pub(crate) struct Leadership {
     pub(crate) renewal: Version,
     /// The members of another council need an election above this term; [`Term::ZERO`] = none does.
     pub(crate) rises_above: Term,
+    /// They need this drift limit; 0 = nobody has asked since the last change for it.
+    pub(crate) needed_drift_ppm: u32,
     /// The version that checks the disks before that election.
     pub(crate) check_for_rise: Version,
     /// When this leader committed its first version; [`Instant::FAR_FUTURE`] until then.
@@ -97,6 +99,7 @@ impl Leadership {
         proposed_at: Instant::ZERO,
         renewal: Version::ZERO,
         rises_above: Term::ZERO,
+        needed_drift_ppm: 0,
         check_for_rise: Version::ZERO,
         first_commit_at: Instant::ZERO,
         first_lease_at: Instant::ZERO,
@@ -120,7 +123,7 @@ impl Leadership {
         self.elected_at = now;
         (self.first_commit_at, self.first_lease_at) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         self.has_had_lease = false;
-        self.rises_above = Term::ZERO;
+        (self.rises_above, self.needed_drift_ppm) = (Term::ZERO, 0);
         self.lease_lowered_at = now;
         self.is_checking_end = false;
     }

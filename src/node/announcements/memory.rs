@@ -6,8 +6,8 @@
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
-    AnnouncedPromise, Announcement, Council, EndedCouncil, NOBODY, OF_CLAIMANT, Relation, Role,
-    Rule, Term, Version, has_origin_of_claim, is_of_other_claimant,
+    AnnouncedPromise, Announcement, Constants, Council, EndedCouncil, NOBODY, OF_CLAIMANT,
+    Relation, Role, Rule, Term, Version, has_origin_of_claim, is_of_other_claimant,
 };
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
@@ -289,6 +289,7 @@ impl Announcements {
         now: Instant,
         from: Address,
         mut announcement: Announcement,
+        constants: Constants,
     ) {
         let is_intention = announcement.is_intention();
         if !is_intention && protocols.swim.reads_short_details(from) {
@@ -312,7 +313,7 @@ impl Announcements {
         if member == Some(from) {
             self.note_state_holder(protocols, from, &announcement);
             self.note_replaced_voter(protocols, now, from, &announcement);
-            self.handle_request_to_rise(&mut protocols.council, from, &announcement);
+            self.handle_request_to_rise(&mut protocols.council, from, &announcement, constants);
             self.answer_leaderless_member(protocols, now, from, &announcement);
         }
         self.wait_for_other_council(protocols, now, from, &announcement);

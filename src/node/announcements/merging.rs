@@ -4,7 +4,7 @@
 use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader, may_be_other};
 use crate::address::Address;
 use crate::council::{
-    Announcement, ClaimCheck, ClaimStep, Council, Relation, Role, Rule, Version, Voter,
+    Announcement, ClaimCheck, ClaimStep, Constants, Council, Relation, Role, Rule, Version, Voter,
 };
 use crate::lock::LEASE;
 use crate::member::State;
@@ -82,13 +82,14 @@ impl Announcements {
     }
 
     /// The member `from` has announced an unrelated council with a leader. Returns whether this node changes over now.
-    /// Otherwise it may contact that leader.
+    /// Otherwise it may contact that leader. The `constants` are those in the same datagram.
     pub(super) fn meet_unrelated<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
         from: Address,
         other: &Announcement,
+        constants: Constants,
     ) -> bool {
         let Some(leader) = other.leader() else { return false };
         let Protocols { council, swim, .. } = &*protocols;
@@ -102,22 +103,22 @@ impl Announcements {
         self.unrelated.is_preferred = wants_merge;
         self.unrelated.is_refused = council.is_bound(other);
         let is_above = other.id.is_above(own) || !council.follows(Rule::RiseBeforeMerge);
+        let is_ready = wants_merge && is_above && !council.needs_more_drift_than(constants);
         let goes = if council.has_vote() {
             // Members without a vote may repeat old news.
             let is_fellow = council.peers().any(|it| it.voter.address == from);
             let is_certain = (is_fellow || other.addresses.contains(&from))
                 && may_be_other(protocols, &Voter { id: other.leader_id, address: leader });
-            wants_merge && is_above && is_certain && has_lasting_quorum(protocols, other)
+            is_ready && is_certain && has_lasting_quorum(protocols, other)
                 || self.can_switch(protocols, now, other)
         } else {
-            (!merges || wants_merge && is_above) && self.can_switch(protocols, now, other)
+            (!merges || is_ready) && self.can_switch(protocols, now, other)
         };
         if goes {
             let promise = council.record().state.constants.promise();
             self.former_locks_end_at = if merges { now + promise + LEASE } else { now };
             // Otherwise, the remaining voters might elect another leader first.
             self.passed_on = next_voter(council).map(|to| (to, other.clone()));
-            protocols.council.forget_leader();
             return true;
         }
         // A new leader would otherwise begin beside the other one, with a lower token.
@@ -207,17 +208,19 @@ impl Announcements {
         stored.max(self.latest.id)
     }
 
-    /// Handles an announcement without a leader if it asks for greater fencing tokens. This node answers only if it
-    /// knows a leader.
+    /// Handles an announcement without a leader if it asks for greater fencing tokens, and for the drift limit in the
+    /// `constants`. This node answers only if it knows a leader.
     pub(super) fn handle_request_to_rise(
         &mut self,
         council: &mut Council,
         from: Address,
         announcement: &Announcement,
+        constants: Constants,
     ) {
         let Announcement { cluster, id, .. } = *announcement;
         let is_unrelated = council.relation_to(cluster, id.term) == Relation::Unrelated;
         if is_unrelated && id.seq == 1 && self.knows_leader(council) {
+            council.allow_drift_of(constants);
             council.rise_above(id);
             self.send_announcement_to(from);
         }

@@ -191,10 +191,17 @@ impl Announcements {
         self.told.note(protocols.council.record().cluster, &announcement, is_dated);
         constants::note_promise(&mut protocols.council, &announcement, is_dated);
         self.note_rival(protocols, now, from, &announcement);
+        let constants = added.unwrap_or(KnownConstants::NONE).constants;
         if is_leaderless {
             self.note_leaderless_unrelated(protocols, now, from, &announcement);
             // An announcement without a leader tells of a council that a member remembers or is about to found.
-            return self.handle_leaderless_announcement(protocols, now, from, announcement);
+            return self.handle_leaderless_announcement(
+                protocols,
+                now,
+                from,
+                announcement,
+                constants,
+            );
         }
         let clocks = protocols.clocks(now);
         if protocols.council.can_give_up_founding() {
@@ -228,7 +235,9 @@ impl Announcements {
             && protocols.council.can_join_elected_leader(id.term);
         let can_switch = match relation {
             Relation::Rival => self.can_switch(protocols, now, &announcement),
-            Relation::Unrelated => self.meet_unrelated(protocols, now, from, &announcement),
+            Relation::Unrelated => {
+                self.meet_unrelated(protocols, now, from, &announcement, constants)
+            }
             _ => false,
         };
         if can_give_up_recovery || can_switch {
