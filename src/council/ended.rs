@@ -10,6 +10,7 @@ use super::{
     ClaimMark, Council, Exit, FormerCouncil, NOBODY, Now, Record, Relation, Release,
     RemainingPromise, Role, Term, Trace, relation,
 };
+use crate::time::Instant;
 
 /// A council that has ended. Another one may be founded in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -321,6 +322,13 @@ impl Council {
         self.record.get().ended()
     }
 
+    /// When clients rely on this node no more, but at least a lease from now. A client lease may be from before the
+    /// lease was lowered.
+    pub(crate) fn leases_end_at(&self, now: &Now) -> Instant {
+        let lease = self.record.state.constants.lease();
+        (now.mono + lease).max(self.promises.client_lease().until)
+    }
+
     /// Whether a client may still rely on this node as the leader.
     pub(crate) fn has_client_lease(&self, now: &Now) -> bool {
         let lease = self.promises.client_lease();
@@ -342,7 +350,6 @@ impl Record {
 mod tests {
     use super::*;
     use crate::council::{Configuration, Settings, Version, Voter};
-    use crate::time::Instant;
 
     #[test]
     fn inferred_end_includes_no_council_that_may_hold_the_claim() {

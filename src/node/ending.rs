@@ -53,7 +53,8 @@ impl<const N: usize> Node<N> {
     /// they leave, for up to 30 s:
     ///
     /// - The last node. The driver calls [`end_council`](Self::end_council), gives the claim back, and then sets
-    ///   `false` here. It may take until a lease and 5 s after the end of the council, even if that is later.
+    ///   `false` here. It may take until a lease and 5 s after the end of the council, even if that is later. If a
+    ///   client still relies on a longer lease from before a change, that one counts.
     /// - A node that [may be the founder](Self::may_leave_as_founder).
     pub fn set_ends_council(&mut self, ends: bool) {
         self.tasks.ending = match self.tasks.ending {
@@ -109,8 +110,8 @@ impl<const N: usize> Node<N> {
     /// good. Returns `false`, and changes nothing, if this node is not the last one.
     pub fn end_council(&mut self, now: Instant) -> bool {
         let Some(ended) = self.last_of_council(now) else { return false };
-        let lease = self.protocols.council.record().state.constants.lease();
-        self.tasks.ending = Ending::Ended(now + lease + CLAIM_TIMEOUT);
+        let leases_end_at = self.protocols.council.leases_end_at(&self.protocols.clocks(now));
+        self.tasks.ending = Ending::Ended(leases_end_at + CLAIM_TIMEOUT);
         // If the council has just been founded, the tasks may not have noticed yet, and would found it again.
         self.tasks.founders = Founders::None;
         self.forget_ended(now, ended, NOBODY);

@@ -86,14 +86,22 @@ fn last_node_leaves_after_its_driver_has_given_the_founding_claim_back() {
 /// claim, so the node waits for longer than usual.
 #[test]
 fn last_node_waits_for_the_end_of_a_long_client_lease() {
+    [60_000, 1_000].into_iter().for_each(end_after_a_long_client_lease);
+}
+
+/// The council has this lease at its end.
+fn end_after_a_long_client_lease(lease_ms: u32) {
     let mut cluster = Cluster::new();
     cluster.start(1, None);
     let now = cluster.now;
     cluster.hosts[0].node.found_by_claim(now, Constants::of_lease(60_000)).unwrap();
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    let (node, now) = (&mut cluster.hosts[0].node, cluster.now);
+    node.grant_client_lease(now, None, 52_000).expect("it leads");
+    let constants = Constants { promise_ms: 90_000, ..Constants::of_lease(lease_ms) };
+    node.protocols.council.change_constants(&node.protocols.clocks(now), constants).unwrap();
+    cluster.run(100);
     cluster.leave_all();
-    let now = cluster.now;
-    cluster.hosts[0].node.grant_client_lease(now, None, 50_000).expect("it leads");
     cluster.end_council(0);
     cluster.run(45_000);
     assert_eq!(cluster.hosts[0].node.ended_council(cluster.now), None);
