@@ -301,7 +301,7 @@ impl Council {
     /// leader more time than its lease, the end in true time does not count.
     pub(super) fn is_lease_lost(&self, now: &Now) -> bool {
         let usable = self.usable(now);
-        let end = LeaseEnd { mono: self.leadership_ends_at(), ..self.lease_end() };
+        let end = LeaseEnd { mono: self.leadership_ends_at(), ..self.effective_lease_end(now) };
         let is_new = now.mono < self.leadership.elected_at() + self.record.state.constants.lease();
         let has_more_time = is_new
             || self.awaits_first_writes()

@@ -253,6 +253,10 @@ pub enum Rule {
     LoseLocksOfFormerCouncil,
     /// A founder with a longer period waits longer for the members of an existing cluster.
     AwaitProbes,
+    /// A node of the first release learns that it has no vote in the council that has ended.
+    DismissOldVoters,
+    /// A leader does without true time if its window and the round trip to a voter leave too little of a lease.
+    IgnoreCostlyWindow,
 }
 
 impl From<Rule> for u32 {

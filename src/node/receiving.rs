@@ -1,5 +1,6 @@
 //! Passes each section of a received datagram to the part of the node that handles it.
 
+use super::announcements::is_dismissal;
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
@@ -162,6 +163,11 @@ impl<const N: usize> Node<N> {
     ) {
         let cluster = announcement.cluster;
         let Self { protocols, announcements, reports, .. } = self;
+        if is_dismissal(&announcement) {
+            // The sender can change over now.
+            return announcements.send_announcement_to(from);
+        }
+        announcements.dismiss_if_ended(protocols, now, from, cluster);
         let (before, had_vote) =
             (protocols.council.as_inferred_end(), protocols.council.has_vote());
         announcements.handle_announcement(protocols, reports, now, from, announcement, added);
@@ -223,6 +229,7 @@ impl<const N: usize> Node<N> {
         if self.announcements.note_pre_voted(&self.protocols, &message) {
             return true;
         }
+        self.announcements.dismiss_if_ended(&self.protocols, now, from, message.cluster);
         self.protocols.follow_sender(now, &message);
         let clocks = self.protocols.clocks(now);
         let council = &self.protocols.council;

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use midge::clockbound::{Bounded, SegmentError};
+use midge::clockbound::{Bounded, ClockError, SegmentError};
 use midge::{Node, TimeWindow};
 use nix::errno::Errno;
 
@@ -371,6 +371,9 @@ pub(super) fn remedy(trouble: &Trouble<'_>) -> &'static str {
             "name another segment of the daemon, such as /var/run/clockbound/shm0"
         }
         Cause::SteppedBack => "see the log of the ClockBound daemon; later readings are used again",
+        Cause::Clock(ClockError::Causality) => {
+            "if this persists, restart the ClockBound daemon, or run midge in its time namespace"
+        }
         Cause::Segment(_) | Cause::Clock(_) => "if this persists, restart the ClockBound daemon",
     }
 }

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, Options, eventually, run};
+use crate::harness::{Agent, Options, eventually, released, run};
 use crate::marked_claim::own_claim;
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -496,4 +496,24 @@ fn founder_that_leaves_at_once_gives_the_claim_back() {
         council.leader_after(0);
         council.check_claims();
     }
+}
+
+/// Two old voters leave before the last node does. They return after it, or before it.
+#[test]
+fn old_voters_of_the_ended_cluster_join_the_next_one() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut options = store.options(&hosts(3));
+    let mut old = options.split_off(1);
+    old.iter_mut().for_each(|it| it.program = released().into());
+    let mut council = Council::start(options);
+    store.wait_until_read(&council.agents);
+    council.join(old);
+    for night in [[0, 1, 2], [1, 2, 0]] {
+        council.wait_for_three_live_voters();
+        (0..3).rev().for_each(|at| leave(&mut council, &[at]));
+        assert!(store.claim().starts_with("ended-"), "{}", store.claim());
+        council.restart(&night);
+        council.agents.iter().for_each(|it| _ = it.wait_for_log(&["event=leader "]));
+    }
+    council.wait_for_three_live_voters();
 }

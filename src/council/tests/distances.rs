@@ -1,6 +1,7 @@
 //! Tests with voters that are far apart. In the name of a test, `rule_9` means rule 9 of `docs/council.md`.
 
 use super::*;
+use crate::council::promise::NO_TRUE_TIME;
 
 const fn lease(lease_ms: u32) -> Constants {
     Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT }
@@ -126,6 +127,48 @@ fn rule_7_node_has_to_be_nearer_if_the_clocks_have_wide_windows() {
         assert_eq!(cluster.leaders(), [1]);
         let count = cluster.node(1).record().state.configuration.voters().count();
         assert_eq!(count == 3, is_near, "{window_ms} ms");
+    }
+}
+
+/// Whether node 1 can grant a quarter of a lease all the time, while its window grows until it counts as none.
+fn serves_clients_at_all_widths(round_trip_ms: u64, rules: Rules) -> bool {
+    let mut cluster = Cluster::with_round_trip(round_trip_ms);
+    cluster.node(1).set_rules(rules);
+    (0..2_400).all(|step| {
+        cluster.clock_window_ns = Some(step * 500_000);
+        cluster.run(7);
+        let now = cluster.now();
+        cluster.node(1).grant_client_lease(&now, 490).is_some()
+    })
+}
+
+#[test]
+fn wide_window_does_not_shorten_the_lease_of_a_distant_leader() {
+    for round_trip_ms in [0, 300, 480, 700, 840] {
+        assert!(serves_clients_at_all_widths(round_trip_ms, Rules::ALL), "{round_trip_ms} ms");
+    }
+}
+
+#[test]
+fn mutant_that_uses_a_costly_window_is_found() {
+    assert!(!serves_clients_at_all_widths(480, Rules::without(Rule::IgnoreCostlyWindow)));
+}
+
+#[test]
+fn distant_leader_keeps_true_time_if_its_window_is_narrow_or_required() {
+    for (round_trip_ms, window_ms, is_required, keeps) in [
+        (400, 700, false, false),
+        (400, 700, true, true),
+        (400, 500, false, true),
+        (1_100, 100, false, true),
+    ] {
+        let mut cluster = Cluster::with_round_trip(round_trip_ms);
+        cluster.clock_window_ns = Some(window_ms * 1_000_000);
+        cluster.node(1).settings.require_clock = is_required;
+        cluster.run(10_000);
+        let now = cluster.now();
+        assert_eq!(cluster.node(1).claim(&now).unwrap().true_ns != NO_TRUE_TIME, keeps);
+        assert_eq!(cluster.node(1).is_safe_on_either(&now), keeps);
     }
 }
 

@@ -5,6 +5,7 @@
 mod broadcast;
 mod confirmation;
 mod constants;
+mod dismissal;
 mod gossip;
 mod intention;
 mod memory;
@@ -30,6 +31,7 @@ use crate::limits::BEACON_ADDRESSES;
 use crate::time::{Duration, Instant};
 use broadcast::Broadcast;
 use confirmation::Confirmation;
+pub(super) use dismissal::is_dismissal;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};

@@ -3,7 +3,7 @@
 use super::last_node::CLAIMANT;
 use super::told_claims::returning_beside_a_new_machine;
 use super::*;
-use crate::council::EndedCouncil;
+use crate::council::{Announcement, EndedCouncil};
 
 #[test]
 fn worker_tells_a_voter_of_the_predecessor_when_it_meets_that() {
@@ -109,4 +109,47 @@ fn new_voters_and_new_machines_learn_of_the_predecessor() {
 #[test]
 fn sharing_the_predecessor_is_needed() {
     assert_needed(Rule::SharePredecessor, new_voters_and_new_machines_learn_of_the_predecessor);
+}
+
+const ENDED: u64 = 7 << 32;
+
+/// Whether host 1 answers with a dismissal when host 2 announces this council. Its predecessor is [`ENDED`].
+fn is_dismissed(first_release: &[u8], announced: u64, has_leader: bool) -> bool {
+    let mut cluster = Cluster { first_release: first_release.into(), ..Cluster::new() }
+        .found_with_the_claim(1_000);
+    let term = Term::ZERO.next();
+    cluster.transfer_to(2);
+    cluster.hosts[0].node.note_predecessor(EndedCouncil { cluster: ENDED, term });
+    cluster.hosts[0].cut = !has_leader;
+    cluster.run(2_500);
+    let kept = Announcement {
+        cluster: announced,
+        id: Version { term, seq: 2 },
+        promise_ms: 3_000,
+        addresses: [address(2)].into_iter().collect(),
+        ..Announcement::NONE
+    };
+    let (node, mut buffer) = (&mut cluster.hosts[0].node, [0; MTU_BYTES]);
+    node.handle_announcement(cluster.now, address(2), kept, None);
+    let next_has_id = || {
+        let len = node.poll_transmit(cluster.now, &mut buffer)?.len;
+        Some(buffer[..len].windows(8).any(|it| it == (!announced).to_le_bytes()))
+    };
+    core::iter::from_fn(next_has_id).any(|it| it)
+}
+
+#[test]
+fn only_an_old_member_of_the_predecessor_is_dismissed_and_only_beside_a_leader() {
+    assert!(is_dismissed(&[2], ENDED, true));
+    assert!(!is_dismissed(&[], ENDED, true));
+    assert!(!is_dismissed(&[2], 8 << 32, true));
+    assert!(!is_dismissed(&[2], ENDED, false));
+}
+
+#[test]
+fn mutant_that_dismisses_nobody_is_found() {
+    assert_needed(
+        Rule::DismissOldVoters,
+        only_an_old_member_of_the_predecessor_is_dismissed_and_only_beside_a_leader,
+    );
 }

@@ -440,6 +440,7 @@ fn every_error_has_a_remedy() {
         (Cause::NotAFile, "name a segment"),
         (Cause::Segment(S::Magic), "name a segment"),
         (Cause::Segment(S::Version), "name another segment"),
+        (Cause::Clock(ClockError::Causality), "time namespace"),
         (Cause::Segment(S::Short), restart),
         (Cause::Segment(S::Size), restart),
         (Cause::Segment(S::NeverWritten), restart),
