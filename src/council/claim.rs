@@ -148,34 +148,6 @@ impl Council {
         usable_for(now, &self.record.state.constants)
     }
 
-    /// By how much a lease is shorter in true time, because nobody knows the time exactly: the width of the window.
-    pub(super) fn window_width(&self, now: &Now) -> Duration {
-        if self.has_costly_window(now) { Duration::ZERO } else { self.usable_width(now) }
-    }
-
-    fn usable_width(&self, now: &Now) -> Duration {
-        let width_ns = self.usable(now).window.map_or(0, |window| window.width_ns());
-        Duration::from_micros(width_ns.div_ceil(1_000))
-    }
-
-    /// Whether this leader ignores its window, because that and the round trip to a voter would leave clients too
-    /// little of a lease. Ignoring a narrow window would gain little.
-    fn has_costly_window(&self, now: &Now) -> bool {
-        let (state, width) = (&self.record.state, self.usable_width(now));
-        let lease = state.constants.lease();
-        let mut round_trips = state.configuration.voters().filter_map(|it| self.round_trip(it.id));
-        !self.settings.require_clock
-            && width > lease.scale(1, 16)
-            && round_trips.any(|it| it + width > lease.scale(1, 2))
-            && self.follows(Rule::IgnoreCostlyWindow)
-    }
-
-    /// The [end of the lease](Self::lease_end), on the clocks that count at the moment.
-    pub(super) fn effective_lease_end(&self, now: &Now) -> LeaseEnd {
-        let end = self.lease_end();
-        if self.has_costly_window(now) { LeaseEnd { true_ns: NO_TRUE_TIME, ..end } } else { end }
-    }
-
     /// Rule 9: assumes that this node has made the longest promise that is possible. Call this when the node cannot
     /// know its promises, for example after a restart.
     pub(crate) fn assume_longest_promise(&mut self, now: &Now) {

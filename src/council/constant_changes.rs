@@ -31,9 +31,11 @@ impl Council {
         if !is_step && self.follows(Rule::ConstantsInSteps) {
             return Err(ChangeError::TooSoon);
         }
-        if to.lease_ms < from.lease_ms {
+        // A greater drift limit shortens the lease that the leader counts, but no election timeout.
+        let (lowers_lease, counted) = (to.lease_ms < from.lease_ms, to.shortened(to.lease()));
+        if lowers_lease || counted < from.shortened(from.lease()) {
             let shortest = self.shortest_lease(now).ok_or(ChangeError::Busy)?;
-            if to.lease() < shortest {
+            if lowers_lease && to.lease() < shortest || counted < shortest.scale(1, 2) {
                 return Err(ChangeError::Constants);
             }
         }
@@ -42,7 +44,7 @@ impl Council {
         if to.lease_ms > from.lease_ms && !self.is_durable() {
             return Err(ChangeError::Busy);
         }
-        if to.lease_ms < from.lease_ms {
+        if lowers_lease {
             self.leadership.note_lower_lease_proposal();
         }
         if from != to {

@@ -45,7 +45,7 @@ impl Council {
             Err(_) => {}
         }
         if self.has_committed_in_term() && !self.leadership.has_had_lease() {
-            let width = self.window_width(now);
+            let width = self.unavoidable_width(now);
             if self.has_quorum(&|id| self.can_sustain_lease(id, width)) {
                 self.leadership.note_lease();
             }
@@ -135,7 +135,7 @@ impl Council {
         }
     }
 
-    fn acknowledged_by(&self, id: u64) -> LeaseEnd {
+    pub(super) fn acknowledged_by(&self, id: u64) -> LeaseEnd {
         if id == self.settings.me.id {
             let lease = &self.leadership.lease;
             return lease.extends_to(lease.last_heartbeat()).unwrap_or(LeaseEnd::NONE);

@@ -2,8 +2,8 @@
 //! tokens of the other one. See "Merging" in `docs/council.md`.
 
 use super::{
-    Announcement, Constants, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term, Version,
-    has_origin_of_claim, suggests_claim,
+    Announcement, ChangeError, Constants, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term,
+    Version, has_origin_of_claim, suggests_claim,
 };
 use crate::time::{Duration, Instant};
 
@@ -101,10 +101,15 @@ impl Council {
     /// Proposes the drift limit that they need, as soon as this node can.
     fn raise_drift(&mut self, now: &Now) {
         let (own, drift_ppm) = (self.record.state.constants, self.leadership.needed_drift_ppm);
-        if drift_ppm <= own.drift_ppm
-            || self.change_constants(now, Constants { drift_ppm, ..own }).is_ok()
-        {
+        if drift_ppm <= own.drift_ppm {
             self.leadership.needed_drift_ppm = 0;
+        } else if self.change_constants(now, Constants { drift_ppm, ..own })
+            == Err(ChangeError::Constants)
+        {
+            // The voters are far apart. Half a lease more makes up for the greatest drift limit, also for clients.
+            let longer = own.with_lease(own.lease_ms + own.lease_ms / 2);
+            // If this fails, the next call tries again.
+            let _ = self.change_constants(now, own.step_to(Constants { drift_ppm, ..longer }));
         }
     }
 

@@ -75,6 +75,7 @@ mod told_claim;
 mod trace;
 mod transfer;
 mod transfer_check;
+mod wide_window;
 
 #[cfg(test)]
 mod tests;
@@ -493,13 +494,13 @@ impl Council {
 
     /// Whether a voter has just answered this leader, and soon enough to extend the lease.
     pub(crate) fn answers_in_time(&self, now: &Now, id: u64) -> bool {
-        self.is_answering(now.mono, id) && self.can_sustain_lease(id, self.window_width(now))
+        self.is_answering(now.mono, id) && self.can_sustain_lease(id, self.unavoidable_width(now))
     }
 
     /// Whether a voter [answers late](local::Peer::answers_late). If this goes on, the leader replaces that voter (rule
     /// 7, "Distant voters").
     pub(crate) fn answers_late(&self, now: &Now, id: u64) -> bool {
-        let (constants, width) = (&self.record.state.constants, self.window_width(now));
+        let (constants, width) = (&self.record.state.constants, self.unavoidable_width(now));
         self.peers.get(id).is_some_and(|peer| peer.answers_late(constants, width))
     }
 

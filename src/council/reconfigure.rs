@@ -110,7 +110,7 @@ impl Council {
         let constants = &self.record.state.constants;
         let (lease, reserve) = (constants.lease(), constants.lease().scale(1, 4));
         let fits = |round_trip: Duration| {
-            let needed = round_trip.times(2) + self.window_width(now) + reserve;
+            let needed = round_trip.times(2) + self.unavoidable_width(now) + reserve;
             needed <= constants.shortened(lease)
         };
         self.change.target().len() == 1 || self.round_trip(id).is_some_and(fits)

@@ -57,13 +57,22 @@ impl Constants {
         let Self { lease_ms, promise_ms, .. } = Self::DEFAULT;
         let promise_ms =
             (promise_ms + self.promise_ms.saturating_sub(lease_ms)).min(PROMISE_MS_MAX);
-        let heartbeat_ms = self.heartbeat_ms.max(lease_ms / HEARTBEATS_A_LEASE);
-        Self { lease_ms, promise_ms, heartbeat_ms, ..self }
+        Self { promise_ms, ..self.with_lease(lease_ms) }
     }
 
-    /// The next step towards [that](Self::with_default_lease). A lease can rise only up to the present longest promise.
+    /// These constants with a longer lease. The others rise only as far as they have to.
+    pub(super) fn with_lease(self, lease_ms: u32) -> Self {
+        let heartbeat_ms = self.heartbeat_ms.max(lease_ms / HEARTBEATS_A_LEASE);
+        Self { lease_ms, promise_ms: self.promise_ms.max(lease_ms), heartbeat_ms, ..self }
+    }
+
+    /// The next step towards the [default lease](Self::with_default_lease).
     pub(crate) fn step_to_default_lease(self) -> Self {
-        let to = self.with_default_lease();
+        self.step_to(self.with_default_lease())
+    }
+
+    /// The next step towards other constants. A lease can rise only up to the present longest promise.
+    pub(super) fn step_to(self, to: Self) -> Self {
         if to.lease_ms <= self.promise_ms { to } else { Self { promise_ms: to.lease_ms, ..self } }
     }
 

@@ -255,7 +255,7 @@ pub enum Rule {
     AwaitProbes,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
-    /// A leader does without true time if its window and the round trip to a voter leave too little of a lease.
+    /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.
     IgnoreCostlyWindow,
 }
 

@@ -35,6 +35,7 @@ mod leases_elsewhere;
 mod lost_recoveries;
 mod lost_voters;
 mod lost_votes;
+mod merged_drift;
 mod merges;
 mod messages;
 mod moved_voters;

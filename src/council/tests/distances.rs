@@ -115,9 +115,12 @@ fn rule_7_node_that_is_too_far_away_for_the_lease_does_not_become_a_voter() {
 
 /// In true time, a lease is shorter by the width of the window.
 #[test]
-fn rule_7_node_has_to_be_nearer_if_the_clocks_have_wide_windows() {
-    for (window_ms, is_near) in [(0, true), (900, false)] {
+fn rule_7_node_has_to_be_nearer_if_required_clocks_have_wide_windows() {
+    for (window_ms, is_required, is_near) in
+        [(0, true, true), (900, true, false), (900, false, true)]
+    {
         let mut cluster = Cluster::founded(3);
+        cluster.node(1).settings.require_clock = is_required;
         cluster.clock_window_ns = Some(window_ms * 1_000_000);
         cluster.travel_us = 350 * MS;
         cluster.run(1_000);
@@ -169,6 +172,39 @@ fn distant_leader_keeps_true_time_if_its_window_is_narrow_or_required() {
         let now = cluster.now();
         assert_eq!(cluster.node(1).claim(&now).unwrap().true_ns != NO_TRUE_TIME, keeps);
         assert_eq!(cluster.node(1).is_safe_on_either(&now), keeps);
+    }
+}
+
+#[test]
+fn leader_keeps_true_time_until_it_depends_on_the_distant_voter() {
+    for (cut, keeps) in [(1, true), (2, false), (3, true)] {
+        let mut cluster = Cluster::with_round_trip(480);
+        cluster.near.extend([1, 2]);
+        cluster.clock_window_ns = Some(540_000_000);
+        cluster.run(10_000);
+        cluster.cut.push(cut);
+        let mut ends = List::new();
+        for _ in 0..400 {
+            let now = cluster.now();
+            ends.extend(cluster.node(1).claim(&now));
+            cluster.run(10);
+        }
+        assert_eq!(ends.iter().all(|it| it.true_ns != NO_TRUE_TIME), keeps, "node {cut}");
+        assert_eq!(ends.len() == 400, cut != 1, "node {cut}");
+    }
+}
+
+#[test]
+fn rule_9_drift_limit_that_leaves_distant_voters_too_little_of_a_lease_is_refused() {
+    for (round_trip_ms, lease_ms, result) in
+        [(800, 2_000, Ok(())), (1_440, 2_000, Err(ChangeError::Constants)), (1_440, 2_500, Ok(()))]
+    {
+        let mut cluster = Cluster::with_round_trip(round_trip_ms);
+        let (now, to) =
+            (cluster.now(), Constants { drift_ppm: 100_000, lease_ms, ..Constants::DEFAULT });
+        assert_eq!(cluster.node(1).change_constants(&now, to), result);
+        cluster.run(20_000);
+        assert_eq!(cluster.leaders(), [1]);
     }
 }
 

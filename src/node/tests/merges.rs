@@ -5,13 +5,13 @@ use crate::council::{Council, OF_CLAIMANT};
 use crate::lock::{LEASE, Locks};
 
 /// The first hosts of the older council, of the younger one, and of a third one.
-const OLDER: u8 = 10;
-const YOUNGER: u8 = 20;
+pub(super) const OLDER: u8 = 10;
+pub(super) const YOUNGER: u8 = 20;
 const THIRD: u8 = 30;
 
 impl Cluster {
     /// Councils with these numbers of members, the oldest one first. They do not know of each other.
-    fn with_councils(seed: u64, sizes: &[u8]) -> Self {
+    pub(super) fn with_councils(seed: u64, sizes: &[u8]) -> Self {
         let mut cluster = Self { now: IN_2027, nodes_started: 20 * seed, ..Self::new() };
         for (first, size) in [OLDER, YOUNGER, THIRD].into_iter().zip(sizes) {
             let others = core::mem::take(&mut cluster.hosts);
@@ -46,7 +46,7 @@ impl Cluster {
 
     /// Runs for this many seconds. Then all nodes must have one leader, whose tokens are the greatest ones so far.
     #[track_caller]
-    fn assert_merged_after(&mut self, secs: u64) {
+    pub(super) fn assert_merged_after(&mut self, secs: u64) {
         let mut seen = List::new();
         for _ in 0..secs * 20 {
             seen.extend(self.leading_versions());
@@ -261,73 +261,6 @@ fn mutant_that_hides_an_old_origin_is_found() {
         Rule::TellOldOrigin,
         council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise,
     );
-}
-
-fn drift_ppm(host: &Host) -> u32 {
-    host.node.council().constants_to_tell().constants.drift_ppm
-}
-
-impl Cluster {
-    fn set_drift_ppm(&mut self, host: u8, ppm: u32) {
-        let (at, now) = (self.position(host), self.now);
-        let protocols = &mut self.hosts[at].node.protocols;
-        let constants = Constants { drift_ppm: ppm, ..Constants::DEFAULT };
-        protocols.council.change_constants(&protocols.clocks(now), constants).unwrap();
-        self.run(10_000);
-    }
-}
-
-#[test]
-fn raised_drift_limit_holds_throughout_a_merge() {
-    let cases = [([4, 4], YOUNGER), ([4, 4], OLDER), ([2, 3], OLDER), ([3, 1], YOUNGER)];
-    for (seed, (sizes, raised)) in (0..8).zip(cases.into_iter().cycle()) {
-        let mut cluster = Cluster::with_councils(seed, &sizes);
-        cluster.set_drift_ppm(raised, 100_000);
-        cluster.join(OLDER, YOUNGER);
-        for _ in 0..200 {
-            cluster.run(50);
-            assert_eq!(drift_ppm(&cluster.hosts[cluster.position(raised)]), 100_000);
-        }
-        cluster.assert_merged_after(5);
-        assert!(cluster.hosts.iter().all(|it| drift_ppm(it) == 100_000));
-    }
-}
-
-#[test]
-fn mutant_that_drops_a_raised_drift_limit_is_found() {
-    assert_needed(Rule::KeepDriftInMerge, raised_drift_limit_holds_throughout_a_merge);
-}
-
-#[test]
-fn node_does_not_join_a_council_that_lacks_its_drift_limit() {
-    let mut cluster = Cluster::with_councils(0, &[1, 3]);
-    cluster.set_drift_ppm(OLDER, 100_000);
-    let rules = mutation::rules().and_without(Rule::KeepDriftInMerge);
-    cluster.hosts[1].node.protocols.council.set_rules(rules);
-    cluster.join(OLDER, YOUNGER);
-    cluster.run(20_000);
-    assert_eq!(drift_ppm(&cluster.hosts[0]), 100_000);
-    cluster.remove(1);
-    cluster.assert_merged_after(30);
-}
-
-#[test]
-fn operator_can_lower_the_drift_limit_after_a_merge() {
-    let mut cluster = Cluster::with_councils(0, &[1, 3]);
-    cluster.set_drift_ppm(OLDER, 100_000);
-    cluster.join(OLDER, YOUNGER);
-    cluster.assert_merged_after(12);
-    cluster.set_drift_ppm(YOUNGER, 200);
-    assert!(cluster.hosts.iter().all(|it| drift_ppm(it) == 200));
-}
-
-#[test]
-fn merge_does_not_raise_a_drift_limit_to_the_default() {
-    let mut cluster = Cluster::with_councils(0, &[3, 1]);
-    cluster.set_drift_ppm(OLDER, 200);
-    cluster.join(OLDER, YOUNGER);
-    cluster.assert_merged_after(12);
-    assert!(cluster.hosts.iter().all(|it| drift_ppm(it) == 200));
 }
 
 #[test]
