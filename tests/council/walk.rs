@@ -137,9 +137,13 @@ impl Walk {
     /// Takes this many steps.
     pub(crate) fn walk(&mut self, steps: u32) -> Verdict {
         for _ in 0..steps {
-            let action = self.choose();
+            let (action, before) = (self.choose(), self.leaders());
             self.act(action)?;
             self.judge.check_nodes(self.now_ns, &self.nodes)?;
+            // A leader that has missed an election claims to lead only briefly, so a random request seldom finds it.
+            if self.leaders().len() > before.len() {
+                before.into_iter().try_for_each(|leader| self.confirm(leader))?;
+            }
         }
         Ok(())
     }
@@ -234,7 +238,7 @@ impl Walk {
                 });
             }
             Action::GrantClientLease => self.grant_client_lease(),
-            Action::Confirm => return self.confirm(),
+            Action::Confirm => return self.pick_leader().map_or(Ok(()), |it| self.confirm(it)),
             Action::ChangeClock => self.change_clock(which),
             Action::Disrupt => {
                 self.judge.coverage.disruptions += 1;
@@ -339,11 +343,14 @@ impl Walk {
         Ok(())
     }
 
-    /// Picks a node that is a leader in its own term. There may be several, because a leader can miss a later election.
-    fn pick_leader(&mut self) -> Option<usize> {
+    /// The nodes that are leaders in their own terms. There may be several, because a leader can miss a later election.
+    fn leaders(&self) -> Vec<usize> {
         let leads = |node: &Node| node.council.as_ref().is_some_and(|c| c.role() == Role::Leader);
-        let leaders: Vec<usize> =
-            (0..self.nodes.len()).filter(|at| leads(&self.nodes[*at])).collect();
+        (0..self.nodes.len()).filter(|at| leads(&self.nodes[*at])).collect()
+    }
+
+    fn pick_leader(&mut self) -> Option<usize> {
+        let leaders = self.leaders();
         (!leaders.is_empty()).then(|| *pick(&mut self.rng, &leaders))
     }
 
@@ -386,8 +393,7 @@ impl Walk {
         })
     }
 
-    fn confirm(&mut self) -> Verdict {
-        let Some(leader) = self.pick_leader() else { return Ok(()) };
+    fn confirm(&mut self, leader: usize) -> Verdict {
         let mut round = None;
         self.step(leader, |council, now, _| round = council.start_round(now).ok())?;
         if let Some(round) = round {
