@@ -7,6 +7,9 @@ use crate::time::Duration;
 /// another election before the present one has ended.
 pub(super) const ROUND_TRIPS_A_LEASE: u32 = 4;
 
+/// Up to this drift limit, the leader loses at most 2% of a lease, so any voters can have it.
+const SMALL_DRIFT_PPM: u32 = 10_000;
+
 impl Council {
     /// Rule 9: proposes other constants. Some changes take several steps, each with a call of its own: see
     /// [`ChangeError::TooSoon`].
@@ -33,9 +36,11 @@ impl Council {
         }
         // A greater drift limit shortens the lease that the leader counts, but no election timeout.
         let (lowers_lease, counted) = (to.lease_ms < from.lease_ms, to.shortened(to.lease()));
-        if lowers_lease || counted < from.shortened(from.lease()) {
+        let raises_drift = to.drift_ppm > from.drift_ppm.max(SMALL_DRIFT_PPM)
+            && counted < from.shortened(from.lease());
+        if lowers_lease || raises_drift {
             let shortest = self.shortest_lease(now).ok_or(ChangeError::Busy)?;
-            if lowers_lease && to.lease() < shortest || counted < shortest.scale(1, 2) {
+            if lowers_lease && to.lease() < shortest || counted < shortest.scale(3, 4) {
                 return Err(ChangeError::Constants);
             }
         }

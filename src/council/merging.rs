@@ -106,10 +106,9 @@ impl Council {
         } else if self.change_constants(now, Constants { drift_ppm, ..own })
             == Err(ChangeError::Constants)
         {
-            // The voters are far apart. Half a lease more makes up for the greatest drift limit, also for clients.
-            let longer = own.with_lease(own.lease_ms + own.lease_ms / 2);
-            // If this fails, the next call tries again.
-            let _ = self.change_constants(now, own.step_to(Constants { drift_ppm, ..longer }));
+            // The voters are far apart. If this fails, too, the next call tries again.
+            let to = Constants { drift_ppm, ..own.with_double_lease() };
+            let _ = self.change_constants(now, own.step_to(to));
         }
     }
 

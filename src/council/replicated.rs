@@ -60,10 +60,19 @@ impl Constants {
         Self { promise_ms, ..self.with_lease(lease_ms) }
     }
 
-    /// These constants with a longer lease. The others rise only as far as they have to.
-    pub(super) fn with_lease(self, lease_ms: u32) -> Self {
+    /// These constants with twice the lease, and at least the usual longest promise for it.
+    pub(super) fn with_double_lease(self) -> Self {
+        let Self { lease_ms, promise_ms, .. } = Self::of_lease(2 * self.lease_ms);
+        Self {
+            promise_ms: promise_ms.max(self.promise_ms).min(PROMISE_MS_MAX),
+            ..self.with_lease(lease_ms)
+        }
+    }
+
+    /// The time between heartbeats rises only as far as this longer lease needs.
+    fn with_lease(self, lease_ms: u32) -> Self {
         let heartbeat_ms = self.heartbeat_ms.max(lease_ms / HEARTBEATS_A_LEASE);
-        Self { lease_ms, promise_ms: self.promise_ms.max(lease_ms), heartbeat_ms, ..self }
+        Self { lease_ms, heartbeat_ms, ..self }
     }
 
     /// The next step towards the [default lease](Self::with_default_lease).

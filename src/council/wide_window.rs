@@ -12,11 +12,11 @@ impl Council {
         Duration::from_micros(width_ns.div_ceil(1_000))
     }
 
-    /// Whether no peer needs true time, and a lease would be clearly longer without it.
+    /// Whether a lease would be clearly longer without true time, and each peer could do without it as a leader, too.
     fn may_ignore_window(&self, now: &Now) -> bool {
         self.window_width(now) > self.record.state.constants.lease().scale(1, 16)
             && !self.settings.require_clock
-            && self.peers.iter().all(|it| it.shortest_lease_ms == 0)
+            && self.peers.iter().all(|it| it.shortest_lease_ms == 0 && !it.runs_first_release)
             && self.follows(Rule::IgnoreCostlyWindow)
     }
 
@@ -25,8 +25,7 @@ impl Council {
         if self.may_ignore_window(now) { Duration::ZERO } else { self.window_width(now) }
     }
 
-    /// Whether this leader ignores its window, because its lease depends on a distant voter. Only an acknowledgement
-    /// can show that, so a leader that is paused or cut off keeps its window.
+    /// Whether this leader ignores its window, because its lease depends on a distant voter.
     pub(super) fn has_costly_window(&self, now: &Now) -> bool {
         if !self.may_ignore_window(now) {
             return false;
@@ -39,9 +38,15 @@ impl Council {
         })
     }
 
-    /// The [end of the lease](Self::lease_end), on the clocks that count at the moment.
+    /// The [end of the lease](Self::lease_end), on the clocks that count at the moment. Even a costly window shows
+    /// when the lease has certainly ended, as after a pause of the machine.
     pub(super) fn effective_lease_end(&self, now: &Now) -> LeaseEnd {
         let end = self.lease_end();
-        if self.has_costly_window(now) { LeaseEnd { true_ns: NO_TRUE_TIME, ..end } } else { end }
+        let may_last = now.window.is_some_and(|window| window.earliest_ns() < end.true_ns);
+        if may_last && self.has_costly_window(now) {
+            LeaseEnd { true_ns: NO_TRUE_TIME, ..end }
+        } else {
+            end
+        }
     }
 }

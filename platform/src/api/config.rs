@@ -42,7 +42,8 @@ impl fmt::Display for TooShort {
         f.write_str(
             "lease_ms is too short for the voters to elect a leader: it must be at least four round trips between \
              them and, with --require-clockbound, four times the width of each voter's time window, so \
-             the leader has to have heard them all; ",
+             the leader has to have heard them all. A large drift_ppm shortens each lease, so it may need a longer \
+             lease_ms first; ",
         )?;
         match self.shortest {
             Some(lease) => {

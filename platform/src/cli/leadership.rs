@@ -21,6 +21,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// for the length of a lease, because an operator may have changed it.
 const CERTIFICATES_PER_CONFIG: u32 = 16;
 
+const TOO_LITTLE_LEFT: &str = "the voters answer so late that too little of each lease is left; raise lease_ms with midge config set";
+
 /// The question in the pending request. If no request is pending, the question in the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Topic {
@@ -166,6 +168,7 @@ impl Leadership {
                     self.requests.next = now;
                 } else {
                     self.topic = Topic::Leader;
+                    set_trouble(&mut self.trouble, Some(TOO_LITTLE_LEFT));
                 }
                 return None;
             }
@@ -332,6 +335,7 @@ mod tests {
             );
             assert_eq!(leadership.topic, less);
         }
+        assert_eq!(leadership.trouble(), TOO_LITTLE_LEFT);
         assert!(matches!(handle_answer(&mut leadership, SHORT), Some(Answer::NotHeld)));
     }
 

@@ -172,6 +172,9 @@ fn distant_leader_keeps_true_time_if_its_window_is_narrow_or_required() {
         let now = cluster.now();
         assert_eq!(cluster.node(1).claim(&now).unwrap().true_ns != NO_TRUE_TIME, keeps);
         assert_eq!(cluster.node(1).is_safe_on_either(&now), keeps);
+        // The machine is paused for a lease, and only true time passes.
+        let paused = Now { mono: now.mono, ..now.after_client_lease(2_000, &Constants::DEFAULT) };
+        assert!(cluster.node(1).claim(&paused).is_err());
     }
 }
 
@@ -197,7 +200,7 @@ fn leader_keeps_true_time_until_it_depends_on_the_distant_voter() {
 #[test]
 fn rule_9_drift_limit_that_leaves_distant_voters_too_little_of_a_lease_is_refused() {
     for (round_trip_ms, lease_ms, result) in
-        [(800, 2_000, Ok(())), (1_440, 2_000, Err(ChangeError::Constants)), (1_440, 2_500, Ok(()))]
+        [(500, 2_000, Ok(())), (600, 2_000, Err(ChangeError::Constants)), (1_440, 2_500, Ok(()))]
     {
         let mut cluster = Cluster::with_round_trip(round_trip_ms);
         let (now, to) =

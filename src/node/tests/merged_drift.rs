@@ -80,5 +80,5 @@ fn distant_voters_get_a_longer_lease_with_the_drift_limit() {
     cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(60);
     let constants = cluster.hosts[1].node.council().record().state.constants;
-    assert_eq!((constants.drift_ppm, constants.lease_ms), (100_000, 3_000));
+    assert_eq!((constants.drift_ppm, constants.lease_ms), (100_000, 4_000));
 }
