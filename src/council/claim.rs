@@ -12,7 +12,7 @@ impl Council {
     /// # Errors
     /// [`NoClaim`] tells why this node does not lead.
     pub fn claim(&self, now: &Now) -> Result<LeaseEnd, NoClaim> {
-        let now = &self.usable(now);
+        let (readings, now) = (now, &self.usable(now));
         if self.role != Role::Leader {
             return Err(NoClaim::NotElected);
         }
@@ -30,8 +30,9 @@ impl Council {
         if has_to_wait || self.may_be_replaced(now.mono) {
             return Err(NoClaim::Waiting);
         }
-        let end = self.effective_lease_end(now);
-        if end.is_ahead(now) { Ok(end) } else { Err(NoClaim::NotAcknowledged) }
+        self.effective_lease_end(readings)
+            .filter(|end| end.is_ahead(now))
+            .ok_or(NoClaim::NotAcknowledged)
     }
 
     /// Whether this voter has seen no leader with a lease since its start. An elected node may still wait for earlier
@@ -98,7 +99,7 @@ impl Council {
         let is_bounded = |id| self.peers.get(id).is_some_and(|peer| peer.records_true_time);
         let mut voters = self.record.state.configuration.voters();
         self.remembers_true_time(now)
-            && !self.has_costly_window(now)
+            && !self.has_costly_window()
             && self.leadership.lease.are_earlier_over(&self.usable(now))
             && voters.all(|v| v.id == me || is_bounded(v.id))
     }
@@ -127,7 +128,7 @@ impl Council {
         if !self.settings.require_clock {
             return Some(Duration::ZERO);
         }
-        now.window.map(|window| Duration::from_micros(window.width_ns().div_ceil(1_000)).times(4))
+        now.window.is_some().then(|| now.window_width().times(4))
     }
 
     /// The node at the address `from` has told this leader of the shortest lease that its bounded clock allows.

@@ -40,7 +40,7 @@ impl Council {
             && counted < from.shortened(from.lease());
         if lowers_lease || raises_drift {
             let shortest = self.shortest_lease(now).ok_or(ChangeError::Busy)?;
-            if lowers_lease && to.lease() < shortest || counted < shortest.scale(3, 4) {
+            if lowers_lease && to.lease() < shortest || counted < shortest.scale(4, 5) {
                 return Err(ChangeError::Constants);
             }
         }

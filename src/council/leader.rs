@@ -300,14 +300,14 @@ impl Council {
     /// Rule 10: whether this leader has to step down because its lease is over. While `leadership_ends_at` gives the
     /// leader more time than its lease, the end in true time does not count.
     pub(super) fn is_lease_lost(&self, now: &Now) -> bool {
-        let usable = self.usable(now);
-        let end = LeaseEnd { mono: self.leadership_ends_at(), ..self.effective_lease_end(now) };
+        let mono = self.leadership_ends_at();
+        let is_ahead = |end| LeaseEnd { mono, ..end }.is_ahead(&self.usable(now));
         let is_new = now.mono < self.leadership.elected_at() + self.record.state.constants.lease();
         let has_more_time = is_new
             || self.awaits_first_writes()
             || self.may_abandon_change()
             || now.mono < self.outlasts_old_writes_until();
-        now.mono >= end.mono || !end.is_ahead(&usable) && !has_more_time
+        now.mono >= mono || !self.effective_lease_end(now).is_some_and(is_ahead) && !has_more_time
     }
 
     /// When this leader sends its newest version again to the nodes that lack it. It does so until the version is

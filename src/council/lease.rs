@@ -18,6 +18,11 @@ pub struct Now {
 }
 
 impl Now {
+    /// By how much a lease is shorter in true time, because nobody knows the time exactly.
+    pub(super) fn window_width(&self) -> Duration {
+        Duration::from_micros(self.window.map_or(0, |window| window.width_ns()).div_ceil(1_000))
+    }
+
     /// What the clocks show at the end of a client lease that begins now and lasts `ms` milliseconds. The client counts
     /// this time on the monotonic clock of this machine. That clock may be slow, so more true time may pass.
     pub(super) fn after_client_lease(&self, ms: u32, constants: &Constants) -> Self {
@@ -80,6 +85,7 @@ struct Sent {
     number: u64,
     at: Instant,
     until: LeaseEnd,
+    window_width: Duration,
 }
 
 /// The lease of a leader in its term.
@@ -100,7 +106,8 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    const UNSENT: Sent = Sent { number: 0, at: Instant::ZERO, until: LeaseEnd::NONE };
+    const UNSENT: Sent =
+        Sent { number: 0, at: Instant::ZERO, until: LeaseEnd::NONE, window_width: Duration::ZERO };
 
     /// The lease of a new leader, which has not sent a heartbeat yet. `greatest` is the greatest promise that it got in
     /// earlier terms, and `earlier` has those to other leaders.
@@ -129,7 +136,8 @@ impl Lease {
         self.number += 1;
         self.greatest = self.greatest.max(Promise { true_ns, until: now.mono + lease });
         if let Some(place) = self.sent.get_mut(self.number as usize % HEARTBEATS) {
-            *place = Sent { number: self.number, at: now.mono, until };
+            *place =
+                Sent { number: self.number, at: now.mono, until, window_width: now.window_width() };
         }
         (self.number, until)
     }
@@ -154,6 +162,11 @@ impl Lease {
     /// When a heartbeat of this term was sent; `None` if it never was, or too long ago.
     pub(super) fn sent_at(&self, number: u64) -> Option<Instant> {
         self.sent(number).map(|sent| sent.at)
+    }
+
+    /// The width of the leader's window when it sent that heartbeat.
+    pub(super) fn window_width_at(&self, number: u64) -> Option<Duration> {
+        self.sent(number).map(|sent| sent.window_width)
     }
 
     fn sent(&self, number: u64) -> Option<&Sent> {

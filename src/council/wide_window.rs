@@ -6,15 +6,10 @@ use super::{Council, LeaseEnd, Now, Rule};
 use crate::time::Duration;
 
 impl Council {
-    /// By how much a lease is shorter in true time, because nobody knows the time exactly.
-    fn window_width(&self, now: &Now) -> Duration {
-        let width_ns = self.usable(now).window.map_or(0, |window| window.width_ns());
-        Duration::from_micros(width_ns.div_ceil(1_000))
-    }
-
-    /// Whether a lease would be clearly longer without true time, and each peer could do without it as a leader, too.
-    fn may_ignore_window(&self, now: &Now) -> bool {
-        self.window_width(now) > self.record.state.constants.lease().scale(1, 16)
+    /// Whether a lease would be clearly longer without a window of this width, and each peer could do without true time
+    /// as a leader, too.
+    fn may_ignore_window(&self, width: Duration) -> bool {
+        width > self.record.state.constants.lease().scale(1, 16)
             && !self.settings.require_clock
             && self.peers.iter().all(|it| it.shortest_lease_ms == 0 && !it.runs_first_release)
             && self.follows(Rule::IgnoreCostlyWindow)
@@ -22,31 +17,39 @@ impl Council {
 
     /// The width of the window, or zero if this leader would ignore it for the sake of a distant voter.
     pub(super) fn unavoidable_width(&self, now: &Now) -> Duration {
-        if self.may_ignore_window(now) { Duration::ZERO } else { self.window_width(now) }
+        let width = self.usable(now).window_width();
+        if self.may_ignore_window(width) { Duration::ZERO } else { width }
     }
 
-    /// Whether this leader ignores its window, because its lease depends on a distant voter.
-    pub(super) fn has_costly_window(&self, now: &Now) -> bool {
-        if !self.may_ignore_window(now) {
-            return false;
-        }
-        let (width, end) = (self.window_width(now), self.lease_end());
-        let fits =
-            |round_trip| round_trip + width <= self.record.state.constants.lease().scale(1, 2);
-        !self.has_quorum(&|id| {
-            self.acknowledged_by(id).mono >= end.mono && self.round_trip(id).is_none_or(fits)
+    /// Whether the window has left too little of the last lease that this voter has acknowledged. The present width
+    /// does not count, because it may have grown during a pause of the machine.
+    fn is_window_costly_for(&self, id: u64) -> bool {
+        let width =
+            self.peers.get(id).and_then(|it| self.leadership.lease.window_width_at(it.number));
+        width.zip(self.round_trip(id)).is_some_and(|(width, round_trip)| {
+            self.may_ignore_window(width)
+                && round_trip + width > self.record.state.constants.lease().scale(1, 2)
         })
     }
 
-    /// The [end of the lease](Self::lease_end), on the clocks that count at the moment. Even a costly window shows
-    /// when the lease has certainly ended, as after a pause of the machine.
-    pub(super) fn effective_lease_end(&self, now: &Now) -> LeaseEnd {
+    /// Whether this leader ignores its window, because its lease depends on such a voter.
+    pub(super) fn has_costly_window(&self) -> bool {
+        let is_enough = |id| {
+            !self.is_window_costly_for(id) && self.acknowledged_by(id).mono >= self.lease_end().mono
+        };
+        self.peers.iter().any(|it| self.is_window_costly_for(it.voter.id))
+            && !self.has_quorum(&is_enough)
+    }
+
+    /// The [end of the lease](Self::lease_end), on the clocks that count. `None` if it has certainly passed in true
+    /// time, as after a pause of the machine. A window of any width can show that.
+    pub(super) fn effective_lease_end(&self, now: &Now) -> Option<LeaseEnd> {
         let end = self.lease_end();
-        let may_last = now.window.is_some_and(|window| window.earliest_ns() < end.true_ns);
-        if may_last && self.has_costly_window(now) {
-            LeaseEnd { true_ns: NO_TRUE_TIME, ..end }
-        } else {
-            end
+        if end.true_ns == NO_TRUE_TIME {
+            return Some(end);
         }
+        let may_last = now.window.is_none_or(|window| window.earliest_ns() < end.true_ns);
+        let true_ns = if self.has_costly_window() { NO_TRUE_TIME } else { end.true_ns };
+        may_last.then_some(LeaseEnd { true_ns, ..end })
     }
 }

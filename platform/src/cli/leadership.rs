@@ -21,7 +21,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// for the length of a lease, because an operator may have changed it.
 const CERTIFICATES_PER_CONFIG: u32 = 16;
 
-const TOO_LITTLE_LEFT: &str = "the voters answer so late that too little of each lease is left; raise lease_ms with midge config set";
+const TOO_LITTLE_LEFT: &str = "the voters answer so late that too little of each lease is left; \
+                               raise lease_ms with midge config set";
 
 /// The question in the pending request. If no request is pending, the question in the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

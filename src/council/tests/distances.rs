@@ -178,6 +178,21 @@ fn distant_leader_keeps_true_time_if_its_window_is_narrow_or_required() {
     }
 }
 
+/// Only true time passes during the pause. The second window is too wide for leases.
+#[test]
+fn window_that_has_grown_during_a_pause_still_ends_the_lease() {
+    let mut cluster = Cluster::with_round_trip(240);
+    cluster.clock_window_ns = Some(40_000_000);
+    cluster.run(10_000);
+    let now = cluster.now();
+    let end_ns = cluster.node(1).claim(&now).unwrap().true_ns;
+    for (before_ns, after_ns) in [(480_000_000, 480_000_000), (0, 1_200_000_000)] {
+        let resumed = Now { window: TimeWindow::new(end_ns - before_ns, end_ns + after_ns), ..now };
+        assert_eq!(cluster.node(1).claim(&resumed), Err(NoClaim::NotAcknowledged));
+        assert!(cluster.node(1).is_lease_lost(&resumed));
+    }
+}
+
 #[test]
 fn leader_keeps_true_time_until_it_depends_on_the_distant_voter() {
     for (cut, keeps) in [(1, true), (2, false), (3, true)] {
@@ -200,7 +215,7 @@ fn leader_keeps_true_time_until_it_depends_on_the_distant_voter() {
 #[test]
 fn rule_9_drift_limit_that_leaves_distant_voters_too_little_of_a_lease_is_refused() {
     for (round_trip_ms, lease_ms, result) in
-        [(500, 2_000, Ok(())), (600, 2_000, Err(ChangeError::Constants)), (1_440, 2_500, Ok(()))]
+        [(500, 2_000, Ok(())), (524, 2_000, Err(ChangeError::Constants)), (1_440, 2_500, Ok(()))]
     {
         let mut cluster = Cluster::with_round_trip(round_trip_ms);
         let (now, to) =
