@@ -324,9 +324,9 @@ impl Council {
 
     /// When clients rely on this node no more, but at least a lease from now. A client lease may be from before the
     /// lease was lowered.
-    pub(crate) fn leases_end_at(&self, now: &Now) -> Instant {
+    pub(crate) fn leases_end_at(&self, now: Instant) -> Instant {
         let lease = self.record.state.constants.lease();
-        (now.mono + lease).max(self.promises.client_lease().until)
+        (now + lease).max(self.promises.client_lease().until)
     }
 
     /// Whether a client may still rely on this node as the leader.

@@ -32,11 +32,10 @@ impl Council {
         })
     }
 
-    /// Whether this leader ignores its window, because its lease depends on such a voter.
-    pub(super) fn has_costly_window(&self) -> bool {
-        let is_enough = |id| {
-            !self.is_window_costly_for(id) && self.acknowledged_by(id).mono >= self.lease_end().mono
-        };
+    /// Whether this leader ignores its window, because this `end` of its lease depends on such a voter.
+    pub(super) fn has_costly_window(&self, end: LeaseEnd) -> bool {
+        let is_enough =
+            |id| !self.is_window_costly_for(id) && self.acknowledged_by(id).mono >= end.mono;
         self.peers.iter().any(|it| self.is_window_costly_for(it.voter.id))
             && !self.has_quorum(&is_enough)
     }
@@ -49,7 +48,7 @@ impl Council {
             return Some(end);
         }
         let may_last = now.window.is_none_or(|window| window.earliest_ns() < end.true_ns);
-        let true_ns = if self.has_costly_window() { NO_TRUE_TIME } else { end.true_ns };
+        let true_ns = if self.has_costly_window(end) { NO_TRUE_TIME } else { end.true_ns };
         may_last.then_some(LeaseEnd { true_ns, ..end })
     }
 }

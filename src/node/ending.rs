@@ -110,7 +110,7 @@ impl<const N: usize> Node<N> {
     /// good. Returns `false`, and changes nothing, if this node is not the last one.
     pub fn end_council(&mut self, now: Instant) -> bool {
         let Some(ended) = self.last_of_council(now) else { return false };
-        let leases_end_at = self.protocols.council.leases_end_at(&self.protocols.clocks(now));
+        let leases_end_at = self.protocols.council.leases_end_at(now);
         self.tasks.ending = Ending::Ended(leases_end_at + CLAIM_TIMEOUT);
         // If the council has just been founded, the tasks may not have noticed yet, and would found it again.
         self.tasks.founders = Founders::None;
