@@ -1,50 +1,32 @@
 //! A voter has to store its vote. If its disk fails, it does not vote, but stays a member.
 
-use std::fs::{self, OpenOptions};
-use std::os::unix::fs::FileExt;
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::process::Command;
 
-use nix::fcntl::OFlag;
 use nix::sys::signal::Signal;
-use nix::sys::stat::Mode;
-use nix::unistd::mkfifo;
 
 use crate::claim_store::{REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{
     Directory, Options, eventually, midge, released, request, run, skip, stderr, stdout,
+    wait_for_one_view,
 };
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
 const DURABLE: &[&str] = &["--state-dir=STATE"];
 
-/// The test replaces the voter's file `council` by a pipe without a reader. Opening this pipe for writing blocks, like
-/// a write to a stalled disk.
 #[test]
 fn voter_with_a_stalled_disk_does_not_vote() {
-    let mut council = Council::found(3, DURABLE);
+    let disks = [(); 3].map(|()| SlowDisk::new());
+    let mut council = found_on(disks.each_ref());
     let leader = council.leader_after(0);
-    let (stalled, healthy) = match leader.agent {
-        0 => (1, 2),
-        1 => (2, 0),
-        _ => (0, 1),
-    };
-    // A write that is under way would replace the pipe by a new file. Version 3 completes the change of voters.
-    eventually("all voters have stored their last version", || {
-        let answer = council.agents[leader.agent].get("/v1/voters")?;
-        let newest = answer["accepted"]
-            .as_str()
-            .filter(|it| !it.ends_with(".2"))
-            .ok_or("the voters change")?;
-        let mut voters = answer["voters"].as_array().into_iter().flatten();
-        if voters.all(|it| it["accepted"] == newest) { Ok(()) } else { Err(answer.to_string()) }
-    });
-    let file = council.state(stalled).join("council");
-    fs::remove_file(&file).unwrap();
-    mkfifo(&file, Mode::S_IRWXU).unwrap();
+    let [stalled, healthy] = [1, 2].map(|next| (leader.agent + next) % 3);
+    let (disk, file) = (&disks[stalled], council.state(stalled).join("council"));
+    let before = fs::File::open(&file).unwrap();
+    disk.stall();
     council.agents[leader.agent].crash();
     let stalled = &council.agents[stalled];
     stalled.wait_for_log(&[
@@ -53,19 +35,37 @@ fn voter_with_a_stalled_disk_does_not_vote() {
     ]);
     assert_eq!(council.claims().last().expect("a node has led").token, leader.token);
     assert_eq!(stalled.member(council.agents[healthy].addr()).unwrap().state, "alive");
-    // When the pipe has a reader, the agent can open it for writing. But a pipe has no offsets, so this write fails.
-    // The next write creates a new file.
-    let reader = OpenOptions::new().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(&file);
+    disk.end_stall();
     stalled.wait_for_log(&["event=votes"]);
+    council.leader_after(leader.token);
     let longest_us = stalled.get("/v1/stats").unwrap()["sync_longest_us"].as_u64();
     assert!(longest_us >= Some(1_000_000), "{longest_us:?}");
-    drop(reader);
-    council.leader_after(leader.token);
     assert!(fs::metadata(&file).unwrap().is_file());
+    assert_eq!(before.metadata().unwrap().nlink(), 0, "a new file follows the failed write");
     council.check_claims();
 }
 
-/// Once [`slow_down`](Self::slow_down) was called, the library `slow_disk.c` makes each sync of a file take 2 s longer.
+/// Starts three voters with these disks, and waits until any two of them can elect a leader.
+fn found_on([first, others @ ..]: [&SlowDisk; 3]) -> Council {
+    let mut council = Council::start(vec![first.voter(&["--state-dir=STATE", "--bootstrap"])]);
+    let join = vec![council.agents[0].addr().to_string()];
+    council.join(others.map(|disk| Options { join: join.clone(), ..disk.voter(DURABLE) }).into());
+    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
+    council.wait_for_voters(3);
+    // Version 3 completes the change of voters.
+    eventually("all voters have stored their last version", || {
+        let answer = council.agents[council.leader_after(0).agent].get("/v1/voters")?;
+        let newest = answer["accepted"]
+            .as_str()
+            .filter(|it| !it.ends_with(".2"))
+            .ok_or("the voters change")?;
+        let mut voters = answer["voters"].as_array().into_iter().flatten();
+        if voters.all(|it| it["accepted"] == newest) { Ok(()) } else { Err(answer.to_string()) }
+    });
+    council
+}
+
+/// A disk whose syncs the library `slow_disk.c` can delay.
 struct SlowDisk(Directory);
 
 impl SlowDisk {
@@ -85,13 +85,28 @@ impl SlowDisk {
         let path = |name| self.0.path(name).to_str().expect("UTF-8").to_string();
         Options {
             program: env!("CARGO_BIN_EXE_midge").into(),
-            environment: vec![("LD_PRELOAD", path("slow_disk.so")), ("SLOW_DISK", path("slow"))],
+            environment: vec![
+                ("LD_PRELOAD", path("slow_disk.so")),
+                ("SLOW_DISK", path("slow")),
+                ("STALLED_DISK", path("stalled")),
+            ],
             ..voter(more)
         }
     }
 
+    /// From now on, each sync takes 2 s longer.
     fn slow_down(&self) {
         fs::write(self.0.path("slow"), "").unwrap();
+    }
+
+    /// From now on, each sync hangs.
+    fn stall(&self) {
+        fs::write(self.0.path("stalled"), "").unwrap();
+    }
+
+    /// The syncs that hang fail, and later ones succeed.
+    fn end_stall(&self) {
+        fs::remove_file(self.0.path("stalled")).unwrap();
     }
 }
 
@@ -130,11 +145,7 @@ fn slow_voter_ends_the_race_of_a_slow_and_a_fast_voter_of_the_first_release() {
 #[test]
 fn slow_disks_only_delay_an_election() {
     let disk = SlowDisk::new();
-    let mut council = Council::start(vec![disk.voter(&["--state-dir=STATE", "--bootstrap"])]);
-    let seed = council.agents[0].addr().to_string();
-    let join = || Options { join: vec![seed.clone()], ..disk.voter(DURABLE) };
-    council.join(vec![join(), join()]);
-    council.wait_for_voters(3);
+    let mut council = found_on([&disk; 3]);
     let leader = council.leader_after(0);
     disk.slow_down();
     council.agents[leader.agent].crash();
