@@ -201,17 +201,17 @@ test-api: ## compare answers of an agent with docs/openapi.json
 	cargo build --package midge-agent
 	.ci/openapi $(TARGET_DIR)/debug/midge
 
+# The short form uses what `make test` has compiled: cargo finds that with `--workspace` and an example. But `lease`
+# leaves each agent 1% of a processor, and unoptimised agents need more than that for the requests of their clients.
+chaos: BUILD := $(if $(QUICK),$(if $(filter lease,$(ONLY)),sim,debug),sim)
 chaos: tiny ## real agents under faults of network, disk and clock (root; QUICK=1, ONLY=NAME)
 	@.ci/setup base chaos
 	@# The soak changes the clocks of agents through the C library, so its agents are linked dynamically.
-	cargo build --package midge-agent
-	@# For the short form, `chaos` need not be optimised. With `--workspace` and an example, cargo uses what
-	@# `make test` has compiled.
-	cargo build $(if $(QUICK),--workspace --bin chaos --example manual,--profile sim --package netlab --bin chaos)
+	cargo build --workspace --bin midge --bin chaos $(if $(filter sim,$(BUILD)),--profile sim,--example manual)
 	@# Only two scenarios need the last release, and the short form runs them only if ONLY names them.
 	released=$(if $(filter soak_mixed soak_finds,$(or $(ONLY),$(if $(QUICK),,soak_mixed))),$$(.ci/released)) && \
-		MIDGE_BIN=$(TINY) SOAK_BIN=$(TARGET_DIR)/debug/midge RELEASED_BIN="$$released" \
-		$(TARGET_DIR)/$(if $(QUICK),debug,sim)/chaos $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+		MIDGE_BIN=$(TINY) SOAK_BIN=$(TARGET_DIR)/$(BUILD)/midge RELEASED_BIN="$$released" \
+		$(TARGET_DIR)/$(BUILD)/chaos $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 soak: ## 30 busy agents for 10 minutes, and a flood: no heap use, no growth (SOAK_SECONDS, FLOOD_DATAGRAMS)
 	@.ci/setup base
