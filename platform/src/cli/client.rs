@@ -126,7 +126,8 @@ pub(super) fn log(options: &Options) -> Result<(), Failure> {
 
 /// Returns only when the agent has stopped. Then another agent can use its port.
 pub(super) fn leave(options: &Options) -> Result<(), Failure> {
-    send_change(options, LEAVE, "")
+    let stream = send_request(options, b"POST /v1/leave?wait=1", TEXT, &[])?;
+    receive_until_exit(&stream, &mut report).map_err(explain)
 }
 
 /// `tag set KEY=VALUE ...`, `tag rm KEY ...`, and `tag`, which shows the tags.
@@ -185,8 +186,6 @@ pub(super) fn join(options: &Options) -> Result<(), Failure> {
     }
     Ok(())
 }
-
-const LEAVE: &str = "POST /v1/leave?wait=1";
 
 pub(super) const TEXT: &str = "text/plain";
 const JSON: &str = "application/json";
@@ -350,10 +349,21 @@ pub(super) fn ask_with_body(
     if start.is_overfull() {
         return Err(Failure::usage(format_args!("an argument is too long")));
     }
+    let stream = send_request(options, start.written(), accept, body)?;
+    receive_response(&mut |space| receive(&stream, space, timeout_secs), sink).map_err(explain)
+}
+
+/// Returns the connection on which the answer arrives. `start` has at most [`REQUEST_BYTES`].
+fn send_request(
+    options: &Options,
+    start: &[u8],
+    accept: &str,
+    body: &[u8],
+) -> Result<Socket, Failure> {
     let (stream, _) = connect_to_agent(options)?;
     let mut space = [0; REQUEST_BYTES + REST_BYTES];
     let mut request = TextBuffer::new(&mut space);
-    request.push(start.written());
+    request.push(start);
     request.push(b" HTTP/1.1\r\nHost: midge\r\nContent-Length: ");
     request.number(body.len() as u64);
     request.push(b"\r\nAccept: ");
@@ -362,13 +372,10 @@ pub(super) fn ask_with_body(
     for part in [request.written(), body] {
         send_all(&stream, part, TIMEOUT_SECS).map_err(explain)?;
     }
-    if start.written() == LEAVE.as_bytes() {
-        return receive_until_exit(&stream, sink).map_err(explain);
-    }
-    receive_response(&mut |space| receive(&stream, space, timeout_secs), sink).map_err(explain)
+    Ok(stream)
 }
 
-/// Receives the answer to [`LEAVE`], and waits until the agent closes the connection. By then, the agent has closed its
+/// Receives the answer to a leave, and waits until the agent closes the connection. By then, the agent has closed its
 /// UDP port, so another agent can use the port.
 fn receive_until_exit(stream: &Socket, sink: &mut BodySink<'_>) -> Result<(), Broken> {
     let mut has_answered = false;

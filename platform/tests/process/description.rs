@@ -382,6 +382,7 @@ fn answers_are_as_described() {
     ] {
         check(alone.api(), request);
     }
+    check(start_reader(&directory.path("clock")).api(), "POST /v1/leave");
 
     // Two of the three voters fail for good.
     for agent in [1, 2].map(|next| &council.agents[(leader + next) % 3]) {
