@@ -65,7 +65,7 @@ pub struct Status<'a> {
     /// Whether the node knows other members, but none has answered for 10 periods: see
     /// [`Event::Isolated`](crate::Event::Isolated).
     pub isolated: bool,
-    /// Whether the node is leaving or has left.
+    /// Whether the node tells the members that it leaves, or has left.
     pub leaving: bool,
     /// The protocol period in milliseconds.
     pub period_ms: u32,

@@ -449,6 +449,13 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
+    /// Whether the node has been told to leave. A voter first waits for its successor, and only then does
+    /// [`Status::leaving`](crate::Status::leaving) become true.
+    #[must_use]
+    pub fn is_leaving(&self) -> bool {
+        matches!(self.tasks.shutdown, Shutdown::Leaving(_)) || self.protocols.swim.is_leaving()
+    }
+
     /// Whether the node has been told to leave or to stop.
     #[must_use]
     pub fn is_shutting_down(&self) -> bool {

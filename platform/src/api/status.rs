@@ -49,10 +49,12 @@ impl<const N: usize> Api<'_, N> {
         let uptime_ms = self.now.since(self.about.started).as_millis();
         let in_json = content != ContentType::Text;
         let sealing = self.node.keyring().map(|(_, sealing)| sealing);
+        let mut status = self.node.status();
+        status.leaving = self.node.is_leaving();
         write(
             page,
             in_json,
-            &self.node.status(),
+            &status,
             self.seeds,
             self.true_time,
             &|page, in_json| self.write_council(page, in_json),

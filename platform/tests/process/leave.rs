@@ -351,3 +351,13 @@ fn command_fails_if_the_agent_is_killed_before_it_has_left() {
     council.agents[0].crash();
     assert_eq!(leave.wait().unwrap().code(), Some(4));
 }
+
+#[test]
+fn voter_that_waits_for_its_successor_is_leaving_but_ready() {
+    let mut council = Council::found(3, &["--state-dir=STATE"]);
+    council.agents[1..].iter_mut().for_each(Agent::crash);
+    let agent = &council.agents[0];
+    request(agent.api(), "POST", "/v1/leave").unwrap();
+    assert_eq!(agent.get("/v1/status").unwrap()["leaving"], true);
+    assert_eq!(request(agent.api(), "GET", "/readyz").unwrap().1, "ok\n");
+}
