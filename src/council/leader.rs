@@ -74,13 +74,13 @@ impl Council {
             let until = self.attendance.news_until();
             self.leadership.lease.wait_for(Promise { true_ns: NO_TRUE_TIME, until });
         }
-        let constants = &self.record.state.constants;
         if self.leadership.transfer().is_none() || !self.follows(Rule::ReleaseEnds) {
+            self.expire_heartbeats(now);
             let usable = self.usable(now);
             if usable.window.is_none() {
                 self.peers.forget_true_time();
             }
-            let rules = self.settings.rules;
+            let (constants, rules) = (&self.record.state.constants, self.settings.rules);
             self.leadership.lease.number_heartbeat(&usable, constants, rules);
             self.record_own_promise(now);
         }

@@ -68,6 +68,12 @@ impl LeaseEnd {
         };
         is_ahead_in_true_time && now.mono < self.mono
     }
+
+    /// Whether the lease has an end in true time, and that has certainly passed.
+    pub(super) fn has_passed_in_true_time(&self, now: &Now) -> bool {
+        self.true_ns != NO_TRUE_TIME
+            && now.window.is_some_and(|window| window.earliest_ns() >= self.true_ns)
+    }
 }
 
 /// A heartbeat of a leader, with its acknowledgements. The round is complete when a quorum has acknowledged this
@@ -167,6 +173,13 @@ impl Lease {
     /// The width of the leader's window when it sent that heartbeat.
     pub(super) fn window_width_at(&self, number: u64) -> Option<Duration> {
         self.sent(number).map(|sent| sent.window_width)
+    }
+
+    /// A heartbeat whose lease has passed in true time gives none in monotonic time, either.
+    pub(super) fn expire_heartbeats(&mut self, now: &Now) {
+        for sent in self.sent.iter_mut().filter(|it| it.until.has_passed_in_true_time(now)) {
+            sent.until.mono = sent.until.mono.min(now.mono);
+        }
     }
 
     fn sent(&self, number: u64) -> Option<&Sent> {

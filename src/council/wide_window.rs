@@ -47,8 +47,21 @@ impl Council {
         if end.true_ns == NO_TRUE_TIME {
             return Some(end);
         }
-        let may_last = now.window.is_none_or(|window| window.earliest_ns() < end.true_ns);
+        let may_last = !end.has_passed_in_true_time(now);
         let true_ns = if self.has_costly_window(end) { NO_TRUE_TIME } else { end.true_ns };
         may_last.then_some(LeaseEnd { true_ns, ..end })
+    }
+
+    /// Ends the leases of heartbeats in monotonic time, too, if they have certainly passed in true time. Otherwise they
+    /// would count again when this leader does without true time. Call this before each heartbeat.
+    pub(super) fn expire_heartbeats(&mut self, now: &Now) {
+        if self.usable(now).window.is_some() && self.effective_lease_end(now).is_some() {
+            return;
+        }
+        let lease = &mut self.leadership.lease;
+        lease.expire_heartbeats(now);
+        self.peers.expire_leases(now.mono, |peer| {
+            lease.extends_to(peer.number).unwrap_or(peer.lease_end).has_passed_in_true_time(now)
+        });
     }
 }

@@ -193,6 +193,32 @@ fn window_that_has_grown_during_a_pause_still_ends_the_lease() {
     }
 }
 
+/// A new leader stays in its term without a lease. Its monotonic clock stands still during the pause, and
+/// acknowledgements from before the pause may still arrive.
+#[test]
+fn heartbeat_without_true_time_does_not_revive_a_lease_that_a_pause_has_ended() {
+    let mut cluster = Cluster::with_round_trip(20);
+    cluster.clock_window_ns = Some(2_000_000);
+    cluster.run(10_000);
+    let now = cluster.now();
+    cluster.node(1).transfer(&now, 2).unwrap();
+    cluster.run_until_led_by(&[2]);
+    let now = cluster.now();
+    cluster.node(2).send_heartbeat(&now);
+    cluster.run(15);
+    let now = cluster.now();
+    let later_ns = cluster.node(2).claim(&now).unwrap().true_ns + 2_000_000_000;
+    let window = TimeWindow::new(later_ns, later_ns + 600_000_000);
+    cluster.node(2).send_heartbeat(&Now { window, ..now });
+    for _ in 0..15 {
+        let resumed = Now { window: None, ..cluster.now() };
+        assert_eq!(cluster.node(2).claim(&resumed), Err(NoClaim::NotAcknowledged));
+        cluster.run(1);
+    }
+    cluster.run(100);
+    assert_eq!(cluster.leaders(), [2], "new acknowledgements count");
+}
+
 #[test]
 fn leader_keeps_true_time_until_it_depends_on_the_distant_voter() {
     for (cut, keeps) in [(1, true), (2, false), (3, true)] {
