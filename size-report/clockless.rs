@@ -63,11 +63,13 @@ impl<'p> Clock<'p> {
         black_box(None)
     }
 
-    pub(crate) fn markers(&self) -> [Option<u64>; 2] {
+    pub(crate) fn read_markers(&mut self) -> [Option<u64>; 2] {
         black_box([None; 2])
     }
 
-    pub(crate) fn read_vm_clock(&mut self) {}
+    pub(crate) fn is_vm_clock_stuck(&self) -> bool {
+        false
+    }
 
     pub(crate) fn vm_clock_trouble(&self) -> Option<Trouble<'p>> {
         None

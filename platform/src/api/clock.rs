@@ -90,7 +90,8 @@ pub struct TrueTime<'p> {
     disruptions: Disruptions,
     /// The count wraps after 255.
     disruption_count: u8,
-    last_disruption: Option<Disruption>,
+    /// The gravest disruption since [`take_disruption`](Self::take_disruption).
+    disruption: Option<Disruption>,
 }
 
 /// The status of the clock, the path of its segment, and whether a file that the clock needs is missing. If one of
@@ -115,7 +116,7 @@ impl<'p> TrueTime<'p> {
             is_required: false,
             disruptions: Disruptions::new(now_and_slept().1),
             disruption_count: 0,
-            last_disruption: None,
+            disruption: None,
         }
     }
 
@@ -139,13 +140,9 @@ impl<'p> TrueTime<'p> {
 
     /// Like [`update_node`](Self::update_node), but opens no segment, so it is fast enough for each round of the
     /// event loop.
-    ///
-    /// A node with keys also reads the `VMClock`, which shows whether the machine was cloned or restored. Two copies of
-    /// a node must not encrypt with the same nonces.
     pub(crate) fn refresh<const N: usize>(&mut self, node: &mut Node<N>) {
-        if node.keyring().is_some() {
-            self.clock.read_vm_clock();
-        }
+        // This may wait for the hypervisor, and an earlier window would be out of date then.
+        self.clock.read_markers();
         let reading = if self.source().is_some() { self.clock.glance() } else { self.reading };
         self.keep_reading(reading, node);
     }
@@ -157,6 +154,7 @@ impl<'p> TrueTime<'p> {
         node: &mut Node<N>,
     ) {
         self.reading = reading;
+        let (markers, is_stuck) = (self.clock.read_markers(), self.clock.is_vm_clock_stuck());
         let constants = &node.council().record().state.constants;
         self.widest_ns = constants.widest_window_ns();
         let has_constants = node.council().has_council();
@@ -169,20 +167,19 @@ impl<'p> TrueTime<'p> {
         // time since the last reading.
         node.handle_unix_time(now, os::unix_ms());
         let status = self.reading.ok().map(|bounded| bounded.status);
-        let signs = Signs { markers: self.clock.markers(), status, slept_ns };
+        let signs = Signs { markers, is_stuck, status, slept_ns };
         if let Some(disruption) = self.disruptions.detect(&signs) {
-            self.last_disruption = Some(disruption);
+            self.disruption = self.disruption.max(Some(disruption));
             self.disruption_count = self.disruption_count.wrapping_add(1);
             node.handle_disruption(now, None);
         }
     }
 
-    /// Reads the `VMClock`, and returns whether its marker is new. A new marker means that the machine was paused,
+    /// Reads the `VMClock`, and returns whether its marker may be new. A new marker means that the machine was paused,
     /// restored or cloned. The next [`refresh`](Self::refresh) reports this to the node.
     pub(crate) fn has_new_marker(&mut self) -> bool {
-        let before = self.clock.markers();
-        self.clock.read_vm_clock();
-        self.clock.markers() != before
+        let [marker, _] = self.clock.read_markers();
+        self.disruptions.is_unseen(marker, self.clock.is_vm_clock_stuck())
     }
 
     /// Why the machine's `VMClock` cannot be read. Without the `VMClock`, the node would not notice a clone.
@@ -195,7 +192,7 @@ impl<'p> TrueTime<'p> {
     }
 
     pub(crate) fn take_disruption(&mut self) -> Option<Disruption> {
-        self.last_disruption.take()
+        self.disruption.take()
     }
 
     pub(crate) fn is_off(&self) -> bool {

@@ -12,8 +12,10 @@ use midge::clockbound::ClockStatus;
 /// What a reading tells about disruptions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Signs {
-    /// The last marker that was read from the `VMClock`, and the marker in the present segment.
+    /// The marker of the `VMClock`, if that can be read, and the marker in the present segment.
     pub(crate) markers: [Option<u64>; 2],
+    /// The hypervisor has not ended a write to the `VMClock` in time.
+    pub(crate) is_stuck: bool,
     /// `None` if the clock could not be read.
     pub(crate) status: Option<ClockStatus>,
     /// How long the machine has slept. Only the growth of this number has a meaning: see
@@ -21,11 +23,14 @@ pub(crate) struct Signs {
     pub(crate) slept_ns: i64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The gravest kind comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Disruption {
+    /// The clocks may be wrong, but the `VMClock` has shown no new marker. So this process is not known to be a copy.
+    Suspected,
+    Slept(Duration),
     /// The machine was paused, restored or cloned: this process may be a copy.
     Paused,
-    Slept(Duration),
 }
 
 /// What the last readings have shown.
@@ -35,35 +40,53 @@ pub(crate) struct Disruptions {
     /// If this is `true`, the status `Disrupted` shows no new disruption: [`detect`](Self::detect) has already returned
     /// the disruption behind this status.
     is_reported: bool,
+    is_stuck: bool,
     slept_ns: i64,
 }
 
 impl Disruptions {
     /// Sleep before this call does not count as a disruption.
     pub(crate) const fn new(slept_ns: i64) -> Self {
-        Self { markers: [None; 2], is_reported: false, slept_ns }
+        Self { markers: [None; 2], is_reported: false, is_stuck: false, slept_ns }
     }
 
-    /// Returns each disruption once. If the machine has slept and was also paused, returns only the pause.
+    /// Whether [`detect`](Self::detect) has not seen this state of the `VMClock` yet.
+    pub(crate) fn is_unseen(&self, marker: Option<u64>, is_stuck: bool) -> bool {
+        marker.is_some() && marker != self.markers[0] || is_stuck && !self.is_stuck
+    }
+
+    /// Returns each disruption once. Of several ones, returns only the gravest.
     pub(crate) fn detect(&mut self, signs: &Signs) -> Option<Disruption> {
-        let mut is_new = false;
-        for (at, marker) in signs.markers.iter().enumerate().filter(|(_, marker)| marker.is_some())
-        {
-            // After a disruption, the `VMClock` and the segment get the same new marker, one after the other. So a
-            // marker that one of them already had shows no new disruption.
-            is_new |= self.markers != [None; 2] && !self.markers.contains(marker);
-            self.markers[at] = *marker;
-        }
+        let is_new = self.note_markers(signs.markers);
         let was_reported = self.is_reported;
         self.is_reported = match signs.status {
             Some(status) => status == ClockStatus::Disrupted,
             None => was_reported || is_new,
         };
+        let has_new_status = self.is_reported && !was_reported;
+        let was_stuck = mem::replace(&mut self.is_stuck, signs.is_stuck);
         let slept_ns = signs.slept_ns - mem::replace(&mut self.slept_ns, signs.slept_ns);
-        if is_new || self.is_reported && !was_reported {
-            return Some(Disruption::Paused);
+        if is_new || has_new_status && signs.markers[0].is_none() {
+            Some(Disruption::Paused)
+        } else if slept_ns > 0 {
+            Some(Disruption::Slept(Duration::from_micros(slept_ns as u64 / 1_000)))
+        } else {
+            (has_new_status || signs.is_stuck && !was_stuck).then_some(Disruption::Suspected)
         }
-        (slept_ns > 0).then(|| Disruption::Slept(Duration::from_micros(slept_ns as u64 / 1_000)))
+    }
+
+    /// Returns whether there is a new marker. That of the segment counts only if the `VMClock` cannot be read, because
+    /// a daemon may write a wrong one.
+    fn note_markers(&mut self, [of_device, of_segment]: [Option<u64>; 2]) -> bool {
+        let before = self.markers;
+        let is_new = match (of_device, before[0].or(before[1])) {
+            (_, None) => false,
+            (Some(marker), Some(last)) => marker != last,
+            // The daemon may only now have copied the last marker of the `VMClock`.
+            (None, _) => of_segment.is_some() && !before.contains(&of_segment),
+        };
+        self.markers = [of_device.or(before[0].filter(|_| !is_new)), of_segment.or(before[1])];
+        is_new
     }
 }
 
@@ -77,13 +100,37 @@ mod tests {
     fn signs(vm_clock: u64, segment: u64) -> Signs {
         let status =
             if vm_clock == segment { ClockStatus::Synchronized } else { ClockStatus::Disrupted };
-        Signs { markers: [Some(vm_clock), Some(segment)], status: Some(status), slept_ns: NO_SLEEP }
+        Signs {
+            markers: [Some(vm_clock), Some(segment)],
+            is_stuck: false,
+            status: Some(status),
+            slept_ns: NO_SLEEP,
+        }
     }
 
-    /// The number of disruptions that these readings show.
-    fn count(readings: &[Signs]) -> usize {
+    fn found_in(readings: &[Signs]) -> Vec<Disruption> {
         let mut disruptions = Disruptions::new(NO_SLEEP);
-        readings.iter().filter(|signs| disruptions.detect(signs).is_some()).count()
+        readings.iter().filter_map(|signs| disruptions.detect(signs)).collect()
+    }
+
+    /// The number of pauses that these readings show. They must show no other disruption.
+    fn count(readings: &[Signs]) -> usize {
+        let found = found_in(readings);
+        assert!(found.iter().all(|it| *it == Disruption::Paused), "{found:?}");
+        found.len()
+    }
+
+    /// A daemon that cannot open the `VMClock` writes the marker 0, and a signal can make it write the status.
+    #[test]
+    fn daemon_cannot_show_a_copy_against_the_vm_clock() {
+        for wrong in [signs(5, 0), Signs { status: Some(ClockStatus::Disrupted), ..signs(5, 5) }] {
+            assert_eq!(
+                found_in(&[signs(5, 5), wrong, wrong, signs(5, 5)]),
+                [Disruption::Suspected]
+            );
+        }
+        let early = [signs(5, 5), signs(5, 6), signs(6, 6)];
+        assert_eq!(found_in(&early), [Disruption::Suspected, Disruption::Paused]);
     }
 
     #[test]
@@ -96,7 +143,7 @@ mod tests {
     #[test]
     fn new_marker_shows_a_disruption_without_the_status_disrupted() {
         assert_eq!(count(&[signs(5, 5), signs(6, 6), signs(6, 6)]), 1);
-        let unreadable = Signs { markers: [None; 2], status: None, slept_ns: NO_SLEEP };
+        let unreadable = Signs { markers: [None; 2], status: None, ..signs(5, 5) };
         assert_eq!(count(&[signs(5, 5), unreadable, unreadable, signs(6, 6)]), 1);
         assert_eq!(count(&[signs(5, 5), unreadable, unreadable, signs(5, 5)]), 0);
         let unmarked = Signs { status: Some(ClockStatus::Synchronized), ..unreadable };
@@ -114,7 +161,7 @@ mod tests {
 
     #[test]
     fn disruption_without_a_marker_is_returned_once() {
-        let says = |status| Signs { markers: [None; 2], status, slept_ns: NO_SLEEP };
+        let says = |status| Signs { markers: [None; 2], status, ..signs(5, 5) };
         let disrupted = says(Some(ClockStatus::Disrupted));
         let good = says(Some(ClockStatus::Synchronized));
         assert_eq!(count(&[good, disrupted, disrupted, says(None), disrupted, good]), 1);

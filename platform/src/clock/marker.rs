@@ -1,10 +1,21 @@
 //! Reads the disruption marker of the `VMClock`, a page of memory that the hypervisor writes. A changed marker means
 //! that the machine was moved, paused or restored, so that its clocks may be wrong: see `docs/clockbound.md`.
 
-use midge::clockbound::VmClock;
+use std::thread;
+use std::time::Duration;
 
+use midge::clockbound::{SegmentError, VmClock};
+
+use super::clocks::monotonic_coarse_ns;
 use super::page::{Kind, Page};
-use super::{Cause, Trouble};
+use super::{Cause, LOOK_AGAIN_NS, Trouble};
+
+/// The hypervisor is writing the page.
+const BUSY: Cause = Cause::Segment(SegmentError::Busy);
+
+/// The reader waits this long for the end of a write, which may bring a new marker. Linux waits as long
+/// (`VMCLOCK_MAX_WAIT` in `drivers/ptp/ptp_vmclock.c`).
+const LONGEST_WRITE_NS: i64 = 100_000_000;
 
 /// A reader of the marker. The first reading opens the device.
 #[derive(Debug)]
@@ -13,26 +24,39 @@ pub(super) struct Marker<'p> {
     page: Page,
     /// The marker, or why it could not be read. `Ok(0)` before the first reading, and after [`forget`](Self::forget).
     result: Result<u64, Trouble<'p>>,
-    /// The last marker that could be read. It stays after an error, and after [`forget`](Self::forget).
-    pub(super) last: Option<u64>,
+    /// When the device was last opened, on the coarse monotonic clock.
+    pub(super) opened_ns: i64,
+    /// A write has not ended in time. Each reading tries again, but does not wait.
+    is_stuck: bool,
 }
 
 impl<'p> Marker<'p> {
     pub(super) const fn new(path: &'p str) -> Self {
-        Self { path, page: Page::new(Kind::VmClock), result: Ok(0), last: None }
+        Self { path, page: Page::new(Kind::VmClock), result: Ok(0), opened_ns: 0, is_stuck: false }
     }
 
-    /// The present marker. After an error, this returns the same error until [`forget`](Self::forget) is called.
+    /// The present marker. After an error, this returns the same error for [`LOOK_AGAIN_NS`], or until
+    /// [`forget`](Self::forget) is called.
     #[inline]
     pub(super) fn read(&mut self) -> Result<u64, Trouble<'p>> {
-        if self.result.is_ok() && !self.page.is_current() {
+        let is_due = match self.result {
+            Ok(_) => !self.page.is_current(),
+            Err(_) => self.is_stuck || monotonic_coarse_ns() - self.opened_ns >= LOOK_AGAIN_NS,
+        };
+        if is_due {
             self.renew();
         }
         self.result
     }
 
+    /// Why the device cannot be read, unless the hypervisor is still writing.
     pub(super) fn trouble(&self) -> Option<Trouble<'p>> {
-        self.result.err()
+        self.result.err().filter(|_| !self.is_stuck)
+    }
+
+    /// Whether the hypervisor has begun a write, and has not ended it in time.
+    pub(super) const fn is_stuck(&self) -> bool {
+        self.is_stuck
     }
 
     /// Closes the device: the next reading opens it again.
@@ -43,9 +67,15 @@ impl<'p> Marker<'p> {
 
     #[inline(never)]
     fn renew(&mut self) {
-        let path = self.path;
-        self.result = self.open().map_err(|cause| Trouble { path, is_vm_clock: true, cause });
-        self.last = self.result.ok().or(self.last);
+        self.opened_ns = monotonic_coarse_ns();
+        let until_ns = self.opened_ns + if self.is_stuck { 0 } else { LONGEST_WRITE_NS };
+        let mut result = self.open();
+        while result == Err(BUSY) && monotonic_coarse_ns() < until_ns {
+            thread::sleep(Duration::from_millis(1));
+            result = self.open();
+        }
+        self.is_stuck = result == Err(BUSY);
+        self.result = result.map_err(|cause| Trouble { path: self.path, is_vm_clock: true, cause });
     }
 
     fn open(&mut self) -> Result<u64, Cause> {

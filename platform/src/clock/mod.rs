@@ -145,7 +145,8 @@ impl<'p> Clock<'p> {
         }
     }
 
-    /// Returns a window with a status. If the status is usable for leases, the window contains the true time.
+    /// Returns a window with a status. If the status is usable for leases, the window contains the true time. If the
+    /// hypervisor is writing the `VMClock`, this waits for up to 100 ms.
     ///
     /// # Errors
     /// [`Trouble`]; the next reading tries again.
@@ -157,7 +158,7 @@ impl<'p> Clock<'p> {
     /// Like [`read`](Self::read), but faster, because it opens no segment. Call `read` now and then to find new files.
     ///
     /// # Errors
-    /// [`Trouble`]; only `read` tries again to open a missing file.
+    /// [`Trouble`]; only `read` tries again to open a missing segment.
     pub fn glance(&mut self) -> Result<Bounded, Trouble<'p>> {
         self.read_quickly(false)
     }
@@ -172,17 +173,16 @@ impl<'p> Clock<'p> {
         self.segment.as_ref()
     }
 
-    /// The last marker of the `VMClock`, and the marker of the segment.
-    pub(crate) fn markers(&self) -> [Option<u64>; 2] {
+    /// Reads the marker of the `VMClock`, even if the segment has none. Returns it, and the marker of the segment.
+    #[inline(never)]
+    pub(crate) fn read_markers(&mut self) -> [Option<u64>; 2] {
         let segment = self.segment.filter(|segment| segment.disruption_support);
-        [self.vm_clock.last, segment.map(|segment| segment.disruption_marker)]
+        [self.vm_clock.read().ok(), segment.map(|segment| segment.disruption_marker)]
     }
 
-    /// Reads the marker of the `VMClock`, even if the segment has none.
-    pub(crate) fn read_vm_clock(&mut self) {
-        // An error needs no handling here: without the device, there is no marker, and `vm_clock_trouble` returns all
-        // other errors.
-        let _ = self.vm_clock.read();
+    /// Whether the hypervisor has not ended a write to the `VMClock` in time.
+    pub(crate) const fn is_vm_clock_stuck(&self) -> bool {
+        self.vm_clock.is_stuck()
     }
 
     /// Why the `VMClock` cannot be read, although this machine has one.

@@ -511,7 +511,7 @@ fn wide_window_hides_no_step_back() {
     assert_eq!(update(-MINUTE_NS, 1_000), stepped);
 }
 
-/// Only `read` opens a segment, or tries again to open a missing `VMClock`.
+/// Only `read` opens a segment, or tries again at once to open a missing `VMClock`.
 #[test]
 fn glance_opens_no_segment() {
     let folder = Folder::new("glance");
@@ -529,6 +529,8 @@ fn glance_opens_no_segment() {
     let no_device = Err(Trouble { path: name(&device), is_vm_clock: true, cause: MISSING });
     assert_eq!(clock.glance(), no_device);
     fs::write(&device, vm_clock(segment.disruption_marker)).expect("the file can be written");
+    // This thread may be delayed, so the next attempt must not become due.
+    clock.vm_clock.opened_ns += 60 * MINUTE_NS;
     assert_eq!(clock.glance(), no_device);
     clock.read().expect("both files exist");
     // A change in an open file is seen at once.
@@ -566,4 +568,15 @@ fn truncated_device_is_an_error_even_with_marker_zero() {
     clock.read().expect("both files exist");
     resize(&device, 0);
     clock.read().expect_err("the marker is gone");
+}
+
+#[test]
+fn vm_clock_that_appears_later_is_found_without_a_segment() {
+    let folder = Folder::new("late-device");
+    let device = folder.path("vmclock0");
+    let mut clock = Clock::new(&[], name(&device));
+    assert_eq!(clock.read_markers(), [None, None]);
+    fs::write(&device, vm_clock(5)).expect("the file can be written");
+    clock.vm_clock.opened_ns -= LOOK_AGAIN_NS;
+    assert_eq!(clock.read_markers(), [Some(5), None]);
 }

@@ -397,6 +397,7 @@ impl Voting {
         let Some(disruption) = clock.time.take_disruption() else { return Ok(()) };
         let (word, ms) = match disruption {
             Disruption::Paused => ("paused", 0),
+            Disruption::Suspected => ("suspected", 0),
             Disruption::Slept(time) => ("slept", time.as_millis()),
         };
         let note = "this node cannot lead until all earlier leases are over";

@@ -14,6 +14,7 @@ use serde_json::json;
 use super::super::clock::{Shown, remedy};
 use super::cluster::founded;
 use super::*;
+use crate::clock::disruptions::Disruption;
 use crate::clock::tests::writer::{self, Folder, Now, Writer, fresh};
 use crate::clock::{Cause, Trouble};
 use crate::os;
@@ -316,6 +317,43 @@ fn disruption_between_two_readings_ends_the_leadership_once() {
             "one disruption ends only one leadership"
         );
     }
+}
+
+/// A leader without a key and without ClockBound, on a machine whose `VMClock` has the marker 5.
+fn leader_beside_a_vm_clock(source: &Source) -> World<Cluster> {
+    fs::write(source.device, writer::vm_clock(5)).unwrap();
+    let mut world = founded(1, 0);
+    world.app.time = TrueTime::new(&[], source.device, 500);
+    assert_eq!(world.request_json("GET /v1/leader").1["valid"], "yes");
+    world
+}
+
+#[test]
+fn new_marker_ends_the_leadership_without_clockbound() {
+    let source = Source::new("marker-alone");
+    let mut world = leader_beside_a_vm_clock(&source);
+    fs::write(source.device, writer::vm_clock(6)).unwrap();
+    assert_eq!(world.request_json("GET /v1/leader").1["valid"], "no");
+    assert_eq!(world.app.time.take_disruption(), Some(Disruption::Paused));
+}
+
+/// The sequence number at byte 12 is odd while the hypervisor writes.
+#[test]
+fn unfinished_write_of_the_hypervisor_ends_one_leadership_and_hides_no_marker() {
+    let source = Source::new("marker-stuck");
+    let mut world = leader_beside_a_vm_clock(&source);
+    writer::patch(source.device.as_ref(), 12, &1_u32.to_le_bytes());
+    assert_eq!(world.request_json("GET /v1/leader").1["valid"], "no");
+    assert_eq!(world.app.time.take_disruption(), Some(Disruption::Suspected));
+    assert_eq!(world.app.time.vm_clock_trouble(), None, "the operator has nothing to mend");
+    world.run_ms(10_000);
+    assert_eq!(world.request_json("GET /v1/leader").1["valid"], "yes");
+    fs::write(source.device, writer::vm_clock(6)).unwrap();
+    assert_eq!(world.request_json("GET /v1/leader").1["valid"], "no");
+    // A lesser disruption must not hide that this process may be a copy.
+    writer::patch(source.device.as_ref(), 12, &3_u32.to_le_bytes());
+    world.request_json("GET /v1/leader");
+    assert_eq!(world.app.time.take_disruption(), Some(Disruption::Paused));
 }
 
 /// The machine is disrupted while the node waits for the leader's answer. The node cannot know whether this answer is
