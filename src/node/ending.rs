@@ -54,7 +54,8 @@ impl<const N: usize> Node<N> {
     ///
     /// - The last node. The driver calls [`end_council`](Self::end_council), gives the claim back, and then sets
     ///   `false` here. It may take until a lease and 5 s after the end of the council, even if that is later. If a
-    ///   client still relies on a longer lease from before a change, that one counts.
+    ///   client still relies on a longer lease from before a change, that one counts. A node that waits for earlier
+    ///   leases stays until 20 s after their end, if that is within 3 minutes.
     /// - A node that [may be the founder](Self::may_leave_as_founder).
     pub fn set_ends_council(&mut self, ends: bool) {
         self.tasks.ending = match self.tasks.ending {

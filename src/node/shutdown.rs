@@ -58,6 +58,8 @@ pub(super) struct Progress {
     busy_since: Option<Instant>,
     /// Until when this node stays, because only its seeds or its store may show that the council was replaced.
     seeks_until: Instant,
+    /// When the last wait of this node for earlier leases ends, or has ended.
+    leads_at: Instant,
 }
 
 impl Progress {
@@ -68,6 +70,7 @@ impl Progress {
         write_time: Duration::ZERO,
         busy_since: None,
         seeks_until: Instant::ZERO,
+        leads_at: Instant::ZERO,
     };
 
     /// This node is asking its seeds, or reading the founding claim, in an inquiry. Afterwards, the members need time
@@ -164,6 +167,8 @@ impl Shutdown {
         };
         let council = &protocols.council;
         progress.observe(council, now);
+        progress.leads_at =
+            council.claim_starts_at(&protocols.clocks(now)).unwrap_or(progress.leads_at);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);
         }
@@ -221,8 +226,13 @@ impl Shutdown {
             *self = Self::Done;
             return false;
         }
+        let after_wait = progress.leads_at + TIMEOUT_AFTER_LEASE;
         let end = match ending {
             Ending::Ended(until_given_back) => until_given_back.max(until + EXTRA_TIMEOUT),
+            // Only a node that leads can end its council.
+            Ending::IfLast if after_wait <= begun_at + LONGEST_LEAVE => {
+                after_wait.max(until + extra)
+            }
             _ => until + extra,
         };
         if now < end && ending.delays_leaving(protocols, announcements) {

@@ -312,6 +312,10 @@ impl<E: Embedder> Driver<'_, E> {
             return;
         }
         self.update_counters();
+        if self.node.has_left() {
+            // The answer to a leave says whether the node has kept the founding claim.
+            self.run_claim(now);
+        }
         let voting = self.voting.status(now, self.node);
         let ApiServer { server, has_work, about, events, counters, is_ready, .. } = &mut self.api;
         let mut api = Api {
@@ -382,13 +386,17 @@ impl<E: Embedder> Driver<'_, E> {
             self.restart_node(address, "the addresses or the routes of the machine have changed")?;
             return self.join();
         }
+        self.run_claim(now);
+        self.voting.found(now, &self.joining, &self.settings.council.founders, self.node);
+        self.flush();
+        Ok(())
+    }
+
+    fn run_claim(&mut self, now: Instant) {
         let council_since = self.voting.note_council(now, self.node);
         if E::IS_PROCESS && self.voting.run_claim(now, self.node, council_since) {
             self.children.run_claim_soon(now, &self.voting.claim, self.node);
         }
-        self.voting.found(now, &self.joining, &self.settings.council.founders, self.node);
-        self.flush();
-        Ok(())
     }
 
     /// Gives up the leadership and the locks of this node.

@@ -1,12 +1,16 @@
-//! `POST /v1/leave`: leaves the cluster, and says whether the node has kept its vote.
+//! `POST /v1/leave`: leaves the cluster, and says whether the node has kept its vote, or the founding claim.
 
 use core::fmt;
 
-use midge::{Instant, Node, State};
+use midge::{Instant, Node};
 
 use super::Api;
 use super::arguments::{content_type, read_switch, refuse_with};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values};
+
+const KEPT_CLAIM: &[u8] =
+    b"warning: this node has not given the founding claim back, so new nodes may found no \
+    cluster. Its log says why (bootstrap_claim=kept)\n";
 
 /// The warning that a node has left with its vote.
 pub(crate) struct KeptVote {
@@ -15,13 +19,10 @@ pub(crate) struct KeptVote {
 }
 
 impl KeptVote {
-    /// `None` if the node has no vote, or if no other member remains. Those that seem to have failed count, because
-    /// they may only be out of reach.
+    /// `None` if the node has no vote. Even a node that knows no other member warns, because members may return.
     pub(crate) fn of<const N: usize>(node: &Node<N>) -> Option<Self> {
         let council = node.council();
-        let has_others = node.members(0).any(|(_, it)| !it.own && it.state != State::Left)
-            || council.record().state.configuration.voters().any(|it| it.id != council.me().id);
-        let is_kept = has_others && (council.has_vote() || council.may_still_have_vote());
+        let is_kept = council.has_vote() || council.may_still_have_vote();
         is_kept.then(|| Self { doubts_end: node.past().doubts_end })
     }
 }
@@ -81,11 +82,20 @@ impl<const N: usize> Api<'_, N> {
         if !self.node.has_left() {
             return Next::Wait(cursor, Instant::FAR_FUTURE);
         }
-        let kept = KeptVote::of(self.node);
+        let (kept, keeps_claim) = (KeptVote::of(self.node), self.voting.keeps_claim);
+        let page = reply.page();
         if content_type(request) != ContentType::Text {
-            reply.page().display(&format_args!("\"kept_vote\":{}}}\n", kept.is_some()));
-        } else if let Some(kept) = kept {
-            reply.page().display(&format_args!("warning: {kept}\n"));
+            let keeps_vote = kept.is_some();
+            page.display(&format_args!(
+                "\"kept_vote\":{keeps_vote},\"kept_claim\":{keeps_claim}}}\n"
+            ));
+            return Next::Done;
+        }
+        if let Some(kept) = kept {
+            page.display(&format_args!("warning: {kept}\n"));
+        }
+        if keeps_claim {
+            page.push(KEPT_CLAIM);
         }
         Next::Done
     }

@@ -98,6 +98,8 @@ pub struct VotingStatus {
     pub new_id: Option<NewId>,
     /// The id of the node that holds the founding claim; 0 if none is known.
     pub founding_claim: u64,
+    /// This node leaves as the last one, and does not give the founding claim back.
+    pub keeps_claim: bool,
     /// Why the founding claim will end the council of this node.
     pub lost_claim: Option<LostClaim>,
     /// Why this node does not found a council although an option tells it to.

@@ -328,13 +328,22 @@ fn only_voter_warns_if_it_leaves_beside_a_failed_member() {
     council.agents[0].wait_for_log(&["warn vote=kept"]);
 }
 
+/// Members may return, and a restarted voter has forgotten those that it does not reach.
+#[test]
+fn only_voter_warns_even_if_it_knows_no_other_member() {
+    let council = Council::found(1, &["--state-dir=STATE"]);
+    assert!(council.agents[0].client(&["leave"]).status.success());
+    council.agents[0].wait_for_log(&["warn vote=kept"]);
+}
+
 #[test]
 fn request_that_waits_for_the_leave_learns_whether_the_vote_was_kept() {
     let council = only_voter_beside_a_member_that_never_votes();
     assert_eq!(request(council.agents[0].api(), "POST", "/v1/leave?wait=yes").unwrap().0, 400);
     for (agent, is_kept) in council.agents.iter().zip([true, false]) {
         let answer = request(agent.api(), "POST", "/v1/leave?wait=1").unwrap();
-        assert_eq!(answer, (202, format!("{{\"leaving\":true,\"kept_vote\":{is_kept}}}\n")));
+        let body = format!("{{\"leaving\":true,\"kept_vote\":{is_kept},\"kept_claim\":false}}\n");
+        assert_eq!(answer, (202, body));
     }
 }
 

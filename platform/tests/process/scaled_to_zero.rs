@@ -155,7 +155,7 @@ fn voter_without_the_command_warns_that_it_cannot_give_the_claim_back() {
     member.wait_for_log(&["event=leader"]);
     leave(&mut council, &[0]);
     member.wait_for_log(&["warn bootstrap_claim=unreadable", "--voter never"]);
-    run(&member, &["leave"]);
+    assert!(run(&member, &["leave"]).contains("has not given the founding claim back"));
     member.wait_for_end();
     member.wait_for_log(&["bootstrap_claim=kept", "this node has no --bootstrap-cmd"]);
 }
@@ -381,10 +381,10 @@ fn last_node_gives_the_claim_back_although_a_hook_hangs() {
 }
 
 #[test]
-fn last_node_reads_the_claim_again_after_a_failure() {
+fn last_node_reads_the_claim_again_until_the_store_answers() {
     let fails = r#"
-if [ "$MIDGE_EVENT_KIND" = bootstrap_read ] && [ ! -e "$0.failed" ]; then
-    : >"$0.failed"
+if [ "$MIDGE_EVENT_KIND" = bootstrap_read ] && ! grep -qs xxxxxxxx "$0.failed"; then
+    printf x >>"$0.failed"
     exit 1
 fi"#;
     let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
@@ -403,8 +403,13 @@ fn last_node_keeps_the_claim_if_the_command_cannot_read_it() {
     let mut council = Council::start(store.options(&hosts(1)));
     council.leader_after(0);
     let claim = store.claim();
-    leave(&mut council, &[0]);
-    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "--bootstrap-cmd has failed"]);
+    let answer = run(&council.agents[0], &["leave"]);
+    assert!(
+        answer.contains("warning: this node has not given the founding claim back"),
+        "{answer}"
+    );
+    assert!(council.agents[0].wait_for_end().success());
+    council.agents[0].wait_for_log(&["warn bootstrap_claim=kept", "--bootstrap-cmd has failed"]);
     assert_eq!(store.claim(), claim);
 }
 

@@ -112,6 +112,29 @@ fn end_after_a_long_client_lease(lease_ms: u32) {
     assert!(cluster.hosts[0].node.has_left());
 }
 
+/// After a disruption, as after a restart, the node waits for the longest promise before it leads.
+#[test]
+fn last_node_waits_for_earlier_leases_if_they_end_in_time() {
+    for (promise_ms, waits) in [(60_000, true), (300_000, false)] {
+        let mut cluster = Cluster::new();
+        cluster.start(1, None);
+        let (now, constants) = (cluster.now, Constants { promise_ms, ..Constants::DEFAULT });
+        cluster.hosts[0].node.found_by_claim(now, constants).unwrap();
+        cluster.run(promise_ms.into());
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+        let (node, now) = (&mut cluster.hosts[0].node, cluster.now);
+        node.handle_disruption(now, None);
+        node.set_ends_council(true);
+        node.leave(now);
+        cluster.run(40_000);
+        assert_eq!(cluster.hosts[0].node.has_left(), !waits);
+        cluster.run(35_000);
+        assert_eq!(cluster.hosts[0].node.last_of_council(cluster.now).is_some(), waits);
+        cluster.run(20_000);
+        assert!(cluster.hosts[0].node.has_left());
+    }
+}
+
 /// The upper part of a lock's token is called its block (rule 9 of `docs/locks.md`). A new council normally takes its
 /// first block from the Unix time. Here, the next founder has no Unix time, but the founding claim tells it the last
 /// block.

@@ -5,8 +5,8 @@ use log::Level;
 use midge::council::{EndedCouncil, Role};
 use midge::{Instant, Node};
 
+use super::FoundingClaim;
 use super::run::{END, READ, RunResult};
-use super::{ATTEMPTS, FoundingClaim};
 use crate::agent::claim_entry::{Answer, Entry};
 use crate::logger::say;
 
@@ -54,18 +54,14 @@ impl FoundingClaim {
         is_marked_late: bool,
     ) {
         match (self.step, result.map(|it| (it.kind, it.answer))) {
-            (Step::None, _) if node.last_of_council(now).is_some() => {
-                (self.step, self.failures) = (Step::Read, 0);
-            }
+            (Step::None, _) if node.last_of_council(now).is_some() => self.step = Step::Read,
             // If the entry names this node, other nodes wait for its council. So this node founds the council first.
             (Step::None, _) if self.leaves_as_founder && !self.may_name(node.status().own.id) => {
                 if self.known.names_founder_of(node.council().ended()) {
                     self.step = Step::End;
                 } else {
-                    if self.has_begun {
-                        log_kept("--bootstrap-cmd has failed", AWAITED);
-                    } else if self.known.names_successor_of(node.council().ended()) {
-                        log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                    if self.known.names_successor_of(node.council().ended()) {
+                        self.note_kept("other nodes may still run", WHEN_TO_REMOVE);
                     }
                     self.finish(node);
                 }
@@ -74,21 +70,16 @@ impl FoundingClaim {
             (Step::Replace, Some((END, Ok(_)))) if is_marked_late => {}
             (Step::Replace, Some((END, Ok(_)))) => {
                 if self.known.names_founder_of(node.council().ended()) {
-                    log_kept("--bootstrap-cmd has not replaced it", WHEN_TO_REMOVE);
+                    self.note_kept("--bootstrap-cmd has not replaced it", WHEN_TO_REMOVE);
                 }
                 self.finish(node);
             }
             (Step::Done, _) => {}
-            (step, _) if node.has_left() => {
-                let is_last = self.is_last_to_leave(node);
-                self.step = Step::Done;
-                if is_last && step != Step::None {
-                    log_kept("--bootstrap-cmd has not replaced it in time", WHEN_TO_REMOVE);
-                } else if is_last && node.knows_council() {
-                    log_kept("other nodes may still run", WHEN_TO_REMOVE);
-                } else if is_last {
-                    log_kept("this node has not founded the cluster in time", AWAITED);
+            _ if node.has_left() => {
+                if self.is_last_to_leave(node) {
+                    self.note_timeout(node);
                 }
+                self.step = Step::Done;
             }
             (Step::Read, Some((READ, result))) if !node.status().leaving => {
                 self.end_council(now, node, result);
@@ -96,7 +87,7 @@ impl FoundingClaim {
             // Since the end of its council, this node has heard of another one, which may need the claim. An operator
             // may have recovered the ended council by force, without this node.
             (Step::End, _) | (Step::Replace, Some(_)) if !may_give_back(node) => {
-                log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                self.note_kept("other nodes may still run", WHEN_TO_REMOVE);
                 self.finish(node);
             }
             (Step::End, _) if node.ended_council(now).is_some() => {
@@ -119,7 +110,7 @@ impl FoundingClaim {
         }
         if node.has_left() && node.council().is_only_voter() && self.step != Step::Done {
             self.step = Step::Done;
-            log_kept("this node has no --bootstrap-cmd", WHEN_TO_REMOVE);
+            self.note_kept("this node has no --bootstrap-cmd", WHEN_TO_REMOVE);
         }
     }
 
@@ -135,7 +126,7 @@ impl FoundingClaim {
 
     /// Whether the entry names the node with this id, or may do so.
     fn may_name(&self, id: u64) -> bool {
-        self.known.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
+        self.known.entry.founder == id || self.has_begun
     }
 
     /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the
@@ -159,9 +150,10 @@ impl FoundingClaim {
         self.step = match node.last_of_council(now) {
             // Another node has joined, and takes over.
             None => Step::None,
-            Some(_) if has_failed && self.failures < ATTEMPTS => Step::Read,
+            // The store may return before the time of this node is over.
+            Some(_) if has_failed => Step::Read,
             Some(council) if may_have_successor(council) => {
-                log_kept("other nodes may still run", WHEN_TO_REMOVE);
+                self.note_kept("other nodes may still run", WHEN_TO_REMOVE);
                 return self.finish(node);
             }
             Some(council)
@@ -173,19 +165,39 @@ impl FoundingClaim {
             }
             Some(_) => {
                 // Without an entry, there is nothing to give back.
-                if founder != 0 || has_failed {
-                    let why = if has_failed {
-                        "--bootstrap-cmd has failed"
-                    } else if read.can_replace {
+                if founder != 0 {
+                    let why = if read.can_replace {
                         "it is not the claim of this cluster, or an earlier version of midge founded the cluster"
                     } else {
                         "--bootstrap-cmd cannot replace it"
                     };
-                    log_kept(why, WHEN_TO_REMOVE);
+                    self.note_kept(why, WHEN_TO_REMOVE);
                 }
                 return self.finish(node);
             }
         };
+    }
+
+    /// The last node has left before it could give the claim back.
+    fn note_timeout<const N: usize>(&mut self, node: &Node<N>) {
+        let is_founder = self.step == Step::None && !node.knows_council();
+        let why = if self.has_failed {
+            "--bootstrap-cmd has failed, or has not answered in time"
+        } else if is_founder {
+            "this node has not founded the cluster in time"
+        } else if self.step != Step::None {
+            "--bootstrap-cmd has not replaced it in time"
+        } else if node.may_be_cut_off() || node.members(0).any(|(_, it)| !it.own && it.is_live()) {
+            "other nodes may still run"
+        } else {
+            "this node has not got a valid lease in time"
+        };
+        self.note_kept(why, if is_founder { AWAITED } else { WHEN_TO_REMOVE });
+    }
+
+    fn note_kept(&mut self, why: &str, advice: &str) {
+        self.is_kept = true;
+        say(Level::Warn, format_args!("bootstrap_claim=kept note=\"{why}. {advice}\""));
     }
 
     fn finish<const N: usize>(&mut self, node: &mut Node<N>) {
@@ -205,7 +217,3 @@ const WHEN_TO_REMOVE: &str =
 
 /// When to remove the claim if it names this node, and no cluster exists.
 const AWAITED: &str = "If other nodes wait for this one, remove the claim";
-
-fn log_kept(why: &str, advice: &str) {
-    say(Level::Info, format_args!("bootstrap_claim=kept note=\"{why}. {advice}\""));
-}

@@ -223,6 +223,7 @@ impl Voting {
             awaits_clock: node.council().has_vote() && !self.has_had_clock,
             new_id,
             founding_claim,
+            keeps_claim: self.claim.is_kept,
             lost_claim: self.claim.known.loss(node),
             not_founding,
             founding_awaits,
