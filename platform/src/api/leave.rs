@@ -56,6 +56,7 @@ impl<const N: usize> Api<'_, N> {
             let why = "this agent has stopped, and is about to exit: its node stays a member";
             return refuse_with(reply, content, (StatusCode::Conflict, why));
         }
+        let had_left = self.node.has_left();
         self.locks.stop_waiting(self.now);
         self.node.leave(self.now);
         // Other clients must not keep the node from leaving, even if they have all places to wait.
@@ -69,7 +70,11 @@ impl<const N: usize> Api<'_, N> {
             return Next::Done;
         }
         reply.answer(StatusCode::Accepted, content, "leaving\n|{\"leaving\":true,", &Values::NONE);
-        self.resume_leave(request, Cursor::default(), reply)
+        if had_left {
+            return self.resume_leave(request, Cursor::default(), reply);
+        }
+        // A lone node leaves at once, but only the next round of the agent shows whether it has kept the claim.
+        Next::Wait(Cursor::default(), Instant::FAR_FUTURE)
     }
 
     /// Ends the answer when the node has left. The agent wakes the server then.

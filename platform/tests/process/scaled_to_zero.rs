@@ -155,6 +155,11 @@ fn voter_without_the_command_warns_that_it_cannot_give_the_claim_back() {
     member.wait_for_log(&["event=leader"]);
     leave(&mut council, &[0]);
     member.wait_for_log(&["warn bootstrap_claim=unreadable", "--voter never"]);
+    // A node that has looked for other members for 5 s leaves at once, within the request.
+    eventually("the node has nothing to wait for", || match member.get("/v1/status")? {
+        status if status["uptime_ms"].as_u64() > Some(8_000) => Ok(()),
+        status => Err(status.to_string()),
+    });
     assert!(run(&member, &["leave"]).contains("has not given the founding claim back"));
     member.wait_for_end();
     member.wait_for_log(&["bootstrap_claim=kept", "this node has no --bootstrap-cmd"]);
