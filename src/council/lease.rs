@@ -101,6 +101,8 @@ pub(super) struct Lease {
     number: u64,
     /// The last heartbeats, each at the place `number % HEARTBEATS`.
     sent: [Sent; HEARTBEATS],
+    /// The latest monotonic end of a lease that is known to have passed in true time.
+    expired_until: Instant,
     /// Rule 8 (a): the greatest promise to this leader, acknowledged or not. It may be from an earlier term. In
     /// monotonic time, it ends later than the leases in `sent`: voters count the full lease, and the leader counts a
     /// shorter one.
@@ -119,7 +121,7 @@ impl Lease {
     /// earlier terms, and `earlier` has those to other leaders.
     pub(super) const fn after(greatest: Promise, earlier: Promise) -> Self {
         let sent = [Self::UNSENT; HEARTBEATS];
-        Self { number: 0, sent, greatest, earlier, has_waited: false }
+        Self { number: 0, sent, expired_until: Instant::ZERO, greatest, earlier, has_waited: false }
     }
 
     /// Notes that a heartbeat is sent now. Returns its number, and the end of the lease if a quorum acknowledges it.
@@ -175,11 +177,16 @@ impl Lease {
         self.sent(number).map(|sent| sent.window_width)
     }
 
-    /// A heartbeat whose lease has passed in true time gives none in monotonic time, either.
+    /// Notes the heartbeats whose leases have certainly passed in true time.
     pub(super) fn expire_heartbeats(&mut self, now: &Now) {
-        for sent in self.sent.iter_mut().filter(|it| it.until.has_passed_in_true_time(now)) {
-            sent.until.mono = sent.until.mono.min(now.mono);
+        for sent in self.sent.iter().filter(|it| it.until.has_passed_in_true_time(now)) {
+            self.expired_until = self.expired_until.max(sent.until.mono);
         }
+    }
+
+    /// Whether this `end` is no later than that of an [expired](Self::expire_heartbeats) heartbeat.
+    pub(super) fn has_expired(&self, end: LeaseEnd) -> bool {
+        end.mono <= self.expired_until
     }
 
     fn sent(&self, number: u64) -> Option<&Sent> {

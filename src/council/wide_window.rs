@@ -44,24 +44,18 @@ impl Council {
     /// time, as after a pause of the machine. A window of any width can show that.
     pub(super) fn effective_lease_end(&self, now: &Now) -> Option<LeaseEnd> {
         let end = self.lease_end();
-        if end.true_ns == NO_TRUE_TIME {
-            return Some(end);
+        if end.has_passed_in_true_time(now) || self.leadership.lease.has_expired(end) {
+            return None;
         }
-        let may_last = !end.has_passed_in_true_time(now);
-        let true_ns = if self.has_costly_window(end) { NO_TRUE_TIME } else { end.true_ns };
-        may_last.then_some(LeaseEnd { true_ns, ..end })
+        let ignores_window = end.true_ns != NO_TRUE_TIME && self.has_costly_window(end);
+        Some(if ignores_window { LeaseEnd { true_ns: NO_TRUE_TIME, ..end } } else { end })
     }
 
-    /// Ends the leases of heartbeats in monotonic time, too, if they have certainly passed in true time. Otherwise they
-    /// would count again when this leader does without true time. Call this before each heartbeat.
+    /// Remembers which leases have certainly passed in true time. Otherwise they would count again when this leader
+    /// does without true time. Call this before each heartbeat.
     pub(super) fn expire_heartbeats(&mut self, now: &Now) {
-        if self.usable(now).window.is_some() && self.effective_lease_end(now).is_some() {
-            return;
+        if self.usable(now).window.is_none() || self.lease_end().has_passed_in_true_time(now) {
+            self.leadership.lease.expire_heartbeats(now);
         }
-        let lease = &mut self.leadership.lease;
-        lease.expire_heartbeats(now);
-        self.peers.expire_leases(now.mono, |peer| {
-            lease.extends_to(peer.number).unwrap_or(peer.lease_end).has_passed_in_true_time(now)
-        });
     }
 }

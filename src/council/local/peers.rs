@@ -388,13 +388,6 @@ impl Peers {
         }
     }
 
-    /// The leases that some peers have acknowledged last no longer than until `now`.
-    pub(crate) fn expire_leases(&mut self, now: Instant, has_expired: impl Fn(&Peer) -> bool) {
-        for peer in self.peers.iter_mut().filter(|it| has_expired(it)) {
-            peer.lease_end.mono = peer.lease_end.mono.min(now);
-        }
-    }
-
     /// Notes that no peer records the newest promise in true time, because it has none. A peer that has failed would
     /// otherwise still count when the leader has true time again.
     pub(crate) fn forget_true_time(&mut self) {
