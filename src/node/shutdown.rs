@@ -177,7 +177,8 @@ impl Shutdown {
             EXTRA_TIMEOUT.max(council.record().state.constants.lease() + TIMEOUT_AFTER_LEASE);
         let begun_at = until - TIMEOUT;
         let longest = if is_leaving { LONGEST_LEAVE } else { LONGEST_CHECK };
-        let while_needed = (until + extra).max(progress.ends_at().min(begun_at + longest));
+        let stuck_at = progress.ends_at().min(begun_at + longest);
+        let while_needed = (until + extra).max(stuck_at);
         if let Self::Checking(_, check) = self {
             let has_time =
                 check.last_resort.update(protocols, now, while_needed, begun_at + longest);
@@ -228,12 +229,14 @@ impl Shutdown {
         }
         let after_wait = progress.leads_at + TIMEOUT_AFTER_LEASE;
         let end = match ending {
-            Ending::Ended(until_given_back) => until_given_back.max(until + EXTRA_TIMEOUT),
+            Ending::Ended(until_given_back) => {
+                until_given_back.max(until + EXTRA_TIMEOUT).max(stuck_at)
+            }
             // Only a node that leads can end its council.
             Ending::IfLast if after_wait <= begun_at + LONGEST_LEAVE => {
-                after_wait.max(until + extra)
+                after_wait.max(while_needed)
             }
-            _ => until + extra,
+            _ => while_needed,
         };
         if now < end && ending.delays_leaving(protocols, announcements) {
             return true;

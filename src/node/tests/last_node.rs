@@ -112,6 +112,30 @@ fn end_after_a_long_client_lease(lease_ms: u32) {
     assert!(cluster.hosts[0].node.has_left());
 }
 
+/// The disks stall during the handover, and again while the last node stores the end.
+#[test]
+fn stalled_disks_do_not_use_up_the_time_of_the_last_node() {
+    let mut cluster = three_voters();
+    let stall = |cluster: &mut Cluster| {
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = true);
+        cluster.run(35_000);
+        cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+        cluster.run(15_000);
+    };
+    for host in &mut cluster.hosts {
+        host.node.set_ends_council(true);
+        host.node.leave(cluster.now);
+    }
+    stall(&mut cluster);
+    let (last, ended) = cluster.last().expect("the last node waits for its driver");
+    cluster.end_council(last);
+    stall(&mut cluster);
+    let node = &cluster.hosts[last].node;
+    assert!(node.ended_council(cluster.now) == Some(ended) && !node.has_left());
+    cluster.run(85_000);
+    assert!(cluster.hosts[last].node.has_left());
+}
+
 /// After a disruption, as after a restart, the node waits for the longest promise before it leads.
 #[test]
 fn last_node_waits_for_earlier_leases_if_they_end_in_time() {

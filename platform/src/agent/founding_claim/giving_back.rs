@@ -181,7 +181,9 @@ impl FoundingClaim {
     /// The last node has left before it could give the claim back.
     fn note_timeout<const N: usize>(&mut self, node: &Node<N>) {
         let is_founder = self.step == Step::None && !node.knows_council();
-        let why = if self.has_failed {
+        let why = if node.poll_persist().is_some() {
+            "the disk has failed, or is too slow"
+        } else if self.has_failed {
             "--bootstrap-cmd has failed, or has not answered in time"
         } else if is_founder {
             "this node has not founded the cluster in time"
