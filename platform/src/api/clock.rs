@@ -2,7 +2,8 @@
 
 use core::fmt;
 
-use midge::clockbound::{Bounded, ClockError, SegmentError};
+use log::Level;
+use midge::clockbound::{Bounded, ClockError, ClockStatus, SegmentError};
 use midge::{Node, TimeWindow};
 use nix::errno::Errno;
 
@@ -12,7 +13,7 @@ use crate::clock::{Cause, Clock, Trouble};
 use crate::http::{
     ContentType, Reply, Request, StatusCode, TextBuffer, Values, fill, fill_form, none, show,
 };
-use crate::logger::write_date;
+use crate::logger::{say, write_date};
 use crate::monotonic::now_and_slept;
 use crate::os;
 
@@ -87,6 +88,8 @@ pub struct TrueTime<'p> {
     is_named: bool,
     /// The node votes and leads only with a bounded clock.
     pub(crate) is_required: bool,
+    /// Whether the log has the warning that the `VMClock` cannot be read.
+    pub(super) has_warned: bool,
     disruptions: Disruptions,
     /// The count wraps after 255.
     disruption_count: u8,
@@ -114,6 +117,7 @@ impl<'p> TrueTime<'p> {
             widest_ns: u64::MAX,
             is_named: paths.len() == 1,
             is_required: false,
+            has_warned: false,
             disruptions: Disruptions::new(now_and_slept().1),
             disruption_count: 0,
             disruption: None,
@@ -143,6 +147,7 @@ impl<'p> TrueTime<'p> {
     pub(crate) fn refresh<const N: usize>(&mut self, node: &mut Node<N>) {
         // This may wait for the hypervisor, and an earlier window would be out of date then.
         self.clock.read_markers();
+        self.warn_of_unreadable_vm_clock();
         let reading = if self.source().is_some() { self.clock.glance() } else { self.reading };
         self.keep_reading(reading, node);
     }
@@ -182,9 +187,24 @@ impl<'p> TrueTime<'p> {
         self.disruptions.is_unseen(marker, self.clock.is_vm_clock_stuck())
     }
 
-    /// Why the machine's `VMClock` cannot be read. Without the `VMClock`, the node would not notice a clone.
-    pub(crate) fn vm_clock_trouble(&self) -> Option<Trouble<'p>> {
-        self.clock.vm_clock_trouble()
+    fn warn_of_unreadable_vm_clock(&mut self) {
+        if !self.has_warned
+            && let Some(trouble) = self.clock.vm_clock_trouble()
+        {
+            self.has_warned = true;
+            let note = "if this machine is paused, cloned or restored, it may lead beside another node, and others \
+                        may read what it sends: make the device readable for this user";
+            say(Level::Warn, format_args!("note=\"{trouble}; {note}\""));
+        }
+    }
+
+    /// Whether a pause means that this node may have a copy. A live migration looks the same, and a council is lost if
+    /// most of its voters take new ids at once. So this needs a key, or a daemon that reports disruptions.
+    pub(crate) fn expects_copies<const N: usize>(&self, node: &Node<N>) -> bool {
+        let segment = self.clock.segment();
+        node.keyring().is_some()
+            || segment
+                .is_some_and(|it| it.disruption_support || it.status == ClockStatus::Disrupted)
     }
 
     pub(crate) const fn disruptions(&self) -> u8 {

@@ -75,15 +75,14 @@ impl Disruptions {
         }
     }
 
-    /// Returns whether there is a new marker. That of the segment counts only if the `VMClock` cannot be read, because
-    /// a daemon may write a wrong one.
+    /// Returns whether there is a new marker. That of the segment counts only without two readings of the `VMClock`,
+    /// because a daemon may write a wrong one.
     fn note_markers(&mut self, [of_device, of_segment]: [Option<u64>; 2]) -> bool {
         let before = self.markers;
-        let is_new = match (of_device, before[0].or(before[1])) {
-            (_, None) => false,
-            (Some(marker), Some(last)) => marker != last,
+        let is_new = match of_device.zip(before[0]) {
+            Some((marker, last)) => marker != last,
             // The daemon may only now have copied the last marker of the `VMClock`.
-            (None, _) => of_segment.is_some() && !before.contains(&of_segment),
+            None => before != [None; 2] && of_segment.is_some() && !before.contains(&of_segment),
         };
         self.markers = [of_device.or(before[0].filter(|_| !is_new)), of_segment.or(before[1])];
         is_new
@@ -129,6 +128,8 @@ mod tests {
                 [Disruption::Suspected]
             );
         }
+        let unreadable = Signs { markers: [None, Some(0)], status: None, ..signs(5, 0) };
+        assert_eq!(found_in(&[unreadable, signs(5, 0), signs(5, 5)]), [Disruption::Suspected]);
         let early = [signs(5, 5), signs(5, 6), signs(6, 6)];
         assert_eq!(found_in(&early), [Disruption::Suspected, Disruption::Paused]);
     }

@@ -1,12 +1,10 @@
 //! The session of a node, which makes its nonces unique.
 
-use log::Level;
 use midge::seal::SESSION_BYTES;
 use midge::{Duration, Instant, Node};
 use nix::errno::Errno;
 
 use crate::api::TrueTime;
-use crate::logger::say;
 use crate::os::fill_random;
 
 /// While a node gets no answers from other members, it starts a new session this often.
@@ -23,8 +21,6 @@ pub(crate) struct SessionWatch {
     /// The number of [disruptions](TrueTime::disruptions) when the session began; `None` before the first datagram.
     disruptions: Option<u8>,
     began_at: Instant,
-    /// Whether the log has the warning that this node cannot notice copies.
-    has_warned: bool,
 }
 
 impl SessionWatch {
@@ -41,15 +37,6 @@ impl SessionWatch {
     ) -> Result<Instant, Errno> {
         loop {
             time.refresh(node);
-            if !self.has_warned
-                && node.keyring().is_some()
-                && let Some(trouble) = time.vm_clock_trouble()
-            {
-                self.has_warned = true;
-                let note = "if this machine is cloned or restored, others may read what it sends: make the device \
-                            readable for this user, and restart the agent";
-                say(Level::Warn, format_args!("note=\"{trouble}; {note}\""));
-            }
             let now = read_time();
             let status = node.status();
             let is_alone = status.isolated || status.alive + status.suspect < 2;
@@ -95,26 +82,6 @@ mod tests {
         node.set_keys(keyring, Sealing::Require, [host; SESSION_BYTES]);
         node.init(&Config::new("n", address), [host; 32], 1, now).expect("a valid configuration");
         (address, node)
-    }
-
-    #[test]
-    fn node_with_a_key_warns_of_a_device_that_exists_but_cannot_be_read() {
-        let folder = Folder::new("unreadable");
-        let (missing, unreadable) = (folder.path("missing"), folder.path("vmclock0"));
-        fs::create_dir(&unreadable).expect("a new directory");
-        let mut node = Box::new(Node::<4>::EMPTY);
-        for (device, has_key, warns) in
-            [(&unreadable, false, false), (&missing, true, false), (&unreadable, true, true)]
-        {
-            if has_key {
-                let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
-                node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
-            }
-            let mut time = TrueTime::new(&[], device.to_str().expect("UTF-8"), 500);
-            let mut watch = SessionWatch::default();
-            watch.check(&mut time, &mut node, os::now).expect("random numbers");
-            assert_eq!(watch.has_warned, warns, "{device:?}");
-        }
     }
 
     #[test]

@@ -384,8 +384,9 @@ impl Voting {
     }
 
     /// Passes a reading of the clock to the node, and handles a disruption. If the machine was paused, it may also have
-    /// been cloned, and the clone has the same node id. So a node without a state directory gets a new id. A node with
-    /// a state directory keeps its id, because the id belongs to the record on the disk.
+    /// been cloned, and the clone has the same node id. So a node without a state directory gets a new id, if it
+    /// [expects copies](crate::api::TrueTime::expects_copies). A node with a state directory keeps its id, because the
+    /// id belongs to the record on the disk.
     ///
     /// # Errors
     /// There are no random numbers for the new id.
@@ -401,9 +402,16 @@ impl Voting {
             Disruption::Suspected => ("suspected", 0),
             Disruption::Slept(time) => ("slept", time.as_millis()),
         };
-        let note = "this node cannot lead until all earlier leases are over";
+        let needs_id = disruption == Disruption::Paused
+            && !self.is_durable()
+            && clock.time.expects_copies(node);
+        let note = if needs_id {
+            "this node has no --state-dir, so it takes a new node id, without a vote"
+        } else {
+            "this node cannot lead until all earlier leases are over"
+        };
         say(Level::Warn, format_args!("disruption={word} slept_ms={ms} note=\"{note}\""));
-        if disruption == Disruption::Paused && !self.is_durable() {
+        if needs_id {
             self.forget_away_voter();
             node.handle_disruption(os::now(), Some(new_id(Bootstrap::No)?));
         }

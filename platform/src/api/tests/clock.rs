@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use midge::TimeWindow;
 use midge::clockbound::{ClockError, ClockStatus, Layout, Segment, SegmentError};
 use midge::council::{Constants, Role, Term};
+use midge::seal::{Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
 use nix::errno::Errno;
 use serde_json::json;
 
@@ -337,6 +338,37 @@ fn new_marker_ends_the_leadership_without_clockbound() {
     assert_eq!(world.app.time.take_disruption(), Some(Disruption::Paused));
 }
 
+#[test]
+fn node_expects_copies_only_with_a_key_or_a_daemon_that_reports_disruptions() {
+    let source = Source::new("copies");
+    fs::write(source.device, writer::vm_clock(0)).unwrap();
+    let mut node = Box::new(Node::<4>::EMPTY);
+    assert!(!source.time().expects_copies(&node));
+    for has_support in [false, true] {
+        let (mut time, mut segment) = (source.time(), source.fresh());
+        segment.disruption_support = has_support;
+        source.write(&segment);
+        assert!(time.read());
+        assert_eq!(time.expects_copies(&node), has_support);
+    }
+    let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
+    node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
+    assert!(source.time().expects_copies(&node));
+}
+
+#[test]
+fn node_warns_of_a_vm_clock_that_exists_but_cannot_be_read() {
+    let source = Source::new("unreadable");
+    let warns = || {
+        let mut time = source.time();
+        time.refresh(&mut Box::new(Node::<4>::EMPTY));
+        time.has_warned
+    };
+    assert!(!warns());
+    fs::create_dir(source.device).unwrap();
+    assert!(warns());
+}
+
 /// The sequence number at byte 12 is odd while the hypervisor writes.
 #[test]
 fn unfinished_write_of_the_hypervisor_ends_one_leadership_and_hides_no_marker() {
@@ -345,7 +377,7 @@ fn unfinished_write_of_the_hypervisor_ends_one_leadership_and_hides_no_marker() 
     writer::patch(source.device.as_ref(), 12, &1_u32.to_le_bytes());
     assert_eq!(world.request_json("GET /v1/leader").1["valid"], "no");
     assert_eq!(world.app.time.take_disruption(), Some(Disruption::Suspected));
-    assert_eq!(world.app.time.vm_clock_trouble(), None, "the operator has nothing to mend");
+    assert!(!world.app.time.has_warned, "the operator has nothing to mend");
     world.run_ms(10_000);
     assert_eq!(world.request_json("GET /v1/leader").1["valid"], "yes");
     fs::write(source.device, writer::vm_clock(6)).unwrap();
