@@ -101,8 +101,8 @@ pub(super) struct Lease {
     number: u64,
     /// The last heartbeats, each at the place `number % HEARTBEATS`.
     sent: [Sent; HEARTBEATS],
-    /// The latest monotonic end of a lease that is known to have passed in true time.
-    expired_until: Instant,
+    /// The number of the last heartbeat whose lease is known to have passed in true time; 0 = there is none.
+    expired: u64,
     /// Rule 8 (a): the greatest promise to this leader, acknowledged or not. It may be from an earlier term. In
     /// monotonic time, it ends later than the leases in `sent`: voters count the full lease, and the leader counts a
     /// shorter one.
@@ -121,7 +121,7 @@ impl Lease {
     /// earlier terms, and `earlier` has those to other leaders.
     pub(super) const fn after(greatest: Promise, earlier: Promise) -> Self {
         let sent = [Self::UNSENT; HEARTBEATS];
-        Self { number: 0, sent, expired_until: Instant::ZERO, greatest, earlier, has_waited: false }
+        Self { number: 0, sent, expired: 0, greatest, earlier, has_waited: false }
     }
 
     /// Notes that a heartbeat is sent now. Returns its number, and the end of the lease if a quorum acknowledges it.
@@ -180,13 +180,12 @@ impl Lease {
     /// Notes the heartbeats whose leases have certainly passed in true time.
     pub(super) fn expire_heartbeats(&mut self, now: &Now) {
         for sent in self.sent.iter().filter(|it| it.until.has_passed_in_true_time(now)) {
-            self.expired_until = self.expired_until.max(sent.until.mono);
+            self.expired = self.expired.max(sent.number);
         }
     }
 
-    /// Whether this `end` is no later than that of an [expired](Self::expire_heartbeats) heartbeat.
-    pub(super) fn has_expired(&self, end: LeaseEnd) -> bool {
-        end.mono <= self.expired_until
+    pub(super) const fn last_expired_heartbeat(&self) -> u64 {
+        self.expired
     }
 
     fn sent(&self, number: u64) -> Option<&Sent> {

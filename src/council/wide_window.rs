@@ -2,7 +2,7 @@
 //! left, the leader does without true time. See "In true time" in `docs/council.md`.
 
 use super::promise::NO_TRUE_TIME;
-use super::{Council, LeaseEnd, Now, Rule};
+use super::{Council, LeaseEnd, Now, Round, Rule};
 use crate::time::Duration;
 
 impl Council {
@@ -44,7 +44,9 @@ impl Council {
     /// time, as after a pause of the machine. A window of any width can show that.
     pub(super) fn effective_lease_end(&self, now: &Now) -> Option<LeaseEnd> {
         let end = self.lease_end();
-        if end.has_passed_in_true_time(now) || self.leadership.lease.has_expired(end) {
+        let expired = self.leadership.lease.last_expired_heartbeat();
+        let next = Round { term: self.record.term, number: expired + 1 };
+        if end.has_passed_in_true_time(now) || expired != 0 && !self.is_acknowledged(next) {
             return None;
         }
         let ignores_window = end.true_ns != NO_TRUE_TIME && self.has_costly_window(end);

@@ -220,6 +220,24 @@ fn heartbeat_without_true_time_does_not_revive_a_lease_that_a_pause_has_ended() 
 }
 
 #[test]
+fn end_of_a_long_lease_in_true_time_does_not_end_a_later_one_without_true_time() {
+    let mut cluster = Cluster::with_round_trip(20);
+    cluster.clock_window_ns = Some(2_000_000);
+    for lease_ms in [2_000, 30_000, 1_000] {
+        let (now, constants) = (cluster.now(), Constants { promise_ms: 45_000, ..lease(lease_ms) });
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.run(4_000);
+    }
+    let later_ns = cluster.now().window.unwrap().latest_ns() + 60_000_000_000;
+    cluster.clock_window_ns = None;
+    cluster.run(2_000);
+    let stepped =
+        Now { window: TimeWindow::new(later_ns, later_ns + 1_200_000_000), ..cluster.now() };
+    cluster.node(1).send_heartbeat(&stepped);
+    assert!(cluster.node(1).claim(&stepped).is_ok());
+}
+
+#[test]
 fn leader_keeps_true_time_until_it_depends_on_the_distant_voter() {
     for (cut, keeps) in [(1, true), (2, false), (3, true)] {
         let mut cluster = Cluster::with_round_trip(480);
