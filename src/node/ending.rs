@@ -50,12 +50,12 @@ impl Ending {
 
 impl<const N: usize> Node<N> {
     /// Sets whether the driver can give the founding claim back. With `true`, these nodes wait for their driver before
-    /// they leave, for up to 30 s, or 3 minutes while slow disks or a handover delay them:
+    /// they leave, for up to 30 s:
     ///
     /// - The last node. The driver calls [`end_council`](Self::end_council), gives the claim back, and then sets
     ///   `false` here. It may take until a lease and 5 s after the end of the council, even if that is later. If a
-    ///   client still relies on a longer lease from before a change, that one counts. A node that waits for earlier
-    ///   leases stays until 20 s after their end, if that is within 3 minutes.
+    ///   client still relies on a longer lease from before a change, that one counts. The node waits for up to 3
+    ///   minutes if slow disks, a handover, earlier leases or members that are leaving delay it.
     /// - A node that [may be the founder](Self::may_leave_as_founder).
     pub fn set_ends_council(&mut self, ends: bool) {
         self.tasks.ending = match self.tasks.ending {
@@ -140,8 +140,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Sets whether the founding claim may name this node, although it has joined a council instead of founding one.
-    /// With `true`, the node waits as long as a last one before it leaves, so that the driver can give the claim to
-    /// that council. Call this in each round of the loop. It needs [`set_ends_council`](Self::set_ends_council).
+    /// With `true`, the node waits for up to 30 s before it leaves, so that the driver can give the claim to that
+    /// council. Call this in each round of the loop. It needs [`set_ends_council`](Self::set_ends_council).
     pub fn set_holds_unused_claim(&mut self, holds: bool) {
         // The leader has to learn that the claim shows a removal now.
         let is_telling = self.removal_news.poll_timeout() != Instant::FAR_FUTURE;

@@ -58,8 +58,9 @@ pub(super) struct Progress {
     busy_since: Option<Instant>,
     /// Until when this node stays, because only its seeds or its store may show that the council was replaced.
     seeks_until: Instant,
-    /// When the last wait of this node for earlier leases ends, or has ended.
-    leads_at: Instant,
+    /// Before this instant, this node cannot end its council: it waits for earlier leases, or for members to leave.
+    may_end_at: Instant,
+    observed_at: Instant,
 }
 
 impl Progress {
@@ -70,7 +71,8 @@ impl Progress {
         write_time: Duration::ZERO,
         busy_since: None,
         seeks_until: Instant::ZERO,
-        leads_at: Instant::ZERO,
+        may_end_at: Instant::ZERO,
+        observed_at: Instant::ZERO,
     };
 
     /// This node is asking its seeds, or reading the founding claim, in an inquiry. Afterwards, the members need time
@@ -81,13 +83,28 @@ impl Progress {
 
     fn observe(&mut self, council: &Council, now: Instant) {
         let step = (council.record().term, council.record().state.id);
-        if step != self.step {
+        // The council is not stuck just because this process was paused.
+        let was_paused = now.since(core::mem::replace(&mut self.observed_at, now)) >= STALL;
+        if step != self.step || was_paused {
             (self.step, self.stepped_at) = (step, now);
         }
         if council.poll_persist().is_some() {
             self.writing_since.get_or_insert(now);
         } else if let Some(since) = self.writing_since.take() {
             self.write_time = now.since(since);
+        }
+    }
+
+    /// Updates `may_end_at`.
+    fn note_waits<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
+        let Protocols { council, swim, .. } = protocols;
+        let is_leaving = |(_, it): (usize, Member<'_>)| {
+            !it.own && it.is_live() && swim.condition(it.address).is_leaving()
+        };
+        if let Some(at) = council.claim_starts_at(&protocols.clocks(now)) {
+            self.may_end_at = at;
+        } else if council.is_only_voter() && swim.members(0).any(is_leaving) {
+            self.may_end_at = now;
         }
     }
 
@@ -167,8 +184,7 @@ impl Shutdown {
         };
         let council = &protocols.council;
         progress.observe(council, now);
-        progress.leads_at =
-            council.claim_starts_at(&protocols.clocks(now)).unwrap_or(progress.leads_at);
+        progress.note_waits(protocols, now);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);
         }
@@ -227,15 +243,14 @@ impl Shutdown {
             *self = Self::Done;
             return false;
         }
-        let after_wait = progress.leads_at + TIMEOUT_AFTER_LEASE;
+        let after_wait = progress.may_end_at + TIMEOUT_AFTER_LEASE;
         let end = match ending {
             Ending::Ended(until_given_back) => {
                 until_given_back.max(until + EXTRA_TIMEOUT).max(stuck_at)
             }
-            // Only a node that leads can end its council.
-            Ending::IfLast if after_wait <= begun_at + LONGEST_LEAVE => {
-                after_wait.max(while_needed)
-            }
+            // The last node may be waiting for this one.
+            _ if !protocols.council.is_only_voter() => until + extra,
+            _ if after_wait <= begun_at + LONGEST_LEAVE => after_wait.max(while_needed),
             _ => while_needed,
         };
         if now < end && ending.delays_leaving(protocols, announcements) {

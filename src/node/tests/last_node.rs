@@ -136,6 +136,33 @@ fn stalled_disks_do_not_use_up_the_time_of_the_last_node() {
     assert!(cluster.hosts[last].node.has_left());
 }
 
+/// The driver of one member cannot reach the store, so that member stays for all its time.
+#[test]
+fn last_node_outlasts_a_member_that_leaves_slowly() {
+    let mut cluster = three_voters();
+    let slow = (cluster.leader().unwrap() + 1) % 3;
+    for (at, host) in cluster.hosts.iter_mut().enumerate() {
+        host.node.set_ends_council(true);
+        host.node.set_holds_unused_claim(at == slow);
+        host.node.leave(cluster.now);
+    }
+    cluster.run(25_000);
+    assert!(cluster.last().is_none());
+    cluster.run(20_000);
+    assert!(cluster.hosts[slow].node.has_left() && cluster.last().is_some());
+    cluster.run(10_000);
+    assert!(cluster.hosts.iter().all(|host| host.node.has_left()));
+}
+
+#[test]
+fn pause_does_not_use_up_the_time_of_the_last_node() {
+    let mut cluster = three_voters();
+    let (last, _) = cluster.leave_all();
+    cluster.now += Duration::from_secs(33);
+    cluster.run(15_000);
+    assert_eq!(cluster.last().map(|(at, _)| at), Some(last));
+}
+
 /// After a disruption, as after a restart, the node waits for the longest promise before it leads.
 #[test]
 fn last_node_waits_for_earlier_leases_if_they_end_in_time() {

@@ -38,6 +38,10 @@ const PROMPT_RUN: Duration = Duration::from_secs(5);
 /// How soon that has to be.
 const FOUNDING_TIME: Duration = Duration::from_secs(1);
 
+/// If the program has failed this many times in a row, a node leaves, because the last one may be waiting for it. The
+/// last node itself tries until its time is over.
+const ATTEMPTS: u8 = 5;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
     No,
@@ -53,8 +57,8 @@ pub(super) struct FoundingClaim {
     /// The result of the last run, until [`advance`](Self::advance) handles it.
     result: Option<RunResult>,
     step: Step,
-    /// The last run of the program has failed.
-    has_failed: bool,
+    /// How many times in a row the program has failed.
+    failures: u8,
     /// This node has left as the last one, or is about to, without giving the claim back.
     pub(super) is_kept: bool,
     /// The program has started to write the id of this node, perhaps before a restart, and has not succeeded since. So
@@ -76,6 +80,8 @@ pub(super) struct FoundingClaim {
     may_found_until: Instant,
     /// This node is leaving, and first gives its unused claim to its council.
     is_giving: bool,
+    /// How often the program has failed since this node began to shut down.
+    failures_at_shutdown: u8,
     /// When the last member has joined.
     pub(super) joined_at: Instant,
     /// The last value of [`needs_confirmation`](Self::needs_confirmation).
@@ -116,7 +122,7 @@ impl FoundingClaim {
             known: KnownClaim::NONE,
             result: None,
             step: Step::None,
-            has_failed: false,
+            failures: 0,
             is_kept: false,
             has_begun: false,
             leaves_as_founder: false,
@@ -127,6 +133,7 @@ impl FoundingClaim {
             run_time: Duration::ZERO,
             may_found_until: Instant::ZERO,
             is_giving: false,
+            failures_at_shutdown: 0,
             joined_at: Instant::ZERO,
             is_unconfirmed: false,
             has_ended: false,
@@ -270,7 +277,7 @@ impl FoundingClaim {
         match &result {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
-                (self.has_failed, self.has_begun) = (false, false);
+                (self.failures, self.has_begun) = (0, false);
                 let occasion = self.occasion(kind, council_since);
                 self.note_run(now, *started_at);
                 // A program that started before this node learned of its council may have read an older claim.
@@ -278,7 +285,7 @@ impl FoundingClaim {
                 self.note_claim(now, node, answer.entry, kind, occasion);
             }
             Some(_) => {
-                self.has_failed = true;
+                self.failures = self.failures.saturating_add(1);
                 self.known.note_failure(node.council());
                 node.fail_end_check();
             }
@@ -289,12 +296,15 @@ impl FoundingClaim {
             it.is_ok_and(|it| it.entry.founder == node.status().own.id)
                 && now >= self.may_found_until
         });
-        let gives_next = self.update_giving(node, answer.is_some_and(|it| it.is_ok()));
+        let gives_next = self.update_giving(node, answer.map(|it| it.is_ok()));
         let begins_repair = self.known.standing == Standing::Outdated && !was_outdated;
         let has_new_doubts = self.update_doubts(now, node, council_since);
         let leaves = node.may_leave_as_founder();
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
         let begins_to_leave = leaves && !was_leaving;
+        if begins_to_leave {
+            self.failures = 0;
+        }
         let is_marked_late = self.is_marked_late(node, before.1);
         self.take_step(now, node, result, is_marked_late);
         let may_found =
@@ -321,13 +331,22 @@ impl FoundingClaim {
 
     /// The council would end at its next outage if this node left with an unused claim. `has_succeeded` tells of a run
     /// that has just ended. Returns whether the program has to run at once.
-    fn update_giving<const N: usize>(&mut self, node: &mut Node<N>, has_succeeded: bool) -> bool {
-        let holds = self.known.may_be_unused(node.council(), !self.has_begun);
+    fn update_giving<const N: usize>(
+        &mut self,
+        node: &mut Node<N>,
+        has_succeeded: Option<bool>,
+    ) -> bool {
+        let is_shutting_down = node.is_shutting_down();
+        if is_shutting_down && has_succeeded == Some(false) {
+            self.failures_at_shutdown = self.failures_at_shutdown.saturating_add(1);
+        }
+        let holds = self.failures_at_shutdown < ATTEMPTS
+            && self.known.may_be_unused(node.council(), !self.has_begun);
         // The node has to know this before its shutdown begins.
         node.set_holds_unused_claim(holds);
-        let is_giving = holds && node.is_shutting_down();
+        let is_giving = holds && is_shutting_down;
         let was_giving = core::mem::replace(&mut self.is_giving, is_giving);
-        is_giving && (!was_giving || has_succeeded)
+        is_giving && (!was_giving || has_succeeded == Some(true))
     }
 
     /// Why the program has just run with this kind.
