@@ -44,13 +44,17 @@ impl Council {
     /// time, as after a pause of the machine. A window of any width can show that.
     pub(super) fn effective_lease_end(&self, now: &Now) -> Option<LeaseEnd> {
         let end = self.lease_end();
-        let expired = self.leadership.lease.last_expired_heartbeat();
-        let next = Round { term: self.record.term, number: expired + 1 };
-        if end.has_passed_in_true_time(now) || expired != 0 && !self.is_acknowledged(next) {
+        if end.has_passed_in_true_time(now) || self.rests_on_expired_heartbeat() {
             return None;
         }
         let ignores_window = end.true_ns != NO_TRUE_TIME && self.has_costly_window(end);
         Some(if ignores_window { LeaseEnd { true_ns: NO_TRUE_TIME, ..end } } else { end })
+    }
+
+    /// Whether no quorum has acknowledged a heartbeat after the last [expired](Self::expire_heartbeats) one.
+    fn rests_on_expired_heartbeat(&self) -> bool {
+        let expired = self.leadership.lease.last_expired_heartbeat();
+        expired != 0 && !self.is_acknowledged(Round { term: self.record.term, number: expired + 1 })
     }
 
     /// Remembers which leases have certainly passed in true time. Otherwise they would count again when this leader

@@ -60,6 +60,7 @@ pub(super) struct Progress {
     seeks_until: Instant,
     /// Before this instant, this node cannot end its council: it waits for earlier leases, or for members to leave.
     may_end_at: Instant,
+    /// When [`observe`](Self::observe) last ran.
     observed_at: Instant,
 }
 
