@@ -67,6 +67,10 @@ impl<'p> Clock<'p> {
         black_box([None; 2])
     }
 
+    pub(crate) fn vm_generation(&self) -> Option<u64> {
+        black_box(None)
+    }
+
     pub(crate) fn is_vm_clock_stuck(&self) -> bool {
         false
     }

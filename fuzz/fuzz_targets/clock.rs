@@ -57,6 +57,7 @@ fuzz_target!(|input: &[u8]| {
     let bytes = input.0;
     // The sequence is odd while the hypervisor writes the `VMClock`. So the decoder has to refuse an odd sequence.
     let _ = VmClock::decode(bytes).map(|vm_clock| assert!(vm_clock.sequence % 2 == 0));
+    let _ = VmClock::generation(bytes);
     let Ok(segment) = Segment::decode(bytes) else { return };
     let marker = match marker % 3 {
         0 => None,

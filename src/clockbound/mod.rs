@@ -20,7 +20,7 @@ pub use projection::{Bounded, ClockError, FREE_RUNNING_GRACE_NS, Reading};
 pub use segment::{
     GENERATION_OFFSET, HEADER_BYTES, Header, Layout, SEGMENT_BYTES_MAX, Segment, VERSION_OFFSET,
 };
-pub use vm_clock::{VM_CLOCK_BYTES, VM_CLOCK_SEQUENCE_OFFSET, VmClock};
+pub use vm_clock::{VM_CLOCK_BYTES, VM_CLOCK_BYTES_MAX, VM_CLOCK_SEQUENCE_OFFSET, VmClock};
 
 /// The status of the clock that a segment describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

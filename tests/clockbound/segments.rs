@@ -89,3 +89,19 @@ fn disruption_markers_of_vm_clock_and_segment_differ_only_in_mismatch_files() {
         assert_eq!(vm_clock.disruption_marker != segment.disruption_marker, differs, "{name}");
     }
 }
+
+#[test]
+fn vm_clock_has_a_generation_only_with_the_flag_and_room_for_it() {
+    let generation = |size: u32, flags: u64, len: usize| {
+        let mut page = [0; 4_096];
+        page[4..8].copy_from_slice(&size.to_le_bytes());
+        page[24..32].copy_from_slice(&flags.to_le_bytes());
+        page[104..112].copy_from_slice(&(u64::MAX - 1).to_le_bytes());
+        VmClock::generation(&page[..len])
+    };
+    assert_eq!(generation(112, 0x100, 112), Some(u64::MAX - 1));
+    assert_eq!(generation(4_096, 0x300, 4_096), Some(u64::MAX - 1));
+    assert_eq!(generation(112, !0x100, 112), None);
+    assert_eq!(generation(111, 0x100, 112), None);
+    assert_eq!(generation(112, 0x100, 111), None);
+}

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use log::Level;
-use midge::clockbound::{Bounded, ClockError, ClockStatus, SegmentError};
+use midge::clockbound::{Bounded, ClockError, ClockStatus, Segment, SegmentError};
 use midge::{Node, TimeWindow};
 use nix::errno::Errno;
 
@@ -172,7 +172,8 @@ impl<'p> TrueTime<'p> {
         // time since the last reading.
         node.handle_unix_time(now, os::unix_ms());
         let status = self.reading.ok().map(|bounded| bounded.status);
-        let signs = Signs { markers, is_stuck, status, slept_ns };
+        let signs =
+            Signs { markers, generation: self.clock.vm_generation(), is_stuck, status, slept_ns };
         if let Some(disruption) = self.disruptions.detect(&signs) {
             self.disruption = self.disruption.max(Some(disruption));
             self.disruption_count = self.disruption_count.wrapping_add(1);
@@ -198,13 +199,21 @@ impl<'p> TrueTime<'p> {
         }
     }
 
-    /// Whether a pause means that this node may have a copy. A live migration looks the same, and a council is lost if
-    /// most of its voters take new ids at once. So this needs a key, or a daemon that reports disruptions.
-    pub(crate) fn expects_copies<const N: usize>(&self, node: &Node<N>) -> bool {
-        let segment = self.clock.segment();
-        node.keyring().is_some()
-            || segment
-                .is_some_and(|it| it.disruption_support || it.status == ClockStatus::Disrupted)
+    /// Whether this node counts as a copy after this disruption. A pause may be a live migration, and a council is lost
+    /// if most of its voters take new ids at once. So a pause needs a key, or a daemon that reports disruptions.
+    pub(crate) fn is_copy_after<const N: usize>(
+        &self,
+        disruption: Disruption,
+        node: &Node<N>,
+    ) -> bool {
+        let reports = |it: &Segment| it.disruption_support || it.status == ClockStatus::Disrupted;
+        match disruption {
+            Disruption::Suspected | Disruption::Slept(_) | Disruption::Migrated => false,
+            Disruption::Paused => {
+                node.keyring().is_some() || self.clock.segment().is_some_and(reports)
+            }
+            Disruption::Restored => true,
+        }
     }
 
     pub(crate) const fn disruptions(&self) -> u8 {

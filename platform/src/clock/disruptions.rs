@@ -14,6 +14,8 @@ use midge::clockbound::ClockStatus;
 pub(crate) struct Signs {
     /// The marker of the `VMClock`, if that can be read, and the marker in the present segment.
     pub(crate) markers: [Option<u64>; 2],
+    /// The [generation](midge::clockbound::VmClock::generation) of the `VMClock`.
+    pub(crate) generation: Option<u64>,
     /// The hypervisor has not ended a write to the `VMClock` in time.
     pub(crate) is_stuck: bool,
     /// `None` if the clock could not be read.
@@ -29,14 +31,19 @@ pub(crate) enum Disruption {
     /// The clocks may be wrong, but the `VMClock` has shown no new marker. So this process is not known to be a copy.
     Suspected,
     Slept(Duration),
-    /// The machine was paused, restored or cloned: this process may be a copy.
+    /// The machine was paused or migrated, but not restored from a snapshot.
+    Migrated,
+    /// The machine was paused, and the hypervisor does not say why.
     Paused,
+    /// The machine was restored from a snapshot, so this process is a copy.
+    Restored,
 }
 
 /// What the last readings have shown.
 #[derive(Debug)]
 pub(crate) struct Disruptions {
     markers: [Option<u64>; 2],
+    generation: Option<u64>,
     /// If this is `true`, the status `Disrupted` shows no new disruption: [`detect`](Self::detect) has already returned
     /// the disruption behind this status.
     is_reported: bool,
@@ -47,7 +54,7 @@ pub(crate) struct Disruptions {
 impl Disruptions {
     /// Sleep before this call does not count as a disruption.
     pub(crate) const fn new(slept_ns: i64) -> Self {
-        Self { markers: [None; 2], is_reported: false, is_stuck: false, slept_ns }
+        Self { markers: [None; 2], generation: None, is_reported: false, is_stuck: false, slept_ns }
     }
 
     /// Whether [`detect`](Self::detect) has not seen this state of the `VMClock` yet.
@@ -66,7 +73,13 @@ impl Disruptions {
         let has_new_status = self.is_reported && !was_reported;
         let was_stuck = mem::replace(&mut self.is_stuck, signs.is_stuck);
         let slept_ns = signs.slept_ns - mem::replace(&mut self.slept_ns, signs.slept_ns);
-        if is_new || has_new_status && signs.markers[0].is_none() {
+        let generations = self.generation.zip(signs.generation);
+        self.generation = signs.generation.or(self.generation);
+        if generations.is_some_and(|(last, present)| last != present) {
+            Some(Disruption::Restored)
+        } else if is_new && generations.is_some() {
+            Some(Disruption::Migrated)
+        } else if is_new || has_new_status && signs.markers[0].is_none() {
             Some(Disruption::Paused)
         } else if slept_ns > 0 {
             Some(Disruption::Slept(Duration::from_micros(slept_ns as u64 / 1_000)))
@@ -101,6 +114,7 @@ mod tests {
             if vm_clock == segment { ClockStatus::Synchronized } else { ClockStatus::Disrupted };
         Signs {
             markers: [Some(vm_clock), Some(segment)],
+            generation: None,
             is_stuck: false,
             status: Some(status),
             slept_ns: NO_SLEEP,
@@ -167,6 +181,18 @@ mod tests {
         let good = says(Some(ClockStatus::Synchronized));
         assert_eq!(count(&[good, disrupted, disrupted, says(None), disrupted, good]), 1);
         assert_eq!(count(&[disrupted, good, disrupted]), 2);
+    }
+
+    #[test]
+    fn generation_tells_a_snapshot_from_a_migration() {
+        use Disruption::{Migrated, Paused, Restored};
+        let of =
+            |marker, generation| Signs { generation: Some(generation), ..signs(marker, marker) };
+        assert_eq!(found_in(&[of(5, 0), of(6, 0), of(7, 1), of(7, 1)]), [Migrated, Restored]);
+        let unreadable = Signs { markers: [None; 2], status: None, ..signs(5, 5) };
+        assert_eq!(found_in(&[of(5, 0), unreadable, of(6, 1)]), [Restored]);
+        // Only one of the hosts counts generations.
+        assert_eq!(found_in(&[signs(5, 5), of(6, 0), signs(7, 7)]), [Paused, Paused]);
     }
 
     #[test]

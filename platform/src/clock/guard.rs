@@ -17,7 +17,7 @@ use nix::unistd::getpid;
 use crate::os::{Handler, handle_signal, reset_signal, signal_action};
 
 /// How many bytes of each page are read. mmap(2) rounds this length up to a whole page.
-pub(super) const GUARDED_BYTES: usize = midge::clockbound::SEGMENT_BYTES_MAX;
+pub(super) const GUARDED_BYTES: usize = midge::clockbound::VM_CLOCK_BYTES_MAX;
 
 /// The greatest number of guarded pages. Each clock needs two: one for the segment, and one for the `VMClock`.
 const PLACES: usize = 64;

@@ -28,11 +28,22 @@ pub(super) struct Marker<'p> {
     pub(super) opened_ns: i64,
     /// A write has not ended in time. Each reading tries again, but does not wait.
     is_stuck: bool,
+    /// How long a reading waits for the end of a write.
+    pub(super) longest_write_ns: i64,
+    generation: Option<u64>,
 }
 
 impl<'p> Marker<'p> {
     pub(super) const fn new(path: &'p str) -> Self {
-        Self { path, page: Page::new(Kind::VmClock), result: Ok(0), opened_ns: 0, is_stuck: false }
+        Self {
+            path,
+            page: Page::new(Kind::VmClock),
+            result: Ok(0),
+            opened_ns: 0,
+            is_stuck: false,
+            longest_write_ns: LONGEST_WRITE_NS,
+            generation: None,
+        }
     }
 
     /// The present marker. After an error, this returns the same error for [`LOOK_AGAIN_NS`], or until
@@ -47,6 +58,11 @@ impl<'p> Marker<'p> {
             self.renew();
         }
         self.result
+    }
+
+    /// The [generation](VmClock::generation) at the last reading, if that has succeeded.
+    pub(super) const fn generation(&self) -> Option<u64> {
+        self.generation
     }
 
     /// Why the device cannot be read, unless the hypervisor is still writing.
@@ -68,18 +84,21 @@ impl<'p> Marker<'p> {
     #[inline(never)]
     fn renew(&mut self) {
         self.opened_ns = monotonic_coarse_ns();
-        let until_ns = self.opened_ns + if self.is_stuck { 0 } else { LONGEST_WRITE_NS };
-        let mut result = self.open();
+        let until_ns = self.opened_ns + if self.is_stuck { 0 } else { self.longest_write_ns };
+        self.generation = None;
+        let mut result = self.page.open(self.path).and_then(|()| self.decode());
         while result == Err(BUSY) && monotonic_coarse_ns() < until_ns {
             thread::sleep(Duration::from_millis(1));
-            result = self.open();
+            result = self.decode();
         }
         self.is_stuck = result == Err(BUSY);
         self.result = result.map_err(|cause| Trouble { path: self.path, is_vm_clock: true, cause });
     }
 
-    fn open(&mut self) -> Result<u64, Cause> {
-        self.page.open(self.path)?;
-        Ok(VmClock::decode(self.page.copy().0)?.disruption_marker)
+    fn decode(&mut self) -> Result<u64, Cause> {
+        let (copy, _) = self.page.copy();
+        let marker = VmClock::decode(copy)?.disruption_marker;
+        self.generation = VmClock::generation(copy);
+        Ok(marker)
     }
 }

@@ -180,6 +180,11 @@ impl<'p> Clock<'p> {
         [self.vm_clock.read().ok(), segment.map(|segment| segment.disruption_marker)]
     }
 
+    /// The generation of the `VMClock` at the last call of [`read_markers`](Self::read_markers).
+    pub(crate) const fn vm_generation(&self) -> Option<u64> {
+        self.vm_clock.generation()
+    }
+
     /// Whether the hypervisor has not ended a write to the `VMClock` in time.
     pub(crate) const fn is_vm_clock_stuck(&self) -> bool {
         self.vm_clock.is_stuck()

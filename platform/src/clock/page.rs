@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering, fence};
 
 use memmap2::{MmapOptions, MmapRaw};
 use midge::clockbound::{
-    GENERATION_OFFSET, SEGMENT_BYTES_MAX, VERSION_OFFSET, VM_CLOCK_BYTES, VM_CLOCK_SEQUENCE_OFFSET,
+    GENERATION_OFFSET, SEGMENT_BYTES_MAX, VERSION_OFFSET, VM_CLOCK_SEQUENCE_OFFSET,
 };
 use nix::errno::Errno;
 use nix::libc;
@@ -25,7 +25,7 @@ const SPINS: u32 = 100;
 const YIELDS: u32 = 20;
 
 const WORDS: usize = GUARDED_BYTES / 4;
-const _: () = assert!(VM_CLOCK_BYTES == GUARDED_BYTES && SEGMENT_BYTES_MAX == 4 * WORDS);
+const _: () = assert!(SEGMENT_BYTES_MAX <= GUARDED_BYTES && GUARDED_BYTES == 4 * WORDS);
 
 /// The index of the state word, in which the writer counts its writes. In a segment, this word has the version and the
 /// generation; in a `VMClock`, the sequence.

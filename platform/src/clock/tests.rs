@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use midge::clockbound::{ClockStatus, Layout, SegmentError};
+use midge::clockbound::{ClockStatus, Layout, SegmentError, VM_CLOCK_SEQUENCE_OFFSET};
 
 use super::*;
 use writer::{Folder, Now, Writer, encode, fresh, patch, resize, vm_clock};
@@ -579,4 +579,25 @@ fn vm_clock_that_appears_later_is_found_without_a_segment() {
     fs::write(&device, vm_clock(5)).expect("the file can be written");
     clock.vm_clock.opened_ns -= LOOK_AGAIN_NS;
     assert_eq!(clock.read_markers(), [Some(5), None]);
+}
+
+#[test]
+fn reader_waits_for_the_marker_that_the_hypervisor_is_writing() {
+    let folder = Folder::new("short-write");
+    let device = folder.path("vmclock0");
+    let set_sequence =
+        |sequence: u32| patch(&device, VM_CLOCK_SEQUENCE_OFFSET, &sequence.to_le_bytes());
+    fs::write(&device, vm_clock(5)).expect("the file can be written");
+    let mut clock = Clock::new(&[], name(&device));
+    // The result must not depend on how soon the writer runs.
+    clock.vm_clock.longest_write_ns = MINUTE_NS;
+    set_sequence(1);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            std::thread::sleep(Duration::from_millis(20));
+            set_sequence(2);
+        });
+        assert_eq!(clock.read_markers(), [Some(5), None]);
+        assert!(!clock.is_vm_clock_stuck());
+    });
 }

@@ -135,6 +135,15 @@ pub fn vm_clock(marker: u64) -> Vec<u8> {
     bytes
 }
 
+/// Like [`vm_clock`], of a hypervisor that counts how often it has restored the machine.
+pub fn vm_clock_with_generation(marker: u64, generation: u64) -> Vec<u8> {
+    let mut bytes = vm_clock(marker);
+    bytes[4..8].copy_from_slice(&112_u32.to_le_bytes());
+    bytes[24..32].copy_from_slice(&0x100_u64.to_le_bytes());
+    bytes.extend(generation.to_le_bytes());
+    bytes
+}
+
 /// Writes a segment file in the same order of steps as the ClockBound daemon.
 #[derive(Debug)]
 pub struct Writer {

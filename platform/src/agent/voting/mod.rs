@@ -383,10 +383,9 @@ impl Voting {
         })
     }
 
-    /// Passes a reading of the clock to the node, and handles a disruption. If the machine was paused, it may also have
-    /// been cloned, and the clone has the same node id. So a node without a state directory gets a new id, if it
-    /// [expects copies](crate::api::TrueTime::expects_copies). A node with a state directory keeps its id, because the
-    /// id belongs to the record on the disk.
+    /// Passes a reading of the clock to the node, and handles a disruption. A node without a state directory gets a new
+    /// id if it [is a copy](crate::api::TrueTime::is_copy_after), because the original has the same one. A node with a
+    /// state directory keeps its id, because the id belongs to the record on the disk.
     ///
     /// # Errors
     /// There are no random numbers for the new id.
@@ -398,13 +397,11 @@ impl Voting {
         clock.time.refresh(node);
         let Some(disruption) = clock.time.take_disruption() else { return Ok(()) };
         let (word, ms) = match disruption {
-            Disruption::Paused => ("paused", 0),
+            Disruption::Migrated | Disruption::Paused | Disruption::Restored => ("paused", 0),
             Disruption::Suspected => ("suspected", 0),
             Disruption::Slept(time) => ("slept", time.as_millis()),
         };
-        let needs_id = disruption == Disruption::Paused
-            && !self.is_durable()
-            && clock.time.expects_copies(node);
+        let needs_id = !self.is_durable() && clock.time.is_copy_after(disruption, node);
         let note = if needs_id {
             "this node has no --state-dir, so it takes a new node id, without a vote"
         } else {

@@ -339,34 +339,55 @@ fn new_marker_ends_the_leadership_without_clockbound() {
 }
 
 #[test]
-fn node_expects_copies_only_with_a_key_or_a_daemon_that_reports_disruptions() {
+fn pause_makes_a_copy_only_with_a_key_or_a_daemon_that_reports_disruptions() {
     let source = Source::new("copies");
     fs::write(source.device, writer::vm_clock(0)).unwrap();
-    let mut node = Box::new(Node::<4>::EMPTY);
-    assert!(!source.time().expects_copies(&node));
+    let node = new_node(false);
+    assert!(!source.time().is_copy_after(Disruption::Paused, &node));
     for has_support in [false, true] {
         let (mut time, mut segment) = (source.time(), source.fresh());
         segment.disruption_support = has_support;
         source.write(&segment);
         assert!(time.read());
-        assert_eq!(time.expects_copies(&node), has_support);
+        assert_eq!(time.is_copy_after(Disruption::Paused, &node), has_support);
     }
-    let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
-    node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
-    assert!(source.time().expects_copies(&node));
+    assert!(source.time().is_copy_after(Disruption::Paused, &new_node(true)));
+}
+
+fn new_node(has_key: bool) -> Box<Node<4>> {
+    let mut node = Box::new(Node::EMPTY);
+    if has_key {
+        let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
+        node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
+    }
+    node
+}
+
+#[test]
+fn snapshot_makes_a_copy_and_a_live_migration_does_not() {
+    let source = Source::new("generations");
+    for has_key in [false, true] {
+        let (mut time, mut node) = (source.time(), new_node(has_key));
+        let copies = [(5, 0), (6, 0), (7, 1)].map(|(marker, generation)| {
+            fs::write(source.device, writer::vm_clock_with_generation(marker, generation)).unwrap();
+            time.refresh(&mut node);
+            time.take_disruption().map(|it| time.is_copy_after(it, &node))
+        });
+        assert_eq!(copies, [None, Some(false), Some(true)], "with a key: {has_key}");
+    }
 }
 
 #[test]
 fn node_warns_of_a_vm_clock_that_exists_but_cannot_be_read() {
     let source = Source::new("unreadable");
-    let warns = || {
+    let warns = |has_key| {
         let mut time = source.time();
-        time.refresh(&mut Box::new(Node::<4>::EMPTY));
+        time.refresh(&mut new_node(has_key));
         time.has_warned
     };
-    assert!(!warns());
+    assert!(!warns(false) && !warns(true));
     fs::create_dir(source.device).unwrap();
-    assert!(warns());
+    assert!(warns(false) && warns(true));
 }
 
 /// The sequence number at byte 12 is odd while the hypervisor writes.
