@@ -60,8 +60,6 @@ pub(super) struct Progress {
     seeks_until: Instant,
     /// Before this instant, this node cannot end its council: it waits for earlier leases, or for members to leave.
     may_end_at: Instant,
-    /// When [`observe`](Self::observe) last ran.
-    observed_at: Instant,
 }
 
 impl Progress {
@@ -73,7 +71,6 @@ impl Progress {
         busy_since: None,
         seeks_until: Instant::ZERO,
         may_end_at: Instant::ZERO,
-        observed_at: Instant::ZERO,
     };
 
     /// This node is asking its seeds, or reading the founding claim, in an inquiry. Afterwards, the members need time
@@ -82,13 +79,13 @@ impl Progress {
         self.seeks_until = now + NEWS_TIME;
     }
 
-    fn observe(&mut self, council: &Council, now: Instant) {
+    fn observe(&mut self, council: &Council, awake_since: Instant, now: Instant) {
         let step = (council.record().term, council.record().state.id);
-        // The council is not stuck just because this process was paused.
-        let was_paused = now.since(core::mem::replace(&mut self.observed_at, now)) >= STALL;
-        if step != self.step || was_paused {
+        if step != self.step {
             (self.step, self.stepped_at) = (step, now);
         }
+        // The council is not stuck just because this process was paused.
+        self.stepped_at = self.stepped_at.max(awake_since);
         if council.poll_persist().is_some() {
             self.writing_since.get_or_insert(now);
         } else if let Some(since) = self.writing_since.take() {
@@ -184,7 +181,7 @@ impl Shutdown {
             Self::Checking(until, _) | Self::Stopping(until) => (until, false),
         };
         let council = &protocols.council;
-        progress.observe(council, now);
+        progress.observe(council, protocols.clock.awake_since, now);
         progress.note_waits(protocols, now);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);

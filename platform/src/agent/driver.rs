@@ -181,6 +181,8 @@ impl<E: Embedder> Driver<'_, E> {
             if !self.has_stopped {
                 return false;
             }
+            // The answer to a leave says whether the node has kept the founding claim.
+            self.run_claim(now);
             // This node may still lead. Hooks and clients have to hear that its leadership ends.
             self.node.stop_leading(now);
             if self.node.has_left() {
@@ -312,11 +314,7 @@ impl<E: Embedder> Driver<'_, E> {
             return;
         }
         self.update_counters();
-        if self.node.has_left() {
-            // The answer to a leave says whether the node has kept the founding claim.
-            self.run_claim(now);
-        }
-        let voting = self.voting.status(now, self.node);
+        let voting = self.voting.status(now, self.node, !self.has_stopped);
         let ApiServer { server, has_work, about, events, counters, is_ready, .. } = &mut self.api;
         let mut api = Api {
             node: self.node,

@@ -56,7 +56,6 @@ impl<const N: usize> Api<'_, N> {
             let why = "this agent has stopped, and is about to exit: its node stays a member";
             return refuse_with(reply, content, (StatusCode::Conflict, why));
         }
-        let had_left = self.node.has_left();
         self.locks.stop_waiting(self.now);
         self.node.leave(self.now);
         // Other clients must not keep the node from leaving, even if they have all places to wait.
@@ -70,11 +69,7 @@ impl<const N: usize> Api<'_, N> {
             return Next::Done;
         }
         reply.answer(StatusCode::Accepted, content, "leaving\n|{\"leaving\":true,", &Values::NONE);
-        if had_left {
-            return self.resume_leave(request, Cursor::default(), reply);
-        }
-        // A lone node leaves at once, but only the next round of the agent shows whether it has kept the claim.
-        Next::Wait(Cursor::default(), Instant::FAR_FUTURE)
+        self.resume_leave(request, Cursor::default(), reply)
     }
 
     /// Ends the answer when the node has left. The agent wakes the server then.
@@ -84,7 +79,7 @@ impl<const N: usize> Api<'_, N> {
         cursor: Cursor,
         reply: &mut Reply<'_>,
     ) -> Next {
-        if !self.node.has_left() {
+        if self.voting.is_running || !self.node.has_left() {
             return Next::Wait(cursor, Instant::FAR_FUTURE);
         }
         let (kept, keeps_claim) = (KeptVote::of(self.node), self.voting.keeps_claim);

@@ -98,6 +98,8 @@ pub struct VotingStatus {
     pub new_id: Option<NewId>,
     /// The id of the node that holds the founding claim; 0 if none is known.
     pub founding_claim: u64,
+    /// The agent has not handled the end of a leave or a stop yet, so `keeps_claim` may still change.
+    pub is_running: bool,
     /// This node leaves as the last one, and does not give the founding claim back.
     pub keeps_claim: bool,
     /// Why the founding claim will end the council of this node.

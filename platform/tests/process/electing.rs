@@ -81,7 +81,10 @@ impl Council {
     /// waits until three agents vote, or until the only agent does. `count` must not be 2: only one of two agents
     /// votes, but this function would wait for both.
     pub(crate) fn found(count: usize, more: &[&str]) -> Self {
-        let council = Self::found_by(voter(&[more, &["--bootstrap"]].concat()), count, more);
+        let council = Self::found_by(
+            voter(&[more, &["--bootstrap"]].concat()),
+            (1..count).map(|_| voter(more)),
+        );
         council.wait_for_voters(count.min(3));
         council
     }
@@ -90,14 +93,18 @@ impl Council {
     /// run this version, and join with the options `more`.
     pub(crate) fn led_by_released(count: usize, more: &[&str]) -> Self {
         let founder = voter(&[LONG_LEASE, &["--bootstrap"]].concat());
-        Self::found_by(Options { program: released().into(), ..founder }, count, more)
+        Self::found_by(
+            Options { program: released().into(), ..founder },
+            (1..count).map(|_| voter(more)),
+        )
     }
 
-    fn found_by(founder: Options, count: usize, more: &[&str]) -> Self {
+    /// Starts the founder, and lets the others join it.
+    pub(crate) fn found_by(founder: Options, others: impl IntoIterator<Item = Options>) -> Self {
         let mut council = Self::start(vec![founder]);
         let seed = council.agents[0].addr().to_string();
-        let join = |_| Options { join: vec![seed.clone()], ..voter(more) };
-        council.join((1..count).map(join).collect());
+        let join = |options| Options { join: vec![seed.clone()], ..options };
+        council.join(others.into_iter().map(join).collect());
         wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
         council
     }

@@ -11,7 +11,6 @@ use crate::claim_store::{REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{
     Directory, Options, eventually, midge, released, request, run, skip, stderr, stdout,
-    wait_for_one_view,
 };
 use crate::state_dir::{mounted, small_disk};
 
@@ -47,10 +46,8 @@ fn voter_with_a_stalled_disk_does_not_vote() {
 
 /// Starts three voters with these disks, and waits until any two of them can elect a leader.
 fn found_on([first, others @ ..]: [&SlowDisk; 3]) -> Council {
-    let mut council = Council::start(vec![first.voter(&["--state-dir=STATE", "--bootstrap"])]);
-    let join = vec![council.agents[0].addr().to_string()];
-    council.join(others.map(|disk| Options { join: join.clone(), ..disk.voter(DURABLE) }).into());
-    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
+    let founder = first.voter(&["--state-dir=STATE", "--bootstrap"]);
+    let council = Council::found_by(founder, others.map(|disk| disk.voter(DURABLE)));
     council.wait_for_voters(3);
     // Version 3 completes the change of voters.
     eventually("all voters have stored their last version", || {

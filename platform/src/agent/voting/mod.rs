@@ -198,7 +198,12 @@ impl Voting {
     }
 
     /// What the API shows.
-    pub(super) fn status<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> VotingStatus {
+    pub(super) fn status<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &Node<N>,
+        is_running: bool,
+    ) -> VotingStatus {
         let council_since = self.note_council(now, node);
         let Self { new_id, not_founding, constants, .. } = *self;
         let founding_claim = self.claim.known.entry.founder_id();
@@ -223,6 +228,7 @@ impl Voting {
             awaits_clock: node.council().has_vote() && !self.has_had_clock,
             new_id,
             founding_claim,
+            is_running,
             keeps_claim: self.claim.is_kept,
             lost_claim: self.claim.known.loss(node),
             not_founding,
