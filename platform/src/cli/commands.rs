@@ -486,7 +486,7 @@ pub(super) static COMMANDS: [Command; 26] = [
             "The other members see the node as left, not as failed. The command returns when the agent has \
              stopped. This takes up to 4 seconds, or 14 if a program of --on-leader runs. A voter first waits until \
              another member has replaced it: mostly a few seconds, and 3 minutes with slow disks or an outage. \
-             After 50 seconds, the command fails, but the agent goes on leaving. The command warns if the node has \
+             After 200 seconds, the command fails, but the agent goes on leaving. The command warns if the node has \
              kept its vote or the founding claim.\n\n\
              example: midge leave"
         ),

@@ -17,9 +17,9 @@ use crate::socket::{Socket, SocketPath, SocketPaths};
 /// How long a command waits until the agent reads or sends more bytes.
 pub(super) const TIMEOUT_SECS: u16 = 10;
 
-/// How long `midge leave` waits until the agent has stopped. A voter first waits for another member to replace it, so
-/// leaving may take more than 30 s.
-pub(super) const LEAVE_TIMEOUT_SECS: u16 = 50;
+/// How long `midge leave` waits until the agent has stopped. A voter waits for up to 3 minutes until another member has
+/// replaced it, and a script may end the machine as soon as the command returns.
+pub(super) const LEAVE_TIMEOUT_SECS: u16 = 200;
 
 pub(super) const NO_ACCESS: &str = "this user may not use the API of the agent";
 
