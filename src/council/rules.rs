@@ -257,6 +257,8 @@ pub enum Rule {
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.
     IgnoreCostlyWindow,
+    /// A lease that has certainly passed in true time stays over when the leader does without true time.
+    ExpireHeartbeats,
 }
 
 impl From<Rule> for u32 {

@@ -54,7 +54,9 @@ impl Council {
     /// Whether no quorum has acknowledged a heartbeat after the last [expired](Self::expire_heartbeats) one.
     fn rests_on_expired_heartbeat(&self) -> bool {
         let expired = self.leadership.lease.last_expired_heartbeat();
-        expired != 0 && !self.is_acknowledged(Round { term: self.record.term, number: expired + 1 })
+        expired != 0
+            && !self.is_acknowledged(Round { term: self.record.term, number: expired + 1 })
+            && self.follows(Rule::ExpireHeartbeats)
     }
 
     /// Remembers which leases have certainly passed in true time. Otherwise they would count again when this leader

@@ -220,6 +220,12 @@ fn heartbeat_without_true_time_does_not_revive_a_lease_that_a_pause_has_ended() 
 }
 
 #[test]
+fn mutant_that_forgets_expired_heartbeats_is_found() {
+    let test = heartbeat_without_true_time_does_not_revive_a_lease_that_a_pause_has_ended;
+    mutation::assert_needed(Rule::ExpireHeartbeats, test);
+}
+
+#[test]
 fn end_of_a_long_lease_in_true_time_does_not_end_a_later_one_without_true_time() {
     let mut cluster = Cluster::with_round_trip(20);
     cluster.clock_window_ns = Some(2_000_000);
