@@ -95,7 +95,10 @@ impl Council {
             // This founder may never have led, and has heard of greater tokens since its restart.
             next.greatest_parts(self.greatest_announced.next())
                 .with_number_at_least(self.least_term)
-        } else if self.committed == Version::ZERO || next.is_counted_from_1(self.least_term) {
+        } else if self.committed == Version::ZERO
+            || self.restore.may_exceed(next)
+            || next.is_counted_from_1(self.least_term)
+        {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,
             // so the number is at least the Unix time. The same applies to a council of the first release, which
             // counts its terms from 1. The generation stays the same: a later one would look like a forced recovery.

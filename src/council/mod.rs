@@ -71,6 +71,7 @@ mod replication;
 mod reply;
 mod slewed_clocks;
 mod slow_disk;
+mod snapshot;
 mod told_claim;
 mod trace;
 mod transfer;
@@ -245,6 +246,7 @@ pub struct Council {
     least_term: Term,
     /// See [`note_announced_version`](Council::note_announced_version).
     greatest_announced: Term,
+    restore: snapshot::Restore,
 }
 
 impl Council {
@@ -283,6 +285,7 @@ impl Council {
         other_promise: OtherPromise::NONE,
         least_term: Term::ZERO,
         greatest_announced: Term::ZERO,
+        restore: snapshot::Restore::NONE,
     };
 
     /// A node that has never been in a council.

@@ -259,6 +259,8 @@ pub enum Rule {
     IgnoreCostlyWindow,
     /// A lease that has certainly passed in true time stays over when the leader does without true time.
     ExpireHeartbeats,
+    /// A node that may have been restored from a snapshot takes the number of its term from the time.
+    RiseAfterRestore,
 }
 
 impl From<Rule> for u32 {

@@ -379,6 +379,13 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
+    /// Call this after [`handle_disruption`](Self::handle_disruption) if the machine may have been restored from a
+    /// snapshot. Then fencing tokens rise above those that the snapshot lacks, if the
+    /// [Unix time](Self::handle_unix_time) is right, or is corrected within an hour.
+    pub fn handle_restore(&mut self, now: Instant) {
+        self.protocols.council.note_restore(now);
+    }
+
     /// This node's id; `None` before [`init`](Self::init).
     #[must_use]
     pub const fn id(&self) -> Option<NodeId> {

@@ -68,6 +68,7 @@ impl<const N: usize> Protocols<N> {
     /// Sets the council's [least term](Council::set_least_term) from the present time.
     pub(super) fn update_least_term(&mut self, now: Instant) {
         self.council.set_least_term(Term::at_unix_secs(self.unix_secs(now)));
+        self.council.update_restore(now);
     }
 
     /// Tells the council which voters run the first release. A member with another id says nothing about the voter

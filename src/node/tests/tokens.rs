@@ -70,6 +70,38 @@ fn tokens_fall_if_terms_ignore_the_time() {
     assert_needed(Rule::TermsFromTime, tokens_rise_if_all_disks_are_restored_from_a_backup);
 }
 
+/// The machines of the snapshot continue with its time, and their clocks are corrected after `stale_ms`.
+#[test]
+fn tokens_rise_once_if_all_machines_are_restored_from_a_snapshot() {
+    let mut original = Cluster::with_voters_in_2027();
+    (0..20).for_each(|_| original.cut_leader_for(10_000));
+    let tokens = |it: &Cluster| (it.token(it.leader().unwrap()), it.lock_block());
+    let last = tokens(&original);
+    for stale_ms in [0, 30_000] {
+        let mut restored = Cluster::with_voters_in_2027();
+        let now = restored.now;
+        for host in &mut restored.hosts {
+            host.node.handle_disruption(now, None);
+            host.node.handle_restore(now);
+        }
+        restored.run(stale_ms);
+        let (now, unix_ms) = (restored.now, original.now.as_micros() / 1_000 + stale_ms);
+        restored.hosts.iter_mut().for_each(|it| it.node.handle_unix_time(now, unix_ms));
+        restored.run(2_000);
+        restored.run_until("a leader", |cluster| cluster.leader().is_some());
+        let next = tokens(&restored);
+        assert!(next.0 > last.0 && next.1 > last.1, "{next:x?} after {last:x?}, {stale_ms} ms");
+        restored.run(60_000);
+        assert_eq!(tokens(&restored), next);
+    }
+}
+
+#[test]
+fn tokens_fall_if_terms_ignore_a_restore() {
+    let test = tokens_rise_once_if_all_machines_are_restored_from_a_snapshot;
+    assert_needed(Rule::RiseAfterRestore, test);
+}
+
 /// A council that has had one change every two seconds on average. Here, all changes come at the end, because tokens
 /// depend only on how many there are.
 fn with_a_change_every_two_seconds(secs: u32) -> Cluster {

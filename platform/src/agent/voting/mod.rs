@@ -403,13 +403,17 @@ impl Voting {
         clock.time.refresh(node);
         let Some(disruption) = clock.time.take_disruption() else { return Ok(()) };
         let (word, ms) = match disruption {
-            Disruption::Migrated | Disruption::Paused | Disruption::Restored => ("paused", 0),
+            Disruption::Migrated => ("migrated", 0),
+            Disruption::Paused => ("paused", 0),
+            Disruption::Restored => ("restored", 0),
             Disruption::Suspected => ("suspected", 0),
             Disruption::Slept(time) => ("slept", time.as_millis()),
         };
         let needs_id = !self.is_durable() && clock.time.is_copy_after(disruption, node);
         let note = if needs_id {
             "this node has no --state-dir, so it takes a new node id, without a vote"
+        } else if disruption == Disruption::Restored && node.council().has_vote() {
+            "this voter is from a snapshot. If it has also run since that was taken, its old vote can make two leaders"
         } else {
             "this node cannot lead until all earlier leases are over"
         };

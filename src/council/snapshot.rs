@@ -1,0 +1,52 @@
+//! A node that is restored from a snapshot of its memory lacks the terms since then. Their numbers are below the Unix
+//! time of the restore, so the node leads only with a greater one. See "State" in `docs/council.md`.
+
+use super::{Council, Rule, Term, Version};
+use crate::time::{Duration, Instant};
+
+/// The clock of a restored machine shows the time of the snapshot. A time service has this long to correct it.
+const CORRECTION_TIME: Duration = Duration::from_secs(3_600);
+
+/// The Unix time and the time since the restore are whole seconds, so their difference varies by up to this much.
+const ROUNDING_SECS: u64 = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Restore {
+    /// When [`CORRECTION_TIME`] ends.
+    until: Instant,
+    /// The Unix time of the restore in seconds, by the present clock; 0 from `until` on.
+    unix_secs: u64,
+}
+
+impl Restore {
+    pub(super) const NONE: Self = Self { until: Instant::ZERO, unix_secs: 0 };
+
+    /// Whether a term that this node has forgotten may be above this one.
+    pub(super) const fn may_exceed(self, term: Term) -> bool {
+        term.number() + ROUNDING_SECS < self.unix_secs
+    }
+}
+
+impl Council {
+    /// This node may have been restored from a snapshot.
+    pub(crate) fn note_restore(&mut self, now: Instant) {
+        if self.follows(Rule::RiseAfterRestore) {
+            self.restore.until = now + CORRECTION_TIME;
+        }
+    }
+
+    /// Call this after [`set_least_term`](Self::set_least_term). A leader that was elected by the clock of the snapshot
+    /// takes a greater term.
+    pub(crate) fn update_restore(&mut self, now: Instant) {
+        if now >= self.restore.until {
+            self.restore = Restore::NONE;
+            return;
+        }
+        let age_secs = now.since(self.restore.until - CORRECTION_TIME).as_millis() / 1_000;
+        self.restore.unix_secs = self.least_term.number().saturating_sub(age_secs);
+        if self.restore.may_exceed(self.record.term) {
+            let term = self.record.term.with_number_at_least(self.least_term);
+            self.rise_above(Version { term, seq: 0 });
+        }
+    }
+}
