@@ -72,27 +72,37 @@ impl Children {
             return Err(Errno::ENOENT);
         }
         let mut children = Self { list: open_file(OWN_CHILDREN)?, inherited: Vec::new() };
-        children.inherited = children.read()?;
+        let mut inherited = Vec::new();
+        children.for_each(&mut |pid| inherited.push(pid))?;
+        children.inherited = inherited;
         Ok(children)
     }
 
-    fn read(&self) -> Result<Vec<Pid>, Errno> {
+    fn for_each(&self, take: &mut dyn FnMut(Pid)) -> Result<(), Errno> {
         lseek(&self.list, 0, Whence::SeekSet)?;
-        let mut children = Vec::new();
-        for_each_number(&self.list, &mut |pid| children.push(pid))?;
-        children.retain(|pid| !self.inherited.contains(pid));
-        Ok(children)
+        for_each_number(&self.list, &mut |pid| {
+            if !self.inherited.contains(&pid) {
+                take(pid);
+            }
+        })
     }
 
     pub(super) fn terminate(&self) {
-        self.read().iter().flatten().for_each(|pid| terminate_tree(*pid, DEPTH));
+        let mut children = Vec::new();
+        // SIGKILL follows in any case.
+        let _ = self.for_each(&mut |pid| try_push(&mut children, pid));
+        children.iter().for_each(|pid| terminate_tree(*pid, DEPTH));
     }
 
     /// Sends SIGKILL to the children and the processes below them. Returns `false` if there are certainly no children.
+    /// It reaches the children even if no memory is left.
     pub(super) fn kill(&self) -> bool {
-        let children = self.read();
-        children.iter().flatten().for_each(|pid| kill_tree(*pid, DEPTH));
-        children.map_or(true, |children| !children.is_empty())
+        let mut has_children = false;
+        let listed = self.for_each(&mut |pid| {
+            has_children = true;
+            kill_tree(pid, DEPTH);
+        });
+        has_children || listed.is_err()
     }
 
     pub(super) fn kill_and_wait(&mut self, alarm: &Alarm) {
@@ -166,10 +176,17 @@ fn children_of(pid: Pid) -> Vec<Pid> {
     let mut children = Vec::new();
     for_each_thread(pid, &mut |thread| {
         if let Ok(file) = open_process_file(pid, Some(thread)) {
-            let _ = for_each_number(&file, &mut |pid| children.push(pid));
+            let _ = for_each_number(&file, &mut |pid| try_push(&mut children, pid));
         }
     });
     children
+}
+
+/// Adds a process unless no memory is left. A process that is left out gets SIGKILL when its parent has ended.
+fn try_push(list: &mut Vec<Pid>, pid: Pid) {
+    if list.try_reserve(1).is_ok() {
+        list.push(pid);
+    }
 }
 
 #[inline(never)]
@@ -250,7 +267,8 @@ mod tests {
         // The shell writes a line when it has started all of its children.
         reader.read_exact(&mut [0]).unwrap();
 
-        let pids = listed.read().unwrap();
+        let mut pids = Vec::new();
+        listed.for_each(&mut |pid| pids.push(pid)).unwrap();
         let is_listed = |pid: u32| pids.contains(&Pid::from_raw(pid as i32));
         assert!(children.iter().all(|child| is_listed(child.id())));
 

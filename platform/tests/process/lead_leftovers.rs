@@ -96,6 +96,16 @@ fn stopped_wrapper_ends_the_processes_of_the_command_when_the_guard_is_killed() 
     assert!(stderr(&output).contains("signal 9 has killed the process lease-guard"), "{output:?}");
 }
 
+#[test]
+fn wrapper_without_memory_ends_the_processes_of_the_command_when_the_guard_is_killed() {
+    let council = council_of_one();
+    let script = "setsid sh -c 'sleep 20; echo survived' & \
+                  prlimit --as=0 --pid $(cut -d ' ' -f 4 /proc/$PPID/stat) && kill -KILL $PPID; wait";
+    let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
+    assert_eq!(stdout(&output), "");
+    assert!(stderr(&output).contains("signal 9 has killed the process lease-guard"), "{output:?}");
+}
+
 /// A child of the command kills both processes of midge, and prints a line if it survives them. The guard is stopped
 /// first, so that it cannot act in between.
 const KILL_BOTH: &str = "wrapper=$(cut -d ' ' -f 4 /proc/$PPID/stat); \
