@@ -22,9 +22,9 @@ const LONGEST_WRITE_NS: i64 = 100_000_000;
 pub(super) struct Marker<'p> {
     path: &'p str,
     page: Page,
-    /// The marker, or why it could not be read. `Ok(0)` before the first reading, and after [`forget`](Self::forget).
+    /// The marker, or why it could not be read. `Ok(0)` until the next attempt to open the device.
     result: Result<u64, Trouble<'p>>,
-    /// When the device was last opened, on the coarse monotonic clock.
+    /// When the page was last copied, or could not be opened, on the coarse monotonic clock.
     pub(super) opened_ns: i64,
     /// A write has not ended in time. Each reading tries again, but does not wait.
     is_stuck: bool,
@@ -47,7 +47,7 @@ impl<'p> Marker<'p> {
     }
 
     /// The present marker. After an error, this returns the same error for [`LOOK_AGAIN_NS`], or until
-    /// [`forget`](Self::forget) is called.
+    /// [`forget_trouble`](Self::forget_trouble) is called.
     #[inline]
     pub(super) fn read(&mut self) -> Result<u64, Trouble<'p>> {
         let is_due = match self.result {
@@ -75,10 +75,12 @@ impl<'p> Marker<'p> {
         self.is_stuck
     }
 
-    /// Closes the device: the next reading opens it again.
-    pub(super) fn forget(&mut self) {
-        self.page.close();
-        self.result = Ok(0);
+    /// If the device could not be read, the next reading opens it again.
+    pub(super) fn forget_trouble(&mut self) {
+        if self.trouble().is_some() {
+            self.page.close();
+            self.result = Ok(0);
+        }
     }
 
     #[inline(never)]
@@ -86,7 +88,11 @@ impl<'p> Marker<'p> {
         self.opened_ns = monotonic_coarse_ns();
         let until_ns = self.opened_ns + if self.is_stuck { 0 } else { self.longest_write_ns };
         self.generation = None;
-        let mut result = self.page.open(self.path).and_then(|()| self.decode());
+        let mut result = self.decode();
+        // A mapping that works stays, because there may be no descriptor or memory for another one.
+        if result.is_err_and(|cause| cause != BUSY) {
+            result = self.page.open(self.path).and_then(|()| self.decode());
+        }
         while result == Err(BUSY) && monotonic_coarse_ns() < until_ns {
             thread::sleep(Duration::from_millis(1));
             result = self.decode();

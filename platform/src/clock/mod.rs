@@ -277,7 +277,7 @@ impl<'p> Clock<'p> {
     /// be left over from a daemon that has ended.
     #[inline(never)]
     fn choose(&mut self, keeps_path: bool) {
-        self.vm_clock.forget();
+        self.vm_clock.forget_trouble();
         self.opened_ns = clocks::monotonic_coarse_ns();
         let was_usable = is_usable(self.segment.as_ref(), &mut self.vm_clock);
         self.trouble = (if was_usable && keeps_path { self.at } else { 0 }, MISSING);

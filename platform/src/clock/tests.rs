@@ -601,3 +601,16 @@ fn reader_waits_for_the_marker_that_the_hypervisor_is_writing() {
         assert!(!clock.is_vm_clock_stuck());
     });
 }
+
+#[test]
+fn marker_stays_readable_while_the_device_cannot_be_opened_again() {
+    let folder = Folder::new("kept-mapping");
+    let (device, moved) = (folder.path("vmclock0"), folder.path("moved"));
+    fs::write(&device, vm_clock(5)).expect("the file can be written");
+    let mut clock = Clock::new(&[], name(&device));
+    assert_eq!(clock.read_markers(), [Some(5), None]);
+    fs::rename(&device, &moved).expect("the file can be moved");
+    clock.read().expect_err("the reader looks for a segment in vain");
+    patch(&moved, 0, &vm_clock(6));
+    assert_eq!(clock.read_markers(), [Some(6), None]);
+}

@@ -300,6 +300,8 @@ fn disruption_between_two_readings_ends_the_leadership_once() {
         if files_vanish {
             daemon.begin();
             fs::remove_file(&source.path).unwrap();
+            // The reader would keep the mapping of a file that is only removed.
+            writer::resize(source.device.as_ref(), 0);
             fs::remove_file(source.device).unwrap();
             assert_eq!(world.ask(&get("/v1/clock")).take_only_answer().status, 503);
             assert_eq!(valid(&mut world), "yes");
