@@ -2,7 +2,7 @@
 //! left, the leader does without true time. See "In true time" in `docs/council.md`.
 
 use super::promise::NO_TRUE_TIME;
-use super::{Council, LeaseEnd, Now, Round, Rule};
+use super::{Council, LeaseEnd, Now, Role, Round, Rule};
 use crate::time::Duration;
 
 impl Council {
@@ -57,6 +57,13 @@ impl Council {
         expired != 0
             && !self.is_acknowledged(Round { term: self.record.term, number: expired + 1 })
             && self.follows(Rule::ExpireHeartbeats)
+    }
+
+    /// Call this at each reading of true time. The next reading may no longer show that the lease has passed.
+    pub(crate) fn note_window(&mut self, now: &Now) {
+        if self.role == Role::Leader && now.window.is_some() {
+            self.expire_heartbeats(now);
+        }
     }
 
     /// Remembers which leases have certainly passed in true time. Otherwise they would count again when this leader

@@ -270,6 +270,7 @@ impl<const N: usize> Node<N> {
     /// the monotonic clock may be wrong, hand in a new reading before each call of another method.
     pub fn handle_clock(&mut self, now: Instant, window: Option<TimeWindow>) {
         self.protocols.clock.reading = Reading { at: now, window };
+        self.protocols.council.note_window(&Now { mono: now, window });
     }
 
     /// Handles the present Unix time in milliseconds; 0 = unknown. This time sets the least fencing token of a council

@@ -127,3 +127,15 @@ fn failed_voter_does_not_extend_the_lease_in_true_time() {
     let now = Now { mono: clocked.cluster.now, window: clocked.window(leader) };
     assert!(leader.node.council().claim(&now).unwrap().true_ns <= acknowledged_ns + 1_000_000_000);
 }
+
+/// The machine of the leader is paused. Only one reading shows this, and no heartbeat is due then.
+#[test]
+fn lease_that_a_window_has_ended_stays_over_without_a_window() {
+    let mut clocked = Clocked::new(false);
+    let later_ns = clocked.window(&clocked.cluster.hosts[0]).unwrap().latest_ns() + 2_000_000_000;
+    let (node, now) = (&mut clocked.cluster.hosts[0].node, clocked.cluster.now);
+    assert!(matches!(node.leader(now, None).valid, Validity::Yes(_)));
+    node.handle_clock(now, TimeWindow::new(later_ns, later_ns));
+    node.handle_clock(now, None);
+    assert_eq!(node.leader(now, None).valid, Validity::No);
+}
