@@ -50,13 +50,12 @@ impl Ending {
 
 impl<const N: usize> Node<N> {
     /// Sets whether the driver can give the founding claim back. With `true`, these nodes wait for their driver before
-    /// they leave, for up to 30 s:
+    /// they leave:
     ///
-    /// - The last node. The driver calls [`end_council`](Self::end_council), gives the claim back, and then sets
-    ///   `false` here. It may take until a lease and 5 s after the end of the council, even if that is later. If a
-    ///   client still relies on a longer lease from before a change, that one counts. The node waits for up to 3
-    ///   minutes if slow disks, a handover, earlier leases or members that are leaving delay it.
-    /// - A node that [may be the founder](Self::may_leave_as_founder).
+    /// - The last node, for up to 3 minutes. The driver calls [`end_council`](Self::end_council), gives the claim back,
+    ///   and then sets `false` here. It may take until a lease and 5 s after the end of the council, even if that is
+    ///   later. If a client still relies on a longer lease from before a change, that one counts.
+    /// - A node that [may be the founder](Self::may_leave_as_founder), for up to 30 s.
     pub fn set_ends_council(&mut self, ends: bool) {
         self.tasks.ending = match self.tasks.ending {
             _ if !ends => Ending::No,

@@ -35,7 +35,7 @@ const STALL: Duration = Duration::from_secs(5);
 const WRITES_A_STEP: u32 = 4;
 
 /// A node whose vote the council still needs waits this long, unless the lease is even longer. Its replacement may
-/// never succeed.
+/// never succeed. The last node has as long to give the founding claim back.
 const LONGEST_LEAVE: Duration = Duration::from_secs(180);
 
 /// The same for a node that stops. It may need the rest of [`LONGEST_LEAVE`] to transfer its leadership.
@@ -58,8 +58,6 @@ pub(super) struct Progress {
     busy_since: Option<Instant>,
     /// Until when this node stays, because only its seeds or its store may show that the council was replaced.
     seeks_until: Instant,
-    /// Before this instant, this node cannot end its council: it waits for earlier leases, or for members to leave.
-    may_end_at: Instant,
 }
 
 impl Progress {
@@ -70,7 +68,6 @@ impl Progress {
         write_time: Duration::ZERO,
         busy_since: None,
         seeks_until: Instant::ZERO,
-        may_end_at: Instant::ZERO,
     };
 
     /// This node is asking its seeds, or reading the founding claim, in an inquiry. Afterwards, the members need time
@@ -90,19 +87,6 @@ impl Progress {
             self.writing_since.get_or_insert(now);
         } else if let Some(since) = self.writing_since.take() {
             self.write_time = now.since(since);
-        }
-    }
-
-    /// Updates `may_end_at`.
-    fn note_waits<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
-        let Protocols { council, swim, .. } = protocols;
-        let is_leaving = |(_, it): (usize, Member<'_>)| {
-            !it.own && it.is_live() && swim.condition(it.address).is_leaving()
-        };
-        if let Some(at) = council.claim_starts_at(&protocols.clocks(now)) {
-            self.may_end_at = at;
-        } else if council.is_only_voter() && swim.members(0).any(is_leaving) {
-            self.may_end_at = now;
         }
     }
 
@@ -182,7 +166,6 @@ impl Shutdown {
         };
         let council = &protocols.council;
         progress.observe(council, protocols.clock.awake_since, now);
-        progress.note_waits(protocols, now);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);
         }
@@ -208,10 +191,9 @@ impl Shutdown {
             return self.run(protocols, announcements, id_conflicts, ending, progress, now);
         }
         let departure = Departure { protocols, is_leaving, begun_at, now };
+        let latest = while_needed.max(begun_at + LONGEST_LEAVE);
         let deadline = match (departure.is_needed(), is_leaving) {
-            (true, true) if departure.may_strand_members(ending) => {
-                while_needed.max(begun_at + LONGEST_LEAVE)
-            }
+            (true, true) if departure.may_strand_members() => latest,
             (true, true) => while_needed,
             (true, false) => until + extra,
             (false, _) => until,
@@ -241,15 +223,11 @@ impl Shutdown {
             *self = Self::Done;
             return false;
         }
-        let after_wait = progress.may_end_at + TIMEOUT_AFTER_LEASE;
         let end = match ending {
-            Ending::Ended(until_given_back) => {
-                until_given_back.max(until + EXTRA_TIMEOUT).max(stuck_at)
-            }
+            Ending::Ended(until_given_back) => until_given_back.max(begun_at + LONGEST_LEAVE),
+            _ if protocols.council.is_only_voter() => latest,
             // The last node may be waiting for this one.
-            _ if !protocols.council.is_only_voter() => until + extra,
-            _ if after_wait <= begun_at + LONGEST_LEAVE => after_wait.max(while_needed),
-            _ => while_needed,
+            _ => until + extra,
         };
         if now < end && ending.delays_leaving(protocols, announcements) {
             return true;
@@ -397,26 +375,19 @@ impl<const N: usize> Departure<'_, N> {
     }
 
     /// Whether members may remain that need the vote of this node. Then it waits for as long as it may, whatever delays
-    /// its replacement. But a last node that can give the founding claim back has to do so before it is killed.
-    fn may_strand_members(&self, ending: Ending) -> bool {
+    /// its replacement.
+    fn may_strand_members(&self) -> bool {
         let council = &self.protocols.council;
         council.follows(Rule::OutlastOutage)
-            && (!council.is_only_voter()
-                || has_live_spare(self.protocols)
-                || ending == Ending::No && self.expects_member())
+            && (!council.is_only_voter() || has_live_spare(self.protocols) || self.expects_member())
     }
 
-    /// Whether a member that may vote has said that it restarts, or has fallen silent only during this leave. If all
-    /// members had crashed before, this node is more likely the last one of its fleet.
+    /// Whether a member that may vote is restarting, or may only be cut off.
     fn expects_member(&self) -> bool {
         let swim = &self.protocols.swim;
         swim.members_with_last_change().any(|(it, since)| {
             let condition = swim.condition(it.address);
-            let is_expected = if condition.is_stopping() {
-                condition.keeps_record()
-            } else {
-                swim.last_received(it.address).is_some_and(|at| at >= self.begun_at)
-            };
+            let is_expected = !it.own && (!condition.is_stopping() || condition.keeps_record());
             is_expected && (it.is_live() || self.may_return(&it, since)) && !must_not_vote(&it)
         })
     }

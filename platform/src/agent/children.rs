@@ -38,7 +38,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(30);
 const FINAL_WAIT: Duration = Duration::from_secs(10);
 
 /// How long another program may delay `--bootstrap-cmd` when that is urgent. For example, the last node of a cluster
-/// has 30 s to give the founding claim back, and needs two runs of `--bootstrap-cmd` for this.
+/// needs two runs of `--bootstrap-cmd` to give the founding claim back, and a cloud may kill it after 30 s.
 const DELAY_LIMIT: Duration = Duration::from_secs(5);
 
 /// A hook or a `--join-cmd` that writes more than this gets SIGTERM. The output of a hook is ignored.

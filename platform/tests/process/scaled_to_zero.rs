@@ -2,13 +2,14 @@
 //! the cluster, names the one node that may found the cluster. The last node that leaves *gives the claim back*: it
 //! replaces the claim by a note that the cluster has ended.
 
-use std::fs;
+use std::{fs, thread};
 
 use nix::sys::signal::Signal;
 
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
+use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, Options, eventually, released, run};
+use crate::harness::{Agent, Directory, Options, eventually, released, run};
 use crate::marked_claim::own_claim;
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -400,15 +401,34 @@ fi"#;
     assert!(store.claim().starts_with("ended-"), "{}", store.claim());
 }
 
+/// Starts a single node, for [`skip_three_minutes`].
+fn start_with_clock_that_skips(store: &Store) -> Council {
+    let directory = Directory::new();
+    let mut options = store.options(&hosts(1));
+    options[0].program = env!("CARGO_BIN_EXE_midge").into();
+    options[0].environment.extend([preload_clocks(&directory), ("SLEEP_MS", "180000".into())]);
+    Council::start(options)
+}
+
+/// Uses up the time of the last node. The agent may end before it answers.
+fn skip_three_minutes(agent: &Agent) {
+    let _ = agent.get("/v1/status?sleep");
+}
+
 /// If the agent only wants to read the claim, it does not set `MIDGE_EVENT_ID`. A command that was written for an
 /// earlier release may fail then.
 #[test]
 fn last_node_keeps_the_claim_if_the_command_cannot_read_it() {
     let store = Store::new(&format!("set -u; : $MIDGE_EVENT_ID; {KEEPING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
+    let mut council = start_with_clock_that_skips(&store);
     council.leader_after(0);
-    let claim = store.claim();
-    let answer = run(&council.agents[0], &["leave"]);
+    let (claim, agent) = (store.claim(), &council.agents[0]);
+    let answer = thread::scope(|scope| {
+        let client = scope.spawn(|| run(agent, &["leave"]));
+        agent.wait_for_log(&["event=command_failed", "bootstrap_read"]);
+        skip_three_minutes(agent);
+        client.join().expect("the command succeeds")
+    });
     assert!(
         answer.contains("warning: this node has not given the founding claim back"),
         "{answer}"
@@ -420,14 +440,29 @@ fn last_node_keeps_the_claim_if_the_command_cannot_read_it() {
 
 #[test]
 fn last_node_says_that_it_keeps_the_claim_if_the_command_hangs() {
-    let hangs = r#"[ "$MIDGE_EVENT_KIND" != bootstrap_read ] || sleep 60"#;
+    let hangs = r#"[ "$MIDGE_EVENT_KIND" != bootstrap_read ] || sleep 60 3>"$0.hangs""#;
     let store = Store::new(&format!("{hangs}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
+    let mut council = start_with_clock_that_skips(&store);
     store.wait_until_read(&council.agents);
     let claim = store.claim();
-    leave(&mut council, &[0]);
+    council.agents[0].signal(Signal::SIGTERM);
+    eventually("the command hangs", || {
+        fs::metadata(store.hanging_marker()).map_err(|e| e.to_string())
+    });
+    skip_three_minutes(&council.agents[0]);
+    assert!(council.agents[0].wait_for_end().success());
     council.agents[0].wait_for_log(&["bootstrap_claim=kept", "--bootstrap-cmd", "in time"]);
     assert_eq!(store.claim(), claim);
+}
+
+#[test]
+fn last_node_runs_the_command_again_if_it_has_hung() {
+    let store = Store::that_hangs_at_the_end();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    leave(&mut council, &[0]);
+    assert!(store.hanging_marker().exists());
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
 }
 
 /// The store applies the write of the mark only when the last node has read the claim.

@@ -108,7 +108,7 @@ fn end_after_a_long_client_lease(lease_ms: u32) {
     cluster.run(10_000);
     assert!(cluster.hosts[0].node.ended_council(cluster.now).is_some());
     assert!(!cluster.hosts[0].node.has_left());
-    cluster.run(20_000);
+    cluster.run(126_000);
     assert!(cluster.hosts[0].node.has_left());
 }
 
@@ -150,8 +150,37 @@ fn last_node_outlasts_a_member_that_leaves_slowly() {
     assert!(cluster.last().is_none());
     cluster.run(20_000);
     assert!(cluster.hosts[slow].node.has_left() && cluster.last().is_some());
-    cluster.run(10_000);
+    cluster.run(136_000);
     assert!(cluster.hosts.iter().all(|host| host.node.has_left()));
+}
+
+#[test]
+fn last_node_has_time_for_the_store_if_its_successor_fails_late() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.hosts[1].disk_hangs = true;
+    cluster.hosts[0].node.set_ends_council(true);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(45_000);
+    cluster.remove(1);
+    cluster.run(100_000);
+    assert!(cluster.last().is_some());
+}
+
+/// The outage begins before the leave, and the driver does not reach the store either.
+#[test]
+fn only_voter_hands_over_after_an_outage() {
+    for has_claim in [false, true] {
+        let mut cluster = Cluster::founded(1);
+        cluster.run(10_000);
+        cluster.hosts[0].cut = true;
+        cluster.run(20_000);
+        cluster.hosts[0].node.set_ends_council(has_claim);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run(100_000);
+        cluster.hosts[0].cut = false;
+        cluster.run_until("the member leads", |it| it.leader() == Some(1));
+    }
 }
 
 #[test]
@@ -166,7 +195,7 @@ fn pause_does_not_use_up_the_time_of_the_last_node() {
 /// After a disruption, as after a restart, the node waits for the longest promise before it leads.
 #[test]
 fn last_node_waits_for_earlier_leases_if_they_end_in_time() {
-    for (promise_ms, waits) in [(60_000, true), (300_000, false)] {
+    for (promise_ms, is_in_time) in [(60_000, true), (300_000, false)] {
         let mut cluster = Cluster::new();
         cluster.start(1, None);
         let (now, constants) = (cluster.now, Constants { promise_ms, ..Constants::DEFAULT });
@@ -178,10 +207,10 @@ fn last_node_waits_for_earlier_leases_if_they_end_in_time() {
         node.set_ends_council(true);
         node.leave(now);
         cluster.run(40_000);
-        assert_eq!(cluster.hosts[0].node.has_left(), !waits);
+        assert!(!cluster.hosts[0].node.has_left());
         cluster.run(35_000);
-        assert_eq!(cluster.hosts[0].node.last_of_council(cluster.now).is_some(), waits);
-        cluster.run(20_000);
+        assert_eq!(cluster.hosts[0].node.last_of_council(cluster.now).is_some(), is_in_time);
+        cluster.run(106_000);
         assert!(cluster.hosts[0].node.has_left());
     }
 }
@@ -227,9 +256,10 @@ fn tokens_of_locks_rise_after_the_end_of_a_council_if_the_next_clock_is_behind()
 }
 
 #[test]
-fn last_node_leaves_within_30_s_if_its_driver_does_not_end_the_council() {
+fn last_node_leaves_within_3_minutes_if_its_driver_does_not_end_the_council() {
     let mut cluster = three_voters();
     let (last, _) = cluster.leave_all();
+    cluster.run(150_000);
     let ms = cluster.run_until("the node has left", |cluster| cluster.hosts[last].node.has_left());
     assert!((20_000..=30_000).contains(&ms), "{ms} ms");
 }
@@ -328,6 +358,8 @@ fn last_node_tells_its_driver_that_it_may_be_cut_off() {
         assert!(node.last_of_council(now).is_some() && node.may_be_cut_off());
         // The driver keeps the founding claim.
         node.set_ends_council(false);
+        // It waits for 3 minutes if it knows the member, and for 30 s if it only misses a seed.
+        cluster.run(if restarts { 0 } else { 150_000 });
         let ms = cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
         assert!((30_000..31_000).contains(&ms), "it waits for the member to return: {ms} ms");
     }
@@ -378,7 +410,7 @@ fn last_voter_waits_for_an_old_member_that_never_votes_and_ends_the_council_only
         cluster.run(10_000);
         cluster.hosts[0].node.set_ends_council(true);
         cluster.hosts[0].node.leave(cluster.now);
-        cluster.run(20_000);
+        cluster.run(170_000);
         if leaves {
             cluster.hosts[1].node.leave(cluster.now);
         }

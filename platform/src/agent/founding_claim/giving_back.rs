@@ -189,6 +189,8 @@ impl FoundingClaim {
             "--bootstrap-cmd has failed, or has not answered in time"
         } else if is_founder {
             "this node has not founded the cluster in time"
+        } else if self.step == Step::Read {
+            "--bootstrap-cmd has not read it in time"
         } else if self.step != Step::None {
             "--bootstrap-cmd has not replaced it in time"
         } else if node.may_be_cut_off() || node.members(0).any(|(_, it)| !it.own && it.is_live()) {
