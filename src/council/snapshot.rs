@@ -1,7 +1,7 @@
 //! A node that is restored from a snapshot of its memory lacks the terms since then. Their numbers are below the Unix
 //! time of the restore, so the node leads only with a greater one. See "State" in `docs/council.md`.
 
-use super::{Council, Rule, Term, Version};
+use super::{Council, Message, Now, Rule, Term, Version};
 use crate::time::{Duration, Instant};
 
 /// The clock of a restored machine shows the time of the snapshot. A time service has this long to correct it.
@@ -16,10 +16,16 @@ pub(super) struct Restore {
     until: Instant,
     /// The Unix time of the restore in seconds, by the present clock; 0 from `until` on.
     unix_secs: u64,
+    /// The hypervisor has reported a restore. Otherwise the machine has more likely slept, or was migrated.
+    is_certain: bool,
 }
 
 impl Restore {
-    pub(super) const NONE: Self = Self { until: Instant::ZERO, unix_secs: 0 };
+    pub(super) const NONE: Self = Self { until: Instant::ZERO, unix_secs: 0, is_certain: false };
+
+    fn at(self) -> Instant {
+        self.until - CORRECTION_TIME
+    }
 
     /// Whether a term that this node has forgotten may be above this one.
     pub(super) const fn may_exceed(self, term: Term) -> bool {
@@ -29,24 +35,44 @@ impl Restore {
 
 impl Council {
     /// This node may have been restored from a snapshot.
-    pub(crate) fn note_restore(&mut self, now: Instant) {
+    pub(crate) fn note_restore(&mut self, now: Instant, is_certain: bool) {
         if self.follows(Rule::RiseAfterRestore) {
             self.restore.until = now + CORRECTION_TIME;
+            self.restore.is_certain |= is_certain;
         }
     }
 
     /// Call this after [`set_least_term`](Self::set_least_term). A leader that was elected by the clock of the snapshot
-    /// takes a greater term.
+    /// takes a greater term, but only after a certain restore: the step of the clock may be an error.
     pub(crate) fn update_restore(&mut self, now: Instant) {
         if now >= self.restore.until {
             self.restore = Restore::NONE;
             return;
         }
-        let age_secs = now.since(self.restore.until - CORRECTION_TIME).as_millis() / 1_000;
+        let age_secs = now.since(self.restore.at()).as_millis() / 1_000;
         self.restore.unix_secs = self.least_term.number().saturating_sub(age_secs);
-        if self.restore.may_exceed(self.record.term) {
+        if self.restore.is_certain && self.restore.may_exceed(self.record.term) {
             let term = self.record.term.with_number_at_least(self.least_term);
             self.rise_above(Version { term, seq: 0 });
+        }
+    }
+
+    /// Call this before the answer to a pre-vote request. A candidate that was cut off may lack the same terms as the
+    /// snapshot. So this voter enters a greater term, and its refusal tells the candidate of it.
+    pub(super) fn raise_candidate_after_restore(
+        &mut self,
+        now: &Now,
+        request: &Message,
+        version: Version,
+    ) {
+        if !self.restore.may_exceed(request.term) || !self.would_vote(now, request, version, false)
+        {
+            return;
+        }
+        // Heartbeats from before the snapshot may arrive right after the restore.
+        let settled_at = self.restore.at() + self.record.state.constants.promise();
+        if self.last_leader().is_none_or(|(.., heard_at)| heard_at < settled_at) {
+            self.enter_term(now, request.term.with_number_at_least(self.least_term));
         }
     }
 }

@@ -381,10 +381,11 @@ impl<const N: usize> Node<N> {
     }
 
     /// Call this after [`handle_disruption`](Self::handle_disruption) if the machine may have been restored from a
-    /// snapshot. Then fencing tokens rise above those that the snapshot lacks, if the
-    /// [Unix time](Self::handle_unix_time) is right, or is corrected within an hour.
-    pub fn handle_restore(&mut self, now: Instant) {
-        self.protocols.council.note_restore(now);
+    /// snapshot. Then the next election takes its fencing token from the [Unix time](Self::handle_unix_time), to exceed
+    /// the tokens that the snapshot lacks. If the restore `is_certain`, a leader also starts an election when that time
+    /// is corrected within an hour.
+    pub fn handle_restore(&mut self, now: Instant, is_certain: bool) {
+        self.protocols.council.note_restore(now, is_certain);
     }
 
     /// This node's id; `None` before [`init`](Self::init).

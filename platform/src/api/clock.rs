@@ -178,8 +178,9 @@ impl<'p> TrueTime<'p> {
             self.disruption = self.disruption.max(Some(disruption));
             self.disruption_count = self.disruption_count.wrapping_add(1);
             node.handle_disruption(now, None);
-            if matches!(disruption, Disruption::Paused | Disruption::Restored) {
-                node.handle_restore(now);
+            // The image of a machine that hibernates is a snapshot, too.
+            if !matches!(disruption, Disruption::Suspected | Disruption::Migrated) {
+                node.handle_restore(now, disruption == Disruption::Restored);
             }
         }
     }

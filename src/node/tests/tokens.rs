@@ -35,6 +35,19 @@ impl Cluster {
         term.number() + seq
     }
 
+    fn restore(&mut self, hosts: core::ops::Range<usize>, is_certain: bool) {
+        for host in &mut self.hosts[hosts] {
+            host.node.handle_disruption(self.now, None);
+            host.node.handle_restore(self.now, is_certain);
+        }
+    }
+
+    fn set_clocks(&mut self, to: Instant) {
+        for host in &mut self.hosts {
+            host.node.handle_unix_time(self.now, to.as_micros() / 1_000);
+        }
+    }
+
     /// Restarts the node `last` alone, as if all other nodes were lost, and recovers the council on it. Returns the new
     /// token.
     fn recover_alone(now: Instant, last: &Host) -> u64 {
@@ -79,14 +92,9 @@ fn tokens_rise_once_if_all_machines_are_restored_from_a_snapshot() {
     let last = tokens(&original);
     for stale_ms in [0, 30_000] {
         let mut restored = Cluster::with_voters_in_2027();
-        let now = restored.now;
-        for host in &mut restored.hosts {
-            host.node.handle_disruption(now, None);
-            host.node.handle_restore(now);
-        }
+        restored.restore(0..3, true);
         restored.run(stale_ms);
-        let (now, unix_ms) = (restored.now, original.now.as_micros() / 1_000 + stale_ms);
-        restored.hosts.iter_mut().for_each(|it| it.node.handle_unix_time(now, unix_ms));
+        restored.set_clocks(original.now + Duration::from_millis(stale_ms));
         restored.run(2_000);
         restored.run_until("a leader", |cluster| cluster.leader().is_some());
         let next = tokens(&restored);
@@ -94,6 +102,29 @@ fn tokens_rise_once_if_all_machines_are_restored_from_a_snapshot() {
         restored.run(60_000);
         assert_eq!(tokens(&restored), next);
     }
+}
+
+/// The third voter has been cut off since the snapshot. The others begin no election, so that it wins.
+#[test]
+fn tokens_rise_if_restored_voters_elect_one_that_was_cut_off() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(0..2, false);
+    cluster.hosts[..2].iter_mut().for_each(|it| it.node.stop_leading(cluster.now));
+    cluster.run_until("the third voter leads", |it| it.leader() == Some(2));
+    assert!(cluster.token(2) > first + 1_000);
+}
+
+#[test]
+fn step_of_the_clock_after_a_mere_pause_starts_no_election() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.restore(0..3, false);
+    cluster.run(10_000);
+    let token = cluster.token(cluster.leader().unwrap());
+    cluster.set_clocks(cluster.now + Duration::from_secs(86_400));
+    cluster.run(10_000);
+    assert_eq!(cluster.token(cluster.leader().unwrap()), token);
 }
 
 #[test]
