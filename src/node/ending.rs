@@ -55,7 +55,8 @@ impl<const N: usize> Node<N> {
     /// - The last node, for up to 3 minutes. The driver calls [`end_council`](Self::end_council), gives the claim back,
     ///   and then sets `false` here. It may take until a lease and 5 s after the end of the council, even if that is
     ///   later. If a client still relies on a longer lease from before a change, that one counts.
-    /// - A node that [may be the founder](Self::may_leave_as_founder), for up to 30 s.
+    /// - A node that [may be the founder](Self::may_leave_as_founder), for up to 30 s. It counts as the last node if
+    ///   its council has ended, and no other member is live.
     pub fn set_ends_council(&mut self, ends: bool) {
         self.tasks.ending = match self.tasks.ending {
             _ if !ends => Ending::No,

@@ -226,6 +226,12 @@ impl Shutdown {
         let end = match ending {
             Ending::Ended(until_given_back) => until_given_back.max(begun_at + LONGEST_LEAVE),
             _ if protocols.council.is_only_voter() => latest,
+            // This node may have restarted while it gave the claim back.
+            Ending::IfLast
+                if protocols.council.ended().is_some() && !protocols.swim.has_live_peers() =>
+            {
+                latest
+            }
             // The last node may be waiting for this one.
             _ => until + extra,
         };

@@ -401,6 +401,22 @@ fi"#;
     assert!(store.claim().starts_with("ended-"), "{}", store.claim());
 }
 
+/// The store writes the claim, but its answer is lost, and then it is down for 8 runs of the command.
+#[test]
+fn founder_that_leaves_asks_until_the_store_answers() {
+    let fails = r#"
+if ! grep -qs xxxxxxxxx "$0.failed"; then
+    [ -e "$0.claim" ] || echo "$MIDGE_EVENT_ID" >"$0.claim"
+    printf x >>"$0.failed"
+    exit 1
+fi"#;
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&["event=command_failed"]);
+    leave(&mut council, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+}
+
 /// Starts a single node, for [`skip_three_minutes`].
 fn start_with_clock_that_skips(store: &Store) -> Council {
     let directory = Directory::new();

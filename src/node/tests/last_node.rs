@@ -499,6 +499,23 @@ fn last_node_that_restarts_knows_that_its_council_has_ended() {
     next.found_after(0, ended);
 }
 
+#[test]
+fn last_node_has_its_whole_time_after_a_restart() {
+    let mut cluster = three_voters();
+    let (last, _) = cluster.leave_all();
+    cluster.end_council(last);
+    cluster.deliver_datagrams();
+    let host = cluster.remove(last);
+    let mut next = Cluster { now: cluster.now, ..Cluster::new() };
+    next.start(host.address.octets()[15], host.disk.as_ref());
+    next.hosts[0].node.set_ends_council(true);
+    next.hosts[0].node.leave(next.now);
+    next.run(179_000);
+    assert!(next.hosts[0].node.may_leave_as_founder());
+    next.run(2_000);
+    assert!(next.hosts[0].node.has_left());
+}
+
 /// All this happens before the periodic tasks of the node notice that the founding is complete.
 #[test]
 fn founder_that_ends_its_council_at_once_does_not_found_it_again() {

@@ -5,8 +5,8 @@ use log::Level;
 use midge::council::{EndedCouncil, Role};
 use midge::{Instant, Node};
 
+use super::FoundingClaim;
 use super::run::{END, READ, RunResult};
-use super::{ATTEMPTS, FoundingClaim};
 use crate::agent::claim_entry::{Answer, Entry};
 use crate::logger::say;
 
@@ -60,9 +60,7 @@ impl FoundingClaim {
                 if self.known.names_founder_of(node.council().ended()) {
                     self.step = Step::End;
                 } else {
-                    if self.has_begun {
-                        self.note_kept("--bootstrap-cmd has failed", AWAITED);
-                    } else if self.known.names_successor_of(node.council().ended()) {
+                    if self.known.names_successor_of(node.council().ended()) {
                         self.note_kept("other nodes may still run", WHEN_TO_REMOVE);
                     }
                     self.finish(node);
@@ -128,7 +126,7 @@ impl FoundingClaim {
 
     /// Whether the entry names the node with this id, or may do so.
     fn may_name(&self, id: u64) -> bool {
-        self.known.entry.founder == id || self.has_begun && self.failures < ATTEMPTS
+        self.known.entry.founder == id || self.has_begun
     }
 
     /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the

@@ -38,8 +38,8 @@ const PROMPT_RUN: Duration = Duration::from_secs(5);
 /// How soon that has to be.
 const FOUNDING_TIME: Duration = Duration::from_secs(1);
 
-/// If the program has failed this many times in a row, a node leaves, because the last one may be waiting for it. The
-/// last node itself tries until its time is over.
+/// If the program has failed this many times, a member leaves with an unused claim, because the last node may be
+/// waiting for it. That node, and one that may be the founder, try until their time is over.
 const ATTEMPTS: u8 = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
