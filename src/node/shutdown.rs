@@ -225,13 +225,7 @@ impl Shutdown {
         }
         let end = match ending {
             Ending::Ended(until_given_back) => until_given_back.max(begun_at + LONGEST_LEAVE),
-            _ if protocols.council.is_only_voter() => latest,
-            // This node may have restarted while it gave the claim back.
-            Ending::IfLast
-                if protocols.council.ended().is_some() && !protocols.swim.has_live_peers() =>
-            {
-                latest
-            }
+            _ if is_last_node(protocols) => latest,
             // The last node may be waiting for this one.
             _ => until + extra,
         };
@@ -247,6 +241,12 @@ impl Shutdown {
         protocols.swim.leave(now);
         false
     }
+}
+
+/// Whether this node is the only voter, or may have restarted while it gave the founding claim back.
+fn is_last_node<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    council.is_only_voter() || council.ended().is_some() && !swim.has_live_peers()
 }
 
 /// Whether a disk may be writing that the replacement of this voter needs.

@@ -25,7 +25,7 @@ pub(super) struct Marker<'p> {
     /// The marker, or why it could not be read. `Ok(0)` until the next attempt to open the device.
     result: Result<u64, Trouble<'p>>,
     /// When the page was last copied, or could not be opened, on the coarse monotonic clock.
-    pub(super) opened_ns: i64,
+    pub(super) renewed_ns: i64,
     /// A write has not ended in time. Each reading tries again, but does not wait.
     is_stuck: bool,
     /// How long a reading waits for the end of a write.
@@ -39,7 +39,7 @@ impl<'p> Marker<'p> {
             path,
             page: Page::new(Kind::VmClock),
             result: Ok(0),
-            opened_ns: 0,
+            renewed_ns: 0,
             is_stuck: false,
             longest_write_ns: LONGEST_WRITE_NS,
             generation: None,
@@ -52,7 +52,7 @@ impl<'p> Marker<'p> {
     pub(super) fn read(&mut self) -> Result<u64, Trouble<'p>> {
         let is_due = match self.result {
             Ok(_) => !self.page.is_current(),
-            Err(_) => self.is_stuck || monotonic_coarse_ns() - self.opened_ns >= LOOK_AGAIN_NS,
+            Err(_) => self.is_stuck || monotonic_coarse_ns() - self.renewed_ns >= LOOK_AGAIN_NS,
         };
         if is_due {
             self.renew();
@@ -85,8 +85,8 @@ impl<'p> Marker<'p> {
 
     #[inline(never)]
     fn renew(&mut self) {
-        self.opened_ns = monotonic_coarse_ns();
-        let until_ns = self.opened_ns + if self.is_stuck { 0 } else { self.longest_write_ns };
+        self.renewed_ns = monotonic_coarse_ns();
+        let until_ns = self.renewed_ns + if self.is_stuck { 0 } else { self.longest_write_ns };
         self.generation = None;
         let mut result = self.decode();
         // A mapping that works stays, because there may be no descriptor or memory for another one.

@@ -530,7 +530,7 @@ fn glance_opens_no_segment() {
     assert_eq!(clock.glance(), no_device);
     fs::write(&device, vm_clock(segment.disruption_marker)).expect("the file can be written");
     // This thread may be delayed, so the next attempt must not become due.
-    clock.vm_clock.opened_ns += 60 * MINUTE_NS;
+    clock.vm_clock.renewed_ns += 60 * MINUTE_NS;
     assert_eq!(clock.glance(), no_device);
     clock.read().expect("both files exist");
     // A change in an open file is seen at once.
@@ -577,7 +577,7 @@ fn vm_clock_that_appears_later_is_found_without_a_segment() {
     let mut clock = Clock::new(&[], name(&device));
     assert_eq!(clock.read_markers(), [None, None]);
     fs::write(&device, vm_clock(5)).expect("the file can be written");
-    clock.vm_clock.opened_ns -= LOOK_AGAIN_NS;
+    clock.vm_clock.renewed_ns -= LOOK_AGAIN_NS;
     assert_eq!(clock.read_markers(), [Some(5), None]);
 }
 
