@@ -93,7 +93,6 @@ impl Council {
             self.update_reach(now.mono, message.from.id);
         }
         self.raise_old_founder(now, message, version);
-        self.raise_candidate_after_restore(now, message, version);
         let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
         let would_vote = self.would_vote(now, message, version, false) && can_store_vote;
         let granted = would_vote
@@ -184,6 +183,7 @@ impl Council {
         is_transfer: bool,
     ) {
         let candidate = message.from.id;
+        self.raise_candidate_after_restore(now, message, version);
         let granted = self.would_vote(now, message, version, is_transfer);
         if granted {
             self.note_candidate(now.mono, candidate, version);

@@ -14,7 +14,7 @@ const ROUNDING_SECS: u64 = 2;
 pub(super) struct Restore {
     /// When [`CORRECTION_TIME`] ends.
     until: Instant,
-    /// The Unix time of the restore in seconds, by the present clock; 0 from `until` on.
+    /// The Unix time of the restore in seconds, by the present clock, or by that at `until`.
     unix_secs: u64,
     /// The hypervisor has reported a restore. Otherwise the machine has more likely slept, or was migrated.
     is_certain: bool,
@@ -37,8 +37,9 @@ impl Council {
     /// This node may have been restored from a snapshot.
     pub(crate) fn note_restore(&mut self, now: Instant, is_certain: bool) {
         if self.follows(Rule::RiseAfterRestore) {
+            self.restore.is_certain =
+                is_certain || self.restore.is_certain && now < self.restore.until;
             self.restore.until = now + CORRECTION_TIME;
-            self.restore.is_certain |= is_certain;
         }
     }
 
@@ -46,7 +47,9 @@ impl Council {
     /// takes a greater term, but only after a certain restore: the step of the clock may be an error.
     pub(crate) fn update_restore(&mut self, now: Instant) {
         if now >= self.restore.until {
-            self.restore = Restore::NONE;
+            if self.has_heard_leader_since_restore() {
+                self.restore = Restore::NONE;
+            }
             return;
         }
         let age_secs = now.since(self.restore.at()).as_millis() / 1_000;
@@ -57,22 +60,27 @@ impl Council {
         }
     }
 
-    /// Call this before the answer to a pre-vote request. A candidate that was cut off may lack the same terms as the
-    /// snapshot. So this voter enters a greater term, and its refusal tells the candidate of it.
+    /// Call this before the answer to a vote request. A candidate that was cut off may lack the same terms as the
+    /// snapshot. So this voter enters a greater term, and its refusal tells the candidate of it. That costs another
+    /// election, so a mere pause is not enough.
     pub(super) fn raise_candidate_after_restore(
         &mut self,
         now: &Now,
         request: &Message,
         version: Version,
     ) {
-        if !self.restore.may_exceed(request.term) || !self.would_vote(now, request, version, false)
+        if self.restore.is_certain
+            && self.restore.may_exceed(request.term)
+            && !self.has_heard_leader_since_restore()
+            && self.would_vote(now, request, version, false)
         {
-            return;
-        }
-        // Heartbeats from before the snapshot may arrive right after the restore.
-        let settled_at = self.restore.at() + self.record.state.constants.promise();
-        if self.last_leader().is_none_or(|(.., heard_at)| heard_at < settled_at) {
             self.enter_term(now, request.term.with_number_at_least(self.least_term));
         }
+    }
+
+    /// Heartbeats from before the snapshot may arrive right after the restore, so these do not count.
+    fn has_heard_leader_since_restore(&self) -> bool {
+        let promise = self.record.state.constants.promise();
+        self.last_leader().is_some_and(|(.., at)| at.since(self.restore.at()) >= promise)
     }
 }

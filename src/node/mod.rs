@@ -386,6 +386,7 @@ impl<const N: usize> Node<N> {
     /// is corrected within an hour.
     pub fn handle_restore(&mut self, now: Instant, is_certain: bool) {
         self.protocols.council.note_restore(now, is_certain);
+        self.protocols.update_least_term(now);
     }
 
     /// This node's id; `None` before [`init`](Self::init).

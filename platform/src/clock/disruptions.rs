@@ -30,9 +30,9 @@ pub(crate) struct Signs {
 pub(crate) enum Disruption {
     /// The clocks may be wrong, but the `VMClock` has shown no new marker. So this process is not known to be a copy.
     Suspected,
-    Slept(Duration),
     /// The machine was paused or migrated, but not restored from a snapshot.
     Migrated,
+    Slept(Duration),
     /// The machine was paused, and the hypervisor does not say why.
     Paused,
     /// The machine was restored from a snapshot, so this process is a copy.
@@ -77,12 +77,12 @@ impl Disruptions {
         self.generation = signs.generation.or(self.generation);
         if generations.is_some_and(|(last, present)| last != present) {
             Some(Disruption::Restored)
-        } else if is_new && generations.is_some() {
-            Some(Disruption::Migrated)
-        } else if is_new || has_new_status && signs.markers[0].is_none() {
+        } else if is_new && generations.is_none() || has_new_status && signs.markers[0].is_none() {
             Some(Disruption::Paused)
         } else if slept_ns > 0 {
             Some(Disruption::Slept(Duration::from_micros(slept_ns as u64 / 1_000)))
+        } else if is_new {
+            Some(Disruption::Migrated)
         } else {
             (has_new_status || signs.is_stuck && !was_stuck).then_some(Disruption::Suspected)
         }
@@ -191,6 +191,8 @@ mod tests {
         assert_eq!(found_in(&[of(5, 0), of(6, 0), of(7, 1), of(7, 1)]), [Migrated, Restored]);
         let unreadable = Signs { markers: [None; 2], status: None, ..signs(5, 5) };
         assert_eq!(found_in(&[of(5, 0), unreadable, of(6, 1)]), [Restored]);
+        let woken = Signs { slept_ns: NO_SLEEP + 1_000, ..of(6, 0) };
+        assert_eq!(found_in(&[of(5, 0), woken]), [Disruption::Slept(Duration::from_micros(1))]);
         // Only one of the hosts counts generations.
         assert_eq!(found_in(&[signs(5, 5), of(6, 0), signs(7, 7)]), [Paused, Paused]);
     }

@@ -110,10 +110,38 @@ fn tokens_rise_if_restored_voters_elect_one_that_was_cut_off() {
     let mut cluster = Cluster::with_voters_in_2027();
     let first = cluster.token(0);
     cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
-    cluster.restore(0..2, false);
+    cluster.restore(0..2, true);
     cluster.hosts[..2].iter_mut().for_each(|it| it.node.stop_leading(cluster.now));
     cluster.run_until("the third voter leads", |it| it.leader() == Some(2));
     assert!(cluster.token(2) > first + 1_000);
+}
+
+/// The two followers give each other pre-votes.
+#[test]
+fn restored_minority_does_not_depose_the_leader() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    (4..=5).for_each(|host| _ = cluster.start(host, None));
+    cluster.ask(0, LeaderRequest::Change(Constants { voters: 5, ..Constants::DEFAULT }));
+    cluster.run(60_000);
+    assert_eq!(cluster.voters(0).len(), 5);
+    let token = cluster.token(0);
+    cluster.restore(3..5, true);
+    cluster.walls = [[1, 4], [1, 5]].into();
+    cluster.run(5_000);
+    cluster.walls.clear();
+    cluster.run(10_000);
+    assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
+}
+
+#[test]
+fn tokens_rise_if_restored_voters_get_their_network_after_more_than_an_hour() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(0..3, true);
+    cluster.now += Duration::from_secs(3_700);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
 }
 
 #[test]
