@@ -46,15 +46,16 @@ impl Council {
     /// Call this after [`set_least_term`](Self::set_least_term). A leader that was elected by the clock of the snapshot
     /// takes a greater term, but only after a certain restore: the step of the clock may be an error.
     pub(crate) fn update_restore(&mut self, now: Instant) {
+        let awaits_correction = self.restore.is_certain && now < self.restore.until;
+        if !awaits_correction && self.has_heard_leader_since_restore() {
+            self.restore = Restore::NONE;
+        }
         if now >= self.restore.until {
-            if self.has_heard_leader_since_restore() {
-                self.restore = Restore::NONE;
-            }
             return;
         }
         let age_secs = now.since(self.restore.at()).as_millis() / 1_000;
         self.restore.unix_secs = self.least_term.number().saturating_sub(age_secs);
-        if self.restore.is_certain && self.restore.may_exceed(self.record.term) {
+        if awaits_correction && self.restore.may_exceed(self.record.term) {
             let term = self.record.term.with_number_at_least(self.least_term);
             self.rise_above(Version { term, seq: 0 });
         }
@@ -75,6 +76,10 @@ impl Council {
             && self.would_vote(now, request, version, false)
         {
             self.enter_term(now, request.term.with_number_at_least(self.least_term));
+            // This saves each disk a write.
+            if version == self.record.state.id && self.may_become_candidate() {
+                self.start_election(now);
+            }
         }
     }
 

@@ -144,6 +144,18 @@ fn tokens_rise_if_restored_voters_get_their_network_after_more_than_an_hour() {
     assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
 }
 
+/// Only the very next term inherits the locks.
+#[test]
+fn paused_voter_that_has_followed_its_leader_again_skips_no_term() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let token = cluster.token(0);
+    cluster.restore(1..2, false);
+    cluster.run(10_000);
+    cluster.transfer_to(1);
+    cluster.run(1_000);
+    assert_eq!((cluster.leader(), cluster.token(1)), (Some(1), token + 1));
+}
+
 #[test]
 fn step_of_the_clock_after_a_mere_pause_starts_no_election() {
     let mut cluster = Cluster::with_voters_in_2027();
