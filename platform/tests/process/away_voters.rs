@@ -5,6 +5,14 @@ use std::fs;
 use crate::electing::{Council, hosts};
 use crate::harness::{eventually, run};
 
+/// Whether a slot of the file `council` has this value among its newest constants, and these are of this version or a
+/// later one. With an earlier version, the value is not committed, and the node may drop it again.
+fn has_constant(slot: &[u8], version: [u64; 2], value: u32) -> bool {
+    // `council_file/slot.rs` has the offsets.
+    let stored = [651, 659].map(|at| u64::from_le_bytes(*slot[at..].first_chunk().unwrap()));
+    stored >= version && slot[667..683].chunks(4).any(|bytes| bytes == value.to_le_bytes())
+}
+
 /// Returns the council, its leader, the voter that is away, and the address at which that one has its vote.
 fn change_while_away(setting: &str, stored: u32) -> (Council, usize, usize, String) {
     let mut council = Council::found(3, &["--state-dir=STATE"]);
@@ -14,9 +22,12 @@ fn change_while_away(setting: &str, stored: u32) -> (Council, usize, usize, Stri
     council.move_to(away, &hosts(1)[0]);
     council.agents[away].wait_for_log(&["event=leader "]);
     run(&council.agents[leader], &["config", "set", setting]);
+    let voters = council.agents[leader].get("/v1/voters").unwrap();
+    let (term, seq) = voters["accepted"].as_str().and_then(|it| it.split_once('.')).unwrap();
+    let version = [term, seq].map(|it| it.parse().unwrap());
     eventually("the file has the new value", || {
         let file = fs::read(council.state(away).join("council")).unwrap();
-        let has_it = file.windows(4).any(|bytes| bytes == stored.to_le_bytes());
+        let has_it = [0, 4_096].into_iter().any(|at| has_constant(&file[at..], version, stored));
         if has_it { Ok(()) } else { Err(council.agents[away].log()) }
     });
     (council, leader, away, home)
