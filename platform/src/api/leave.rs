@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use midge::{Instant, Node};
+use midge::{Duration, Instant, Node};
 
 use super::Api;
 use super::arguments::{content_type, read_switch, refuse_with};
@@ -11,6 +11,13 @@ use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values}
 const KEPT_CLAIM: &[u8] =
     b"warning: this node has not given the founding claim back, so new nodes may found no \
     cluster. Its log says why (bootstrap_claim=kept)\n";
+
+/// Most nodes have left within this time. After it, a voter tells people why it stays.
+const USUAL_TIME: Duration = Duration::from_secs(10);
+
+const STILL_VOTES: &[u8] =
+    b"this node still has its vote, and may wait for 3 minutes until another one takes it over. If `midge members` \
+    shows a failed node that is gone for good, run: midge forget NODE\n";
 
 /// The warning that a node has left with its vote.
 pub(crate) struct KeptVote {
@@ -69,18 +76,31 @@ impl<const N: usize> Api<'_, N> {
             return Next::Done;
         }
         reply.answer(StatusCode::Accepted, content, "leaving\n|{\"leaving\":true,", &Values::NONE);
-        self.resume_leave(request, Cursor::default(), reply)
+        let explains_at =
+            if content == ContentType::Text { self.now + USUAL_TIME } else { Instant::FAR_FUTURE };
+        self.resume_leave(
+            request,
+            Cursor { at: explains_at.as_micros(), ..Cursor::default() },
+            reply,
+        )
     }
 
-    /// Ends the answer when the node has left. The agent wakes the server then.
+    /// Ends the answer when the node has left. The agent wakes the server then. The cursor has the instant for
+    /// [`STILL_VOTES`].
     pub(super) fn resume_leave(
         &mut self,
         request: &Request<'_>,
-        cursor: Cursor,
+        mut cursor: Cursor,
         reply: &mut Reply<'_>,
     ) -> Next {
         if self.voting.is_running || !self.node.has_left() {
-            return Next::Wait(cursor, Instant::FAR_FUTURE);
+            if self.now.as_micros() >= cursor.at {
+                cursor.at = Instant::FAR_FUTURE.as_micros();
+                if self.node.council().has_vote() {
+                    reply.page().push(STILL_VOTES);
+                }
+            }
+            return Next::Wait(cursor, Instant::from_micros(cursor.at));
         }
         let (kept, keeps_claim) = (KeptVote::of(self.node), self.voting.keeps_claim);
         let page = reply.page();

@@ -362,6 +362,26 @@ fn command_fails_if_the_agent_is_killed_before_it_has_left() {
 }
 
 #[test]
+fn command_says_how_to_end_the_wait_for_a_failed_member() {
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    let seed = council.agents[0].addr().to_string();
+    council.join(vec![Options { join: vec![seed], ..voter(&["--name=gone"]) }]);
+    council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
+    council.agents[0].wait_for_log(&["name=gone"]);
+    council.agents[1].crash();
+    let agent = &council.agents[0];
+    agent.wait_for_state(council.agents[1].addr(), "failed");
+    let mut leave =
+        Running::start(command(&["leave", "--api"]).arg(agent.api()).stdout(Stdio::piped()));
+    let mut lines = BufReader::new(leave.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.nth(1).unwrap().ends_with("midge forget NODE"));
+    assert!(agent.client(&["forget", "gone"]).status.success());
+    agent.wait_for_log(&["event=left"]);
+    assert!(lines.next().unwrap().starts_with("warning: no other node has taken over"));
+    assert!(leave.wait().unwrap().success());
+}
+
+#[test]
 fn voter_that_waits_for_its_successor_is_leaving_but_ready() {
     let mut council = Council::found(3, &["--state-dir=STATE"]);
     council.agents[1..].iter_mut().for_each(Agent::crash);
