@@ -86,14 +86,16 @@ lead() {
     # The agent promises that this node leads for 5/8 of a lease. Without another promise, the command is killed after
     # 3/8, a quarter of a lease before another node can lead. An operator may change the lease at any time.
     confirm() {
-        # The shell takes the number out of the answer: with a second jq, this would take too long for a short lease.
+        # The shell reads these answers itself: on a busy machine, jq starts too slowly for a short lease.
         lease=$(ask GET /v1/config --max-time "$1")
         lease=${lease#*'"lease_ms":'}
         lease=${lease%%[!0-9]*}
         # The promise counts from now on, and `renew` from a little earlier.
         later=$(($(now) - asked))
-        ask GET "/v1/leader?for=$((lease * 5 / 8))" --max-time "$1" |
-            jq "if .valid == \"yes\" and .token == $MIDGE_TOKEN then $((later + lease * 3 / 8)) else 0 end"
+        answer=$(ask GET "/v1/leader?for=$((lease * 5 / 8))" --max-time "$1") || return
+        # The tags come first, and may have the same keys.
+        valid=${answer##*'"valid":"'} token=${answer##*'"token":'}
+        [ "${valid%%\"*} ${token%%[!0-9]*}" != "yes $MIDGE_TOKEN" ] || echo $((later + lease * 3 / 8))
     }
     subscribe
     until has_time; do

@@ -343,6 +343,22 @@ fn clients_ask_for_less_time_after_the_lease_was_shortened() {
     }
 }
 
+#[test]
+fn shell_client_does_not_take_the_tags_of_the_leader_for_a_promise() {
+    let Some(client) = Client::new(&["curl", "jq"], &["sh", "midge.sh"]) else { return };
+    let mut promises = 0;
+    let agent = MockAgent::start(move |request| {
+        promises += u32::from(request.start.contains("for="));
+        let valid = if promises > 1 { "no" } else { "yes" };
+        let tags = r#""tags":{"token":"8","valid":"yes"}"#;
+        answer(200, &format!("{{{tags},\"token\":7,\"valid\":\"{valid}\",\"lease_ms\":12000}}\n"))
+    });
+    let mut lead = client.command(agent.api(), &["lead", "sleep", "600"]);
+    let mut job = Job(Running::start(&mut lead));
+    client.assert_fails(&mut job);
+    assert_eq!(job.0.wait().unwrap().code(), Some(137), "it has killed its command");
+}
+
 /// The clock of a client may stand still while its machine is paused. By this clock, the client may still have the lock
 /// although another client already has it.
 #[test]
