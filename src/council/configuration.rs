@@ -152,9 +152,16 @@ impl Configuration {
     /// example, if three voters have the values 10, 20 and 30, the result is 20.
     #[must_use]
     pub fn quorum_value<T: Ord + Copy>(&self, of: impl Fn(u64) -> T) -> Option<T> {
-        let is_reached = |value: &T| self.has_quorum(&|id| of(id) >= *value);
-        self.voters().map(|voter| of(voter.id)).filter(is_reached).max()
+        let old = majority_value(&self.old, &of);
+        if self.is_joint() { old.min(majority_value(&self.new, &of)) } else { old }
     }
+}
+
+/// The greatest value that a majority of this set has reached; `None` if the set is empty.
+pub(super) fn majority_value<T: Ord + Copy>(set: &Voters, of: &impl Fn(u64) -> T) -> Option<T> {
+    let values: Vec<T, VOTERS> = set.iter().map(|voter| of(voter.id)).collect();
+    let is_reached = |value: &T| values.iter().filter(|it| *it >= value).count() > set.len() / 2;
+    values.iter().copied().filter(is_reached).max()
 }
 
 pub(super) fn is_majority(set: &Voters, agrees: &dyn Fn(u64) -> bool) -> bool {
@@ -194,7 +201,9 @@ mod tests {
                 for yes in 0..1u32 << 7 {
                     let expected =
                         is_majority(old, yes) && (new.is_empty() || is_majority(new, yes));
-                    assert_eq!(has_quorum(&configuration, |id| yes & 1 << id != 0), expected);
+                    let agrees = |id: u64| yes & 1 << id != 0;
+                    assert_eq!(has_quorum(&configuration, agrees), expected);
+                    assert_eq!(configuration.quorum_value(agrees), Some(expected));
                 }
             }
         }

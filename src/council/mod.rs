@@ -123,7 +123,7 @@ pub use {
 };
 
 use crate::time::{Duration, Instant};
-use configuration::is_majority;
+use configuration::{is_majority, majority_value};
 use doubt::Doubt;
 use first_release::LeaderlessTerms;
 use local::{
@@ -533,8 +533,11 @@ impl Council {
     /// The greatest value that a quorum has reached; `None` without voters. `of` returns the value of a voter. For
     /// example, if three voters have the values 1, 2 and 3, a quorum has reached 2.
     fn quorum_value<T: Ord + Copy>(&self, of: impl Fn(u64) -> T) -> Option<T> {
-        let is_reached = |value: &T| self.has_quorum(&|id| of(id) >= *value);
-        self.record.state.configuration.voters().map(|v| of(v.id)).filter(is_reached).max()
+        let configuration = &self.record.state.configuration;
+        if configuration.is_joint() && !self.follows(Rule::BothMajorities) {
+            return majority_value(configuration.new_set(), &of);
+        }
+        configuration.quorum_value(of)
     }
 
     /// Keeps a peer for each other voter, and for each node that a change of voters adds or removes.
