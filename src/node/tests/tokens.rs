@@ -14,9 +14,13 @@ impl Cluster {
 
     /// Three voters, the first of which leads.
     pub(super) fn with_voters_in_2027() -> Self {
+        Self::founded_in_2027(Constants::DEFAULT)
+    }
+
+    fn founded_in_2027(constants: Constants) -> Self {
         let mut cluster = Self { now: IN_2027, ..Self::new() };
         let first = cluster.start(1, None);
-        cluster.found_at_once(first);
+        cluster.hosts[first].node.found_by_claim(cluster.now, constants).unwrap();
         cluster.start(2, None);
         cluster.start(3, None);
         cluster.run(10_000);
@@ -114,6 +118,38 @@ fn tokens_rise_if_restored_voters_elect_one_that_was_cut_off() {
     cluster.hosts[..2].iter_mut().for_each(|it| it.node.stop_leading(cluster.now));
     cluster.run_until("the third voter leads", |it| it.leader() == Some(2));
     assert!(cluster.token(2) > first + 1_000);
+}
+
+/// The snapshot was taken during an election. After the restore, a vote request arrives before any timer is due.
+#[test]
+fn tokens_rise_if_a_vote_request_is_the_first_input_after_a_restore() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.remove(0);
+    cluster.hosts[0].node.stop_leading(cluster.now);
+    cluster.distant.push((3, Duration::from_millis(2)));
+    cluster.run_until("a candidate", |it| it.hosts[1].node.council().role() == Role::Candidate);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(0..1, true);
+    cluster.run_until("the candidate leads", |it| it.leader() == Some(1));
+    assert!(cluster.token(1) > first + 1_000);
+}
+
+/// The third voter knows of no restore, so its term is too low if it begins the election. The lease is that of new
+/// clusters.
+#[test]
+fn restored_voters_with_slow_disks_have_a_leader_within_10_seconds() {
+    for phase_ms in (0..1_200).step_by(100) {
+        let mut cluster = Cluster::founded_in_2027(Constants::of_lease(1_000));
+        cluster.run(phase_ms);
+        let first = cluster.token(0);
+        cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(2));
+        cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+        cluster.restore(0..2, true);
+        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(ms < 10_000, "{ms} ms in the phase {phase_ms} ms");
+        assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
+    }
 }
 
 /// The two followers give each other pre-votes.

@@ -379,6 +379,44 @@ fn snapshot_makes_a_copy_and_a_live_migration_does_not() {
     }
 }
 
+/// The council was founded an hour ago.
+#[test]
+fn term_comes_from_the_clock_after_a_snapshot_but_not_after_a_live_migration() {
+    let source = Source::new("restored-term");
+    let skipped_terms = [0, 1].map(|generation| {
+        let (mut time, mut node) = (source.time(), new_node(false));
+        let config = Config { epoch: os::unix_ms() - 3_600_000, ..Config::new("n", address(1)) };
+        node.init(&config, [1; 32], 1, os::now()).unwrap();
+        node.found_by_claim(os::now(), Constants::DEFAULT).unwrap();
+        let first = run_until_elected(&mut node);
+        for (marker, generation) in [(5, 0), (6, generation)] {
+            fs::write(source.device, writer::vm_clock_with_generation(marker, generation)).unwrap();
+            time.refresh(&mut node);
+        }
+        run_until_elected(&mut node).token() - first.token() - 1
+    });
+    assert!(matches!(skipped_terms, [0, (3_598..)]), "{skipped_terms:?}");
+}
+
+/// Runs an only voter until it has committed a version as the leader, and returns its term.
+#[track_caller]
+fn run_until_elected(node: &mut Node<4>) -> Term {
+    let mut now = os::now();
+    for _ in 0..1_000 {
+        node.handle_timeout(now);
+        while let Some((change, _)) = node.poll_persist() {
+            node.handle_persisted(now, change);
+        }
+        while node.poll_transmit(now, &mut [0; MTU_BYTES]).is_some() {}
+        let (council, term) = (node.council(), node.council().record().term);
+        if council.role() == Role::Leader && council.committed().term == term {
+            return term;
+        }
+        now = now.max(node.poll_timeout().unwrap());
+    }
+    panic!("the node is never elected: {:?}", node.leader(now, None));
+}
+
 #[test]
 fn node_warns_of_a_vm_clock_that_exists_but_cannot_be_read() {
     let source = Source::new("unreadable");
