@@ -384,11 +384,10 @@ impl<const N: usize> Departure<'_, N> {
     /// its replacement.
     fn may_strand_members(&self) -> bool {
         let council = &self.protocols.council;
-        council.follows(Rule::OutlastOutage)
-            && (!council.is_only_voter() || has_live_spare(self.protocols) || self.expects_member())
+        council.follows(Rule::OutlastOutage) && (!council.is_only_voter() || self.expects_member())
     }
 
-    /// Whether a member that may vote is restarting, or may only be cut off.
+    /// Whether a member that may vote stays, is restarting, or may only be cut off.
     fn expects_member(&self) -> bool {
         let swim = &self.protocols.swim;
         swim.members_with_last_change().any(|(it, since)| {

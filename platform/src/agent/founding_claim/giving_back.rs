@@ -183,7 +183,7 @@ impl FoundingClaim {
         let is_founder = self.step == Step::None && !node.knows_council();
         let why = if node.poll_persist().is_some() {
             "the disk has failed, or is too slow"
-        } else if self.failures > 0 {
+        } else if self.has_failed {
             "--bootstrap-cmd has failed, or has not answered in time"
         } else if is_founder {
             "this node has not founded the cluster in time"

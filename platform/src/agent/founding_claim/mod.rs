@@ -57,8 +57,8 @@ pub(super) struct FoundingClaim {
     /// The result of the last run, until [`advance`](Self::advance) handles it.
     result: Option<RunResult>,
     step: Step,
-    /// How many times in a row the program has failed.
-    failures: u8,
+    /// The last run of the program has failed.
+    has_failed: bool,
     /// This node has left as the last one, or is about to, without giving the claim back.
     pub(super) is_kept: bool,
     /// The program has started to write the id of this node, perhaps before a restart, and has not succeeded since. So
@@ -122,7 +122,7 @@ impl FoundingClaim {
             known: KnownClaim::NONE,
             result: None,
             step: Step::None,
-            failures: 0,
+            has_failed: false,
             is_kept: false,
             has_begun: false,
             leaves_as_founder: false,
@@ -277,7 +277,7 @@ impl FoundingClaim {
         match &result {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
-                (self.failures, self.has_begun) = (0, false);
+                (self.has_failed, self.has_begun) = (false, false);
                 let occasion = self.occasion(kind, council_since);
                 self.note_run(now, *started_at);
                 // A program that started before this node learned of its council may have read an older claim.
@@ -285,7 +285,7 @@ impl FoundingClaim {
                 self.note_claim(now, node, answer.entry, kind, occasion);
             }
             Some(_) => {
-                self.failures = self.failures.saturating_add(1);
+                self.has_failed = true;
                 self.known.note_failure(node.council());
                 node.fail_end_check();
             }
@@ -303,7 +303,7 @@ impl FoundingClaim {
         let was_leaving = core::mem::replace(&mut self.leaves_as_founder, leaves);
         let begins_to_leave = leaves && !was_leaving;
         if begins_to_leave {
-            self.failures = 0;
+            self.has_failed = false;
         }
         let is_marked_late = self.is_marked_late(node, before.1);
         self.take_step(now, node, result, is_marked_late);
