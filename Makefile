@@ -84,8 +84,8 @@ test-workspace:
 test-sim:
 	@.ci/setup base
 	@# The simulator seals many short datagrams. For these, the portable code is faster.
-	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --test sim
 	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --features mutants --test council --test lock --test message
+	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --test sim
 
 build: ## build the agent and the library, for development
 	@.ci/setup base

@@ -420,7 +420,7 @@ impl Cluster {
 
 #[test]
 fn clock_returns_the_latest_reading_until_the_node_starts_again() {
-    let mut node = Node::<4>::EMPTY;
+    let mut node = Node::<16>::EMPTY;
     let config = Config::new("a", Address::v4([10, 0, 0, 1], 6434));
     let start = Instant::from_micros(1);
     let window = |earliest_ns| TimeWindow::new(earliest_ns, earliest_ns + 1);

@@ -446,7 +446,7 @@ pub(super) fn record(slot: &Slot) -> Option<Record> {
 }
 
 fn is_of_other_format(slot: &Slot) -> bool {
-    is_valid(slot) && number(&slot[FORMAT_AT..LENGTH_AT]) != u64::from(FORMAT)
+    number(&slot[FORMAT_AT..LENGTH_AT]) != u64::from(FORMAT) && is_valid(slot)
 }
 
 /// Whether a slot of any format is undamaged.

@@ -97,8 +97,13 @@ fn with_checksum(mut slot: Slot) -> Slot {
 /// The sequence number and the record that an agent reads from these slots at its start.
 fn load([first, second]: &[Slot; 2]) -> Result<(u64, Record), Refusal> {
     let (slot, sequence) = newest([first, second])?;
+    Ok((sequence, own_record(slot)?))
+}
+
+/// The record in a valid slot, which has to belong to [`OWNER`].
+fn own_record(slot: &Slot) -> Result<Record, Refusal> {
     assert_eq!(check_owner(slot, &OWNER), Ok(None));
-    Ok((sequence, slot::record(slot).ok_or(Refusal::Damaged)?))
+    slot::record(slot).ok_or(Refusal::Damaged)
 }
 
 fn load_record(slots: &[Slot; 2]) -> Result<Record, Refusal> {

@@ -9,7 +9,7 @@ type FewLocks = Locks<8, 2>;
 type FewMessages = Messages<8, 8, 2>;
 
 struct Member {
-    node: Box<Node<8>>,
+    node: Box<Node<16>>,
     locks: Box<FewLocks>,
     messages: Box<FewMessages>,
 }

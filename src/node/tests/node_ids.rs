@@ -50,7 +50,7 @@ fn node_without_an_id_takes_the_one_in_its_record() {
     let mut cluster = Cluster::founded(0);
     cluster.run(1_000);
     let record = cluster.remove(0).disk.unwrap();
-    let mut node = Box::new(Node::<4>::EMPTY);
+    let mut node = Box::new(Node::<16>::EMPTY);
     let config = Config { record: Some(&record), ..Config::new("n1", address(1)) };
     node.init(&config, [9; 32], 9, cluster.now).unwrap();
     assert_eq!(node.id().unwrap().get(), record.node);
@@ -220,7 +220,7 @@ fn member_that_takes_its_id_to_a_new_address_causes_no_conflict() {
 
 #[test]
 fn requests_before_init_are_refused() {
-    let mut node = Node::<4>::EMPTY;
+    let mut node = Node::<16>::EMPTY;
     let now = START;
     assert_eq!(node.id(), None);
     assert_eq!(node.set_tags(now, "a=b"), Err(ConfigError::NotStarted));
@@ -234,20 +234,20 @@ fn requests_before_init_are_refused() {
 #[test]
 #[cfg_attr(debug_assertions, should_panic = "call Node::init first")]
 fn founding_before_init_panics_in_a_debug_build() {
-    let mut node = Node::<4>::EMPTY;
+    let mut node = Node::<16>::EMPTY;
     assert_eq!(node.found(START, Constants::DEFAULT), Err(FoundError::NotListed));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, should_panic = "call Node::init first")]
 fn recovery_before_init_panics_in_a_debug_build() {
-    let mut node = Node::<4>::EMPTY;
+    let mut node = Node::<16>::EMPTY;
     assert_eq!(node.recover(START), Err(RecoverError::Unknown));
 }
 
 #[test]
 fn driver_that_does_not_store_the_record_gets_an_event() {
-    let mut node = Box::new(Node::<4>::EMPTY);
+    let mut node = Box::new(Node::<16>::EMPTY);
     let mut now = START;
     node.init(&Config::new("a", address(1)), [1; 32], 1, now).unwrap();
     node.found(now, Constants::DEFAULT).unwrap();
@@ -270,7 +270,7 @@ fn driver_that_does_not_store_the_record_gets_an_event() {
 /// if the name of a seed resolves to both.
 #[test]
 fn node_that_joins_through_itself_keeps_its_vote() {
-    let mut node = Box::new(Node::<4>::EMPTY);
+    let mut node = Box::new(Node::<16>::EMPTY);
     let (mut now, seed) = (START, address(2));
     node.init(&Config::new("a", address(1)), [1; 32], 1, now).unwrap();
     node.join(now, seed).unwrap();

@@ -1,11 +1,13 @@
 //! Tests writes on a simulated disk, with all combinations of up to two faults: errors, power cuts and crashes.
 
+use std::collections::BTreeMap;
+
 use midge::council::Record;
 use nix::errno::Errno;
 
 use super::super::disk::{Disk, NextWrite, OFFSETS, Place, write};
 use super::super::slot::{Refusal, SLOT_BYTES, Slot, newest, sequence};
-use super::{OWNER, load, record, slot};
+use super::{OWNER, own_record, record, slot};
 
 /// How many agents use the disk, one after the other.
 const AGENTS: u32 = 2;
@@ -19,6 +21,8 @@ struct Choices {
     taken: Vec<(usize, usize)>,
     /// The place of the next choice in `taken`.
     at: usize,
+    /// The slots of each [`pick_slot`](Self::pick_slot), by its place in `taken`.
+    slots: BTreeMap<usize, Vec<Slot>>,
 }
 
 impl Choices {
@@ -31,6 +35,16 @@ impl Choices {
         assert_eq!(of, count, "a walk depends on its choices alone");
         self.at += 1;
         way
+    }
+
+    /// Picks one of these slots. Only the first walk that reaches this choice computes them.
+    fn pick_slot(&mut self, slots: impl FnOnce() -> Vec<Slot>) -> Slot {
+        let at = self.at;
+        if at == self.taken.len() {
+            self.slots.insert(at, slots());
+        }
+        let way = self.pick(self.slots[&at].len());
+        self.slots[&at][way]
     }
 
     /// Prepares the next walk: changes the last choice that has an untried way. Returns false after the last walk.
@@ -179,9 +193,8 @@ impl SimDisk<'_> {
 
     fn load(&self) -> Result<Option<Found>, Refusal> {
         let Some(name) = self.name else { return Ok(None) };
-        let (sequence, record) = load(&self.files[name].seen)?;
-        let (slot, _) = newest(self.files[name].seen.each_ref())?;
-        Ok(Some(Found { sequence, record, slot: *slot }))
+        let (slot, sequence) = newest(self.files[name].seen.each_ref())?;
+        Ok(Some(Found { sequence, record: own_record(slot)?, slot: *slot }))
     }
 
     /// Cuts the power, and switches it on again. Each slot then has its synced content, an unsynced write, or a mixture
@@ -199,8 +212,7 @@ impl SimDisk<'_> {
                 // Only the file that can still be read matters.
                 if Some(at) == self.name {
                     contents.push(file.disk[slot]);
-                    let outcomes = mixtures(&contents);
-                    file.disk[slot] = outcomes[self.choices.pick(outcomes.len())];
+                    file.disk[slot] = self.choices.pick_slot(|| mixtures(&contents));
                 }
                 file.seen[slot] = file.disk[slot];
             }
