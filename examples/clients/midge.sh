@@ -87,7 +87,7 @@ lead() {
     # 3/8, a quarter of a lease before another node can lead. An operator may change the lease at any time.
     confirm() {
         # The shell reads these answers itself: on a busy machine, jq starts too slowly for a short lease.
-        lease=$(ask GET /v1/config --max-time "$1")
+        lease=$(ask GET /v1/config --max-time "$1") || return
         lease=${lease#*'"lease_ms":'}
         lease=${lease%%[!0-9]*}
         # The promise counts from now on, and `renew` from a little earlier.

@@ -359,6 +359,22 @@ fn shell_client_does_not_take_the_tags_of_the_leader_for_a_promise() {
     assert_eq!(job.0.wait().unwrap().code(), Some(137), "it has killed its command");
 }
 
+/// A promise for no time would end the command.
+#[test]
+fn shell_client_asks_for_no_promise_without_the_length_of_the_lease() {
+    let Some(client) = Client::new(&["curl", "jq"], &["sh", "midge.sh"]) else { return };
+    let mut has_refused = false;
+    let agent = MockAgent::start(move |request| {
+        if request.start.contains("/v1/config") && !has_refused {
+            has_refused = true;
+            return answer(503, "{\"code\":\"busy\"}\n");
+        }
+        answer(200, "{\"valid\":\"yes\",\"token\":7,\"lease_ms\":8000}\n")
+    });
+    let _job = Job(Running::start(&mut client.command(agent.api(), &["lead", "sleep", "60"])));
+    assert_eq!(agent.next("GET /v1/leader?for=").start, "GET /v1/leader?for=5000");
+}
+
 /// The clock of a client may stand still while its machine is paused. By this clock, the client may still have the lock
 /// although another client already has it.
 #[test]
