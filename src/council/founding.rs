@@ -83,7 +83,7 @@ impl Council {
     }
 
     /// The term of the next election. The section "State" of `docs/council.md` has the rules.
-    pub(super) fn next_term(&self) -> Term {
+    pub(super) fn next_term(&self, now: &Now) -> Term {
         // The tokens of locks depend on the number of the term, and not on its generation. They must not fall, so the
         // number does not fall when the generation rises.
         let next = self.record.term.next().with_number_at_least(self.record.state.id.term);
@@ -97,6 +97,7 @@ impl Council {
                 .with_number_at_least(self.least_term)
         } else if self.committed == Version::ZERO
             || self.restore.may_exceed(next)
+            || self.may_have_missed_restore(now.mono)
             || next.is_counted_from_1(self.least_term)
         {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,

@@ -16,8 +16,8 @@ const KEPT_CLAIM: &[u8] =
 const USUAL_TIME: Duration = Duration::from_secs(10);
 
 const STILL_VOTES: &[u8] =
-    b"this node still has its vote, and may wait for 3 minutes until another one takes it over. If `midge members` \
-    shows a failed node that is gone for good, run: midge forget NODE\n";
+    b"this node still has its vote, and may wait for 3 minutes until another one takes it over. If a node is gone \
+    for good, wait until `midge members` shows it as failed, and run: midge forget NODE\n";
 
 /// The warning that a node has left with its vote.
 pub(crate) struct KeptVote {

@@ -14,17 +14,16 @@ impl Cluster {
 
     /// Three voters, the first of which leads.
     pub(super) fn with_voters_in_2027() -> Self {
-        Self::founded_in_2027(Constants::DEFAULT)
+        Self::founded_in_2027(3, Constants::DEFAULT)
     }
 
-    fn founded_in_2027(constants: Constants) -> Self {
+    fn founded_in_2027(voters: u8, constants: Constants) -> Self {
         let mut cluster = Self { now: IN_2027, ..Self::new() };
         let first = cluster.start(1, None);
         cluster.hosts[first].node.found_by_claim(cluster.now, constants).unwrap();
-        cluster.start(2, None);
-        cluster.start(3, None);
+        (2..=voters).for_each(|host| _ = cluster.start(host, None));
         cluster.run(10_000);
-        assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
+        assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), (1..=voters).collect()));
         cluster
     }
 
@@ -120,6 +119,39 @@ fn tokens_rise_if_restored_voters_elect_one_that_was_cut_off() {
     assert!(cluster.token(2) > first + 1_000);
 }
 
+/// The first two voters restart from a backup, and begin no election. The third one has been cut off since the backup.
+#[test]
+fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.hosts[2].cut = true;
+    let backup = [0, 1].map(|at| cluster.hosts[at].disk.clone());
+    (0..3).for_each(|_| cluster.cut_leader_for(10_000));
+    let last = cluster.token(cluster.leader().unwrap());
+    cluster.hosts.drain(..2);
+    cluster.hosts[0].cut = false;
+    for (host, record) in (1..).zip(&backup) {
+        let at = cluster.start(host, record.as_ref());
+        cluster.hosts[at].node.stop_leading(cluster.now);
+    }
+    cluster.run_until("the third voter leads", |it| it.leader() == Some(0));
+    assert!(cluster.token(0) > last, "{:x} after {last:x}", cluster.token(0));
+}
+
+/// The hypervisor reports a mere pause, and the voters elect a leader before their clocks are corrected.
+#[test]
+fn transfer_raises_the_token_after_a_late_correction_of_paused_clocks() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.restore(0..3, false);
+    cluster.run(10_000);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.run(10_000);
+    let next = (cluster.leader().unwrap() + 1) % 3;
+    cluster.transfer_to(next);
+    cluster.run_until("the successor leads", |it| it.leader() == Some(next));
+    assert!(cluster.token(next) > first + 1_000);
+}
+
 /// The snapshot was taken during an election. After the restore, a vote request arrives before any timer is due.
 #[test]
 fn tokens_rise_if_a_vote_request_is_the_first_input_after_a_restore() {
@@ -135,19 +167,20 @@ fn tokens_rise_if_a_vote_request_is_the_first_input_after_a_restore() {
     assert!(cluster.token(1) > first + 1_000);
 }
 
-/// The third voter knows of no restore, so its term is too low if it begins the election. The lease is that of new
+/// The last voter knows of no restore, so its term is too low if it begins the election. The lease is that of new
 /// clusters.
 #[test]
 fn restored_voters_with_slow_disks_have_a_leader_within_10_seconds() {
-    for phase_ms in (0..1_200).step_by(100) {
-        let mut cluster = Cluster::founded_in_2027(Constants::of_lease(1_000));
+    for (voters, phase_ms) in (0..1_200).step_by(100).flat_map(|ms| [(3, ms), (5, ms)]) {
+        let mut cluster =
+            Cluster::founded_in_2027(voters, Constants { voters, ..Constants::of_lease(1_000) });
         cluster.run(phase_ms);
         let first = cluster.token(0);
         cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(2));
         cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
-        cluster.restore(0..2, true);
+        cluster.restore(0..usize::from(voters) - 1, true);
         let ms = cluster.run_until("a leader", |it| it.leader().is_some());
-        assert!(ms < 10_000, "{ms} ms in the phase {phase_ms} ms");
+        assert!(ms < 10_000, "{ms} ms with {voters} voters, in the phase {phase_ms} ms");
         assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
     }
 }
@@ -206,6 +239,8 @@ fn step_of_the_clock_after_a_mere_pause_starts_no_election() {
 #[test]
 fn tokens_fall_if_terms_ignore_a_restore() {
     let test = tokens_rise_once_if_all_machines_are_restored_from_a_snapshot;
+    assert_needed(Rule::RiseAfterRestore, test);
+    let test = tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off;
     assert_needed(Rule::RiseAfterRestore, test);
 }
 
