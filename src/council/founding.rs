@@ -97,7 +97,6 @@ impl Council {
                 .with_number_at_least(self.least_term)
         } else if self.committed == Version::ZERO
             || self.restore.may_exceed(next)
-            || self.may_have_missed_restore(now.mono)
             || next.is_counted_from_1(self.least_term)
         {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,
@@ -105,8 +104,8 @@ impl Council {
             // counts its terms from 1. The generation stays the same: a later one would look like a forced recovery.
             next.with_number_at_least(self.least_term)
         } else {
-            // This is the very next term, because a new leader inherits locks only from the term right before its own.
-            next
+            // This is usually the very next term: a new leader inherits locks only from the term right before its own.
+            next.with_number_at_least(self.term_after_absence(now.mono))
         }
     }
 

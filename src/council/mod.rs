@@ -420,7 +420,7 @@ impl Council {
     /// assumes the longest promise that it can have made.
     pub fn handle_disruption(&mut self, now: &Now) {
         self.step_down(now);
-        self.attendance = Attendance::after_disruption(now.mono);
+        self.attendance = self.attendance.after_disruption(now.mono);
         self.inquiry.close();
         self.assume_longest_promise(now);
     }

@@ -71,11 +71,18 @@ impl Council {
         }
     }
 
-    /// Whether this node may lack terms that the other voters have forgotten, because their memory or their disks were
-    /// restored while it was cut off.
-    pub(super) fn may_have_missed_restore(&self, now: Instant) -> bool {
-        let absence = self.record.state.constants.promise() + TIME_FOR_RESTORE;
-        self.follows(Rule::RiseAfterRestore) && self.attendance.is_absent_for(now, absence)
+    /// The least term of an election after a long time without a leader; otherwise `ZERO`. The other voters may have
+    /// gone on, and then lost their terms by a restore. So this node allows for one election or change a second. It
+    /// does not simply take the Unix time, because its clock may be ahead.
+    pub(super) fn term_after_absence(&self, now: Instant) -> Term {
+        let (state, absence) = (&self.record.state, self.attendance.time_without_leader(now));
+        if absence < state.constants.promise() + TIME_FOR_RESTORE
+            || !self.follows(Rule::RiseAfterRestore)
+        {
+            return Term::ZERO;
+        }
+        let number = state.id.lock_block().saturating_add(absence.as_millis() / 1_000);
+        Term::at_unix_secs(number.min(self.least_term.number()))
     }
 
     /// Call this before the answer to a vote request. The candidate may lack the same terms as the snapshot without

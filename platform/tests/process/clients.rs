@@ -101,7 +101,7 @@ impl Client {
         command.args(&self.words[1..]).args(arguments).env("MIDGE_API", api);
         command.current_dir(CLIENTS).stdin(Stdio::null()).process_group(0);
         // A shell cannot trap signals that were ignored when it started.
-        // SAFETY: between fork and exec, `reset_signals` makes four system calls, and installs no handler.
+        // SAFETY: between fork and exec, `reset_signals` only makes system calls, and installs no handler.
         unsafe { command.pre_exec(reset_signals) };
         command
     }

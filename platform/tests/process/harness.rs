@@ -61,14 +61,15 @@ pub(crate) fn command(arguments: &[&str]) -> Command {
 /// program may ignore some, for example under nohup(1).
 pub(crate) fn command_with_default_signals(arguments: &[&str]) -> Command {
     let mut command = command(arguments);
-    // SAFETY: between fork and exec this makes four system calls, and installs no handler.
+    // SAFETY: between fork and exec this only makes system calls, and installs no handler.
     unsafe { command.pre_exec(reset_signals) };
     command
 }
 
-/// Gives the signals that end a program their default effect.
+/// Gives the signals that tests send their default effect.
 pub(crate) fn reset_signals() -> io::Result<()> {
-    for name in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM] {
+    use Signal::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
+    for name in [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGALRM, SIGWINCH] {
         // SAFETY: no handler is installed.
         unsafe { signal(name, SigHandler::SigDfl) }?;
     }

@@ -126,8 +126,10 @@ fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
     cluster.hosts[2].cut = true;
     let backup = [0, 1].map(|at| cluster.hosts[at].disk.clone());
     (0..3).for_each(|_| cluster.cut_leader_for(10_000));
-    let last = cluster.token(cluster.leader().unwrap());
+    let (last, last_block) = (cluster.token(cluster.leader().unwrap()), cluster.lock_block());
     cluster.hosts.drain(..2);
+    // A live migration does not hide how long the third voter has been cut off.
+    cluster.hosts[0].node.handle_disruption(cluster.now, None);
     cluster.hosts[0].cut = false;
     for (host, record) in (1..).zip(&backup) {
         let at = cluster.start(host, record.as_ref());
@@ -135,6 +137,18 @@ fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
     }
     cluster.run_until("the third voter leads", |it| it.leader() == Some(0));
     assert!(cluster.token(0) > last, "{:x} after {last:x}", cluster.token(0));
+    assert!(cluster.lock_block() > last_block);
+}
+
+#[test]
+fn outage_does_not_bring_a_wrong_clock_into_the_tokens() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.set_clocks(cluster.now + Duration::from_secs(86_400));
+    for is_cut in [true, false] {
+        cluster.hosts.iter_mut().for_each(|it| it.cut = is_cut);
+        cluster.run(20_000);
+    }
+    assert!(cluster.lock_block() < cluster.now.as_micros() / 1_000_000);
 }
 
 /// The hypervisor reports a mere pause, and the voters elect a leader before their clocks are corrected.
