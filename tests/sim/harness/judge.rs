@@ -14,7 +14,7 @@ use midge::{Address, Duration};
 use super::chronicle::{Chronicle, Counts, may_send};
 use super::dialect::bodies;
 use super::process::{HostId, ProcessId};
-use super::world::{CLUSTERS, World};
+use super::world::World;
 use super::{MS, Micros};
 
 /// How often each kind of event happened in the councils of a run.
@@ -260,10 +260,14 @@ impl World {
     }
 
     /// Checks that a node first stores its record on its disk, and only then sends a vote or an acknowledgement.
-    pub(crate) fn judge_durability(&mut self, process: ProcessId, to: Address, bytes: &[u8]) {
+    pub(crate) fn judge_durability(
+        &mut self,
+        process: ProcessId,
+        to: Address,
+        datagram: &wire::Datagram<'_>,
+    ) {
         let sender = &self.processes[process];
-        let cluster = CLUSTERS[usize::from(sender.cluster)];
-        let (Ok(datagram), Some(node)) = (wire::open(cluster, bytes), &sender.node) else { return };
+        let Some(node) = &sender.node else { return };
         let durable = match &self.hosts[sender.host].disk.kept {
             Some(kept) => kept.as_ref(),
             // On a host without a disk, each record counts as stored at once.
@@ -281,19 +285,23 @@ impl World {
 
     /// Counts the bytes that a datagram carries for the council. These are its council sections. If it has no other
     /// sections, the headers count, too.
-    pub(crate) fn count_council(&mut self, process: ProcessId, bytes: &[u8], headers: u64) {
+    pub(crate) fn count_council(
+        &mut self,
+        process: ProcessId,
+        datagram: &wire::Datagram<'_>,
+        bytes: &[u8],
+        headers: u64,
+    ) {
         let sender = &mut self.processes[process];
-        let Ok(datagram) = wire::open(CLUSTERS[usize::from(sender.cluster)], bytes) else { return };
         let is_council = |section: &Section<'_>| matches!(section, Section::Council(_));
-        let sections = datagram.sections().zip(bodies(&datagram, bytes));
-        let (of_council, others): (Vec<_>, Vec<_>) =
-            sections.partition(|(section, _)| is_council(section));
-        sender.meter.council_bytes += if of_council.is_empty() {
+        sender.meter.council_bytes += if !datagram.sections().any(|it| is_council(&it)) {
             0
-        } else if others.is_empty() {
+        } else if datagram.sections().all(|it| is_council(&it)) {
             bytes.len() as u64 + headers
         } else {
-            of_council.iter().map(|(_, (_, body))| body.len() as u64 + 2).sum()
+            let sections = datagram.sections().zip(bodies(datagram, bytes));
+            let of_council = sections.filter(|(section, _)| is_council(section));
+            of_council.map(|(_, (_, body))| body.len() as u64 + 2).sum()
         };
     }
 

@@ -7,7 +7,7 @@
 use std::fmt::Write;
 
 use midge::rng::mix;
-use midge::{Address, Change, Event, Incarnation, State};
+use midge::{Address, Change, Event, Incarnation, State, wire};
 
 use super::hostile::Recorded;
 use super::later::{Build, needs_later};
@@ -96,7 +96,7 @@ impl World {
 
     /// Passes a datagram of a node to the network.
     pub(crate) fn send(&mut self, process: ProcessId, to: Address, bytes: &[u8]) {
-        let Process { host, address, .. } = self.processes[process];
+        let Process { host, address, cluster, .. } = self.processes[process];
         let headers = if self.rules.ipv6 { HEADERS_V6 } else { HEADERS_V4 };
         self.processes[process].meter.bytes += bytes.len() as u64 + headers;
         self.totals.datagrams += 1;
@@ -131,8 +131,10 @@ impl World {
         self.judge_protocol(process, target, bytes);
         if self.rules.council.is_some() {
             let plain = decrypt(to, bytes);
-            self.judge_durability(process, to, &plain);
-            self.count_council(process, &plain, headers);
+            if let Ok(datagram) = wire::open(CLUSTERS[usize::from(cluster)], &plain) {
+                self.judge_durability(process, to, &datagram);
+                self.count_council(process, &datagram, &plain, headers);
+            }
         }
         self.travel(host, target, address, bytes);
     }

@@ -2,6 +2,7 @@
 //! and to print them.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 use midge::Address;
 use midge::limits::MTU_BYTES;
@@ -41,8 +42,10 @@ pub(crate) fn keyring() -> Keyring {
 
 /// Decrypts a sealed datagram that was sent to this address. Returns a plain datagram unchanged.
 pub(crate) fn decrypt(to: Address, bytes: &[u8]) -> Cow<'_, [u8]> {
+    // A new keyring costs an encryption, for the fingerprint of its key.
+    static KEYRING: LazyLock<Keyring> = LazyLock::new(keyring);
     let mut text = [0; MTU_BYTES];
-    let open = |cluster: &&str| keyring().open(cluster, &to, bytes, &mut text);
+    let open = |cluster: &&str| KEYRING.open(cluster, &to, bytes, &mut text);
     match CLUSTERS.iter().find_map(open) {
         Some(len) => Cow::Owned(text[..len].to_vec()),
         None => Cow::Borrowed(bytes),
