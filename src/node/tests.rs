@@ -57,6 +57,7 @@ mod replacements;
 mod requests;
 mod restarts;
 mod restored_disks;
+mod restored_tokens;
 mod returning_voters;
 mod returns_after_end;
 mod sealed;

@@ -77,11 +77,15 @@ impl Client {
     fn all() -> Vec<Self> {
         let clients = [
             Self::new(&["python3"], &["python3", "midge.py"]),
-            Self::new(&["curl", "jq"], &["sh", "midge.sh"]),
+            Self::in_shell(),
             Self::new(&["node"], &["node", "midge.mjs"]),
             Self::in_go(),
         ];
         clients.into_iter().flatten().collect()
+    }
+
+    fn in_shell() -> Option<Self> {
+        Self::new(&["curl", "jq"], &["sh", "midge.sh"])
     }
 
     /// Compiles the client in Go.
@@ -345,7 +349,7 @@ fn clients_ask_for_less_time_after_the_lease_was_shortened() {
 
 #[test]
 fn shell_client_does_not_take_the_tags_of_the_leader_for_a_promise() {
-    let Some(client) = Client::new(&["curl", "jq"], &["sh", "midge.sh"]) else { return };
+    let Some(client) = Client::in_shell() else { return };
     let mut promises = 0;
     let agent = MockAgent::start(move |request| {
         promises += u32::from(request.start.contains("for="));
@@ -362,7 +366,7 @@ fn shell_client_does_not_take_the_tags_of_the_leader_for_a_promise() {
 /// A promise for no time would end the command.
 #[test]
 fn shell_client_asks_for_no_promise_without_the_length_of_the_lease() {
-    let Some(client) = Client::new(&["curl", "jq"], &["sh", "midge.sh"]) else { return };
+    let Some(client) = Client::in_shell() else { return };
     let mut has_refused = false;
     let agent = MockAgent::start(move |request| {
         if request.start.contains("/v1/config") && !has_refused {

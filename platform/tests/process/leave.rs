@@ -299,9 +299,13 @@ fn agent_leaves_in_time_if_no_member_answers() {
 }
 
 fn only_voter_beside_a_member_that_never_votes() -> Council {
+    only_voter_beside_a_member(&["--voter=never"])
+}
+
+fn only_voter_beside_a_member(flags: &[&str]) -> Council {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
     let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(&["--voter=never"]) }]);
+    council.join(vec![Options { join: vec![seed], ..voter(flags) }]);
     council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
     council
 }
@@ -363,10 +367,7 @@ fn command_fails_if_the_agent_is_killed_before_it_has_left() {
 
 #[test]
 fn command_says_how_to_end_the_wait_for_a_failed_member() {
-    let mut council = Council::found(1, &["--state-dir=STATE"]);
-    let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(&["--name=gone"]) }]);
-    council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
+    let mut council = only_voter_beside_a_member(&["--name=gone"]);
     council.agents[0].wait_for_log(&["name=gone"]);
     council.agents[1].crash();
     let agent = &council.agents[0];

@@ -1,0 +1,212 @@
+//! Fencing tokens rise after the disks or the memory of voters were restored.
+
+use super::*;
+
+impl Cluster {
+    fn restore(&mut self, hosts: core::ops::Range<usize>, is_certain: bool) {
+        for host in &mut self.hosts[hosts] {
+            host.node.handle_disruption(self.now, None);
+            host.node.handle_restore(self.now, is_certain);
+        }
+    }
+
+    fn set_clocks(&mut self, to: Instant) {
+        for host in &mut self.hosts {
+            host.node.handle_unix_time(self.now, to.as_micros() / 1_000);
+        }
+    }
+}
+
+/// The backup is older than the last elections, so it lacks their terms.
+#[test]
+fn tokens_rise_if_all_disks_are_restored_from_a_backup() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let backup: List<_> = cluster.hosts.iter().map(|host| host.disk.clone()).collect();
+    (0..3).for_each(|_| cluster.cut_leader_for(10_000));
+    let last = cluster.token(cluster.leader().unwrap());
+    let mut restored = Cluster { now: cluster.now, ..Cluster::new() };
+    for (host, record) in (1..).zip(&backup) {
+        restored.start(host, record.as_ref());
+    }
+    restored.run_until("a leader", |cluster| cluster.leader().is_some());
+    let next = restored.token(restored.leader().unwrap());
+    assert!(next > last, "{next:x} after {last:x}");
+    assert_eq!(next >> 40, last >> 40, "a restart does not change the generation");
+}
+
+#[test]
+fn tokens_fall_if_terms_ignore_the_time() {
+    assert_needed(Rule::TermsFromTime, tokens_rise_if_all_disks_are_restored_from_a_backup);
+}
+
+/// The machines of the snapshot continue with its time, and their clocks are corrected after `stale_ms`.
+#[test]
+fn tokens_rise_once_if_all_machines_are_restored_from_a_snapshot() {
+    let mut original = Cluster::with_voters_in_2027();
+    (0..20).for_each(|_| original.cut_leader_for(10_000));
+    let tokens = |it: &Cluster| (it.token(it.leader().unwrap()), it.lock_block());
+    let last = tokens(&original);
+    for stale_ms in [0, 30_000] {
+        let mut restored = Cluster::with_voters_in_2027();
+        restored.restore(0..3, true);
+        restored.run(stale_ms);
+        restored.set_clocks(original.now + Duration::from_millis(stale_ms));
+        restored.run(2_000);
+        restored.run_until("a leader", |cluster| cluster.leader().is_some());
+        let next = tokens(&restored);
+        assert!(next.0 > last.0 && next.1 > last.1, "{next:x?} after {last:x?}, {stale_ms} ms");
+        restored.run(60_000);
+        assert_eq!(tokens(&restored), next);
+    }
+}
+
+/// The third voter has been cut off since the snapshot. The others begin no election, so that it wins.
+#[test]
+fn tokens_rise_if_restored_voters_elect_one_that_was_cut_off() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(0..2, true);
+    cluster.hosts[..2].iter_mut().for_each(|it| it.node.stop_leading(cluster.now));
+    cluster.run_until("the third voter leads", |it| it.leader() == Some(2));
+    assert!(cluster.token(2) > first + 1_000);
+}
+
+/// The first two voters restart from a backup, and begin no election. The third one has been cut off since the backup.
+#[test]
+fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.hosts[2].cut = true;
+    let backup = [0, 1].map(|at| cluster.hosts[at].disk.clone());
+    (0..3).for_each(|_| cluster.cut_leader_for(10_000));
+    let (last, last_block) = (cluster.token(cluster.leader().unwrap()), cluster.lock_block());
+    cluster.hosts.drain(..2);
+    // A live migration does not hide how long the third voter has been cut off.
+    cluster.hosts[0].node.handle_disruption(cluster.now, None);
+    cluster.hosts[0].cut = false;
+    for (host, record) in (1..).zip(&backup) {
+        let at = cluster.start(host, record.as_ref());
+        cluster.hosts[at].node.stop_leading(cluster.now);
+    }
+    cluster.run_until("the third voter leads", |it| it.leader() == Some(0));
+    assert!(cluster.token(0) > last, "{:x} after {last:x}", cluster.token(0));
+    assert!(cluster.lock_block() > last_block);
+}
+
+#[test]
+fn outage_does_not_bring_a_wrong_clock_into_the_tokens() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.set_clocks(cluster.now + Duration::from_secs(86_400));
+    for is_cut in [true, false] {
+        cluster.hosts.iter_mut().for_each(|it| it.cut = is_cut);
+        cluster.run(20_000);
+    }
+    assert!(cluster.lock_block() < cluster.now.as_micros() / 1_000_000);
+}
+
+/// The hypervisor reports a mere pause, and the voters elect a leader before their clocks are corrected.
+#[test]
+fn transfer_raises_the_token_after_a_late_correction_of_paused_clocks() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.restore(0..3, false);
+    cluster.run(10_000);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.run(10_000);
+    let next = (cluster.leader().unwrap() + 1) % 3;
+    cluster.transfer_to(next);
+    cluster.run_until("the successor leads", |it| it.leader() == Some(next));
+    assert!(cluster.token(next) > first + 1_000);
+}
+
+/// The snapshot was taken during an election. After the restore, a vote request arrives before any timer is due.
+#[test]
+fn tokens_rise_if_a_vote_request_is_the_first_input_after_a_restore() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.remove(0);
+    cluster.hosts[0].node.stop_leading(cluster.now);
+    cluster.distant.push((3, Duration::from_millis(2)));
+    cluster.run_until("a candidate", |it| it.hosts[1].node.council().role() == Role::Candidate);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(0..1, true);
+    cluster.run_until("the candidate leads", |it| it.leader() == Some(1));
+    assert!(cluster.token(1) > first + 1_000);
+}
+
+/// The last voter knows of no restore, so its term is too low if it begins the election. The lease is that of new
+/// clusters.
+#[test]
+fn restored_voters_with_slow_disks_have_a_leader_within_10_seconds() {
+    for (voters, phase_ms) in (0..1_200).step_by(100).flat_map(|ms| [(3, ms), (5, ms)]) {
+        let mut cluster =
+            Cluster::founded_in_2027(voters, Constants { voters, ..Constants::of_lease(1_000) });
+        cluster.run(phase_ms);
+        let first = cluster.token(0);
+        cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(2));
+        cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+        cluster.restore(0..usize::from(voters) - 1, true);
+        let ms = cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(ms < 10_000, "{ms} ms with {voters} voters, in the phase {phase_ms} ms");
+        assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
+    }
+}
+
+/// The two followers give each other pre-votes.
+#[test]
+fn restored_minority_does_not_depose_the_leader() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    (4..=5).for_each(|host| _ = cluster.start(host, None));
+    cluster.ask(0, LeaderRequest::Change(Constants { voters: 5, ..Constants::DEFAULT }));
+    cluster.run(60_000);
+    assert_eq!(cluster.voters(0).len(), 5);
+    let token = cluster.token(0);
+    cluster.restore(3..5, true);
+    cluster.walls = [[1, 4], [1, 5]].into();
+    cluster.run(5_000);
+    cluster.walls.clear();
+    cluster.run(10_000);
+    assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
+}
+
+#[test]
+fn tokens_rise_if_restored_voters_get_their_network_after_more_than_an_hour() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(0..3, true);
+    cluster.now += Duration::from_secs(3_700);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
+}
+
+/// Only the very next term inherits the locks.
+#[test]
+fn paused_voter_that_has_followed_its_leader_again_skips_no_term() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let token = cluster.token(0);
+    cluster.restore(1..2, false);
+    cluster.run(10_000);
+    cluster.transfer_to(1);
+    cluster.run(1_000);
+    assert_eq!((cluster.leader(), cluster.token(1)), (Some(1), token + 1));
+}
+
+#[test]
+fn step_of_the_clock_after_a_mere_pause_starts_no_election() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.restore(0..3, false);
+    cluster.run(10_000);
+    let token = cluster.token(cluster.leader().unwrap());
+    cluster.set_clocks(cluster.now + Duration::from_secs(86_400));
+    cluster.run(10_000);
+    assert_eq!(cluster.token(cluster.leader().unwrap()), token);
+}
+
+#[test]
+fn tokens_fall_if_terms_ignore_a_restore() {
+    let test = tokens_rise_once_if_all_machines_are_restored_from_a_snapshot;
+    assert_needed(Rule::RiseAfterRestore, test);
+    let test = tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off;
+    assert_needed(Rule::RiseAfterRestore, test);
+}
