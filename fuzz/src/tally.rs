@@ -30,7 +30,7 @@ pub const SECTIONS: [(u8, &str); 39] = [
     (kind::INQUIRY, "inquiry"),
     (kind::ENDED, "ended"),
     (kind::CLAIM_CHECK, "claim check"),
-    (kind::SHORTEST_LEASE, "shortest-lease"),
+    (kind::VOTER_LIMITS, "voter-limits"),
     (kind::PREDECESSOR, "predecessor"),
     (kind::CONSTANTS, "constants"),
     (kind::LOCK_REQUEST, "lock-request"),
@@ -116,7 +116,7 @@ fn is_valid_council_section(section: &PartSection<'_>) -> bool {
         || section.inquiry().is_some()
         || section.ended().is_some()
         || section.claim_check().is_some()
-        || section.shortest_lease_ms().is_some()
+        || section.voter_limits().is_some()
         || section.predecessor().is_some()
 }
 

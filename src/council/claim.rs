@@ -2,7 +2,6 @@
 
 use super::promise::{NO_TRUE_TIME, Promise};
 use super::{Constants, Council, LeaseEnd, NOBODY, NoClaim, Now, Record, Role, Rule};
-use crate::address::Address;
 use crate::time::{Duration, Instant, TimeWindow};
 
 impl Council {
@@ -129,13 +128,6 @@ impl Council {
             return Some(Duration::ZERO);
         }
         now.window.is_some().then(|| now.window_width().times(4))
-    }
-
-    /// The node at the address `from` has told this leader of the shortest lease that its bounded clock allows.
-    pub(crate) fn note_shortest_lease(&mut self, from: Address, lease_ms: u32) {
-        if self.follows(Rule::LeaseFitsAllClocks) {
-            self.peers.note_shortest_lease(from, lease_ms);
-        }
     }
 
     /// Whether this node may vote and acknowledge heartbeats. A node that may not do this may not lead either.

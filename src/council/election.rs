@@ -110,7 +110,8 @@ impl Council {
         let own_term = self.record.term;
         let may_have_missed_vote = self.record.voted_for == message.from.id
             && message.term == own_term.next()
-            && !self.has_heard_leader_of_term();
+            && !self.has_heard_leader_of_term()
+            && !self.may_have_restored_vote();
         if would_vote && may_have_missed_vote {
             // If this vote elects the candidate, no disk has to store another term.
             let answer = if granted { Answer::VoteAndPreVote } else { Answer::Vote(true) };
@@ -357,7 +358,7 @@ impl Council {
             self.role = Role::Follower;
             return self.restart_election_timeout(now);
         }
-        let term = self.next_term(now);
+        let term = self.next_term();
         let me = self.settings.me.id;
         self.record.change(|record| (record.term, record.voted_for) = (term, me));
         self.role = Role::Candidate;

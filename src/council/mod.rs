@@ -76,6 +76,7 @@ mod told_claim;
 mod trace;
 mod transfer;
 mod transfer_check;
+mod voter_limits;
 mod wide_window;
 
 #[cfg(test)]
@@ -115,6 +116,7 @@ pub use slewed_clocks::Releases;
 pub use term::{NOBODY, Term, Version};
 pub(crate) use told_claim::ToldClaim;
 pub(crate) use trace::Trace;
+pub use voter_limits::VoterLimits;
 #[allow(deprecated, reason = "programs may still use these names")]
 pub use {
     deprecated::{Kinship, Known, Remains, Until, kinship},
@@ -326,6 +328,16 @@ impl Council {
     /// # Errors
     /// [`Refused`] tells why the message was refused.
     pub fn handle_message(&mut self, now: &Now, message: &Message) -> Result<(), Refused> {
+        self.handle_message_with(now, message, VoterLimits::NONE)
+    }
+
+    /// Like [`handle_message`](Self::handle_message), with the `limits` in the same datagram.
+    pub(crate) fn handle_message_with(
+        &mut self,
+        now: &Now,
+        message: &Message,
+        limits: VoterLimits,
+    ) -> Result<(), Refused> {
         self.limit_promises(now);
         self.update_inquiry(now);
         let me = self.settings.me.id;
@@ -345,6 +357,7 @@ impl Council {
             // Voters of the first release take part in no inquiry.
             self.note_touch(now.mono, message.from.id);
         }
+        self.receive_limits(now, message, limits);
         match &message.body {
             Body::PreVote { id } | Body::Vote { id, transfer: false }
                 if self.ends_old_race(now, message, *id) => {}
@@ -420,7 +433,7 @@ impl Council {
     /// assumes the longest promise that it can have made.
     pub fn handle_disruption(&mut self, now: &Now) {
         self.step_down(now);
-        self.attendance = self.attendance.after_disruption(now.mono);
+        self.attendance = Attendance::after_disruption(now.mono);
         self.inquiry.close();
         self.assume_longest_promise(now);
     }

@@ -1,7 +1,9 @@
-//! A node that is restored from a snapshot of its memory lacks the terms since then. Their numbers are below the Unix
-//! time of the restore, so the node leads only with a greater one. See "State" in `docs/council.md`.
+//! A node that is restored from a snapshot of its memory or a backup of its disk lacks the terms since then. Their
+//! numbers are below the Unix time of the restore, so a leader that relies on this node needs a greater one. See
+//! "State" in `docs/council.md`.
 
-use super::{Council, Message, Now, Rule, Term, Version};
+use super::local::Peer;
+use super::{Council, Message, Now, Role, Rule, Term, Version};
 use crate::time::{Duration, Instant};
 
 /// The clock of a restored machine shows the time of the snapshot. A time service has this long to correct it.
@@ -9,10 +11,6 @@ const CORRECTION_TIME: Duration = Duration::from_secs(3_600);
 
 /// The Unix time and the time since the restore are whole seconds, so their difference varies by up to this much.
 const ROUNDING_SECS: u64 = 2;
-
-/// If a node has known no leader for the longest promise and this time, the other voters may have elected one, and may
-/// have been restored since. An ordinary election begins sooner.
-const TIME_FOR_RESTORE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Restore {
@@ -36,8 +34,13 @@ impl Restore {
     }
 
     /// Whether a term that this node has forgotten may be above this one.
-    pub(super) fn may_exceed(self, term: Term) -> bool {
+    fn may_exceed(self, term: Term) -> bool {
         term.number().max(self.followed_secs) + ROUNDING_SECS < self.unix_secs
+    }
+
+    /// Whether that is likely enough to justify another election. After a mere pause, it is not.
+    pub(super) fn needs_rise_above(self, term: Term) -> bool {
+        self.is_certain && self.may_exceed(term)
     }
 }
 
@@ -65,37 +68,61 @@ impl Council {
         }
         let age_secs = now.since(self.restore.at()).as_millis() / 1_000;
         self.restore.unix_secs = self.least_term.number().saturating_sub(age_secs);
-        if is_certain && self.restore.may_exceed(self.record.term) {
-            let term = self.record.term.with_number_at_least(self.least_term);
-            self.rise_above(Version { term, seq: 0 });
+        if self.restore.needs_rise_above(self.record.term) {
+            self.rise_to_number_of(self.least_term);
         }
     }
 
-    /// The least term of an election after a long time without a leader; otherwise `ZERO`. The other voters may have
-    /// gone on, and then lost their terms by a restore. So this node allows for one election or change a second. It
-    /// does not simply take the Unix time, because its clock may be ahead.
-    pub(super) fn term_after_absence(&self, now: Instant) -> Term {
-        let (state, absence) = (&self.record.state, self.attendance.time_without_leader(now));
-        if absence < state.constants.promise() + TIME_FOR_RESTORE
-            || !self.follows(Rule::RiseAfterRestore)
-        {
-            return Term::ZERO;
-        }
-        let number = state.id.lock_block().saturating_add(absence.as_millis() / 1_000);
-        Term::at_unix_secs(number.min(self.least_term.number()))
+    fn rise_to_number_of(&mut self, least: Term) {
+        self.rise_above(Version { term: self.record.term.with_number_at_least(least), seq: 0 });
     }
 
-    /// Call this before the answer to a vote request. The candidate may lack the same terms as the snapshot without
-    /// knowing it. So this voter enters a greater term, and its refusal tells the candidate of it. That costs another
-    /// election, so a mere pause is not enough.
+    /// Whether this node may have forgotten a term above this one. After each restart, its disk may be from a backup.
+    pub(super) fn may_lack_terms_above(&self, term: Term) -> bool {
+        self.committed == Version::ZERO || self.restore.may_exceed(term)
+    }
+
+    /// Whether the stored vote may be from a backup or a snapshot. It must not elect a candidate that has missed it,
+    /// because later terms may have had leaders.
+    pub(super) fn may_have_restored_vote(&self) -> bool {
+        self.may_lack_terms_above(self.record.term)
+            && self.election.voted_at().is_none_or(|at| at < self.restore.at())
+            && self.record.term.number() < self.least_term.number()
+    }
+
+    /// The greatest least term of the voters that have granted this node a pre-vote; `ZERO` without one. A quorum has
+    /// stored each term that had a leader, so one of these voters or this node either has that term, or has lost it.
+    pub(super) fn least_term_of_pre_votes(&self) -> Term {
+        let has_granted =
+            |it: &&Peer| self.role == Role::PreCandidate && self.election.has_pre_vote(it.voter.id);
+        self.peers.iter().filter(has_granted).map(|it| it.least_term).max().unwrap_or(Term::ZERO)
+    }
+
+    /// If the `voter` was restored, this leader may have been restored with it, without knowing. So it takes a greater
+    /// term, unless voters that were not restored are a quorum. They have two leases to answer. The first lease does
+    /// not count, because answers from before the snapshot may arrive in it.
+    pub(super) fn rise_for_restored_voter(&mut self, now: Instant, voter: u64) {
+        let is_restored = |it: &Peer| it.least_term.number() > self.record.term.number();
+        let Some(restored) = self.peers.get(voter).filter(|it| is_restored(it)) else { return };
+        let (since, lease) = (restored.least_term_since, self.record.state.constants.lease());
+        let confirms = |it: &Peer| {
+            !is_restored(it) && (it.heard_at > since + lease || now < since + lease.times(2))
+        };
+        if !self.is_elected_by(&|id| self.peers.get(id).is_some_and(confirms)) {
+            self.rise_to_number_of(restored.least_term);
+        }
+    }
+
+    /// Call this before the answer to a vote request. The candidate may not know the least term of this voter: it runs
+    /// the first release, or has got no pre-vote since the restore. So this voter enters a greater term, and its
+    /// refusal tells the candidate of it.
     pub(super) fn raise_candidate_after_restore(
         &mut self,
         now: &Now,
         request: &Message,
         version: Version,
     ) {
-        if self.restore.is_certain
-            && self.restore.may_exceed(request.term)
+        if self.restore.needs_rise_above(request.term)
             && !self.has_heard_leader_since_restore()
             && self.would_vote(now, request, version, false)
         {

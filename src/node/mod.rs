@@ -380,12 +380,15 @@ impl<const N: usize> Node<N> {
         self.follow_council(now);
     }
 
-    /// Call this after [`handle_disruption`](Self::handle_disruption) if the machine may have been restored from a
-    /// snapshot. Then the next election takes its fencing token from the [Unix time](Self::handle_unix_time), to exceed
-    /// the tokens that the snapshot lacks. If the restore `is_certain`, a leader also starts an election when that time
-    /// is corrected within an hour. Otherwise, a node that follows a leader again ignores the restore until such a
+    /// Handles a [disruption](Self::handle_disruption) in which the machine may have been restored from a snapshot. The
+    /// node keeps its id.
+    ///
+    /// The next election takes its fencing token from the [Unix time](Self::handle_unix_time), to exceed the tokens
+    /// that the snapshot lacks. If the restore `is_certain`, a leader also starts an election when that time is
+    /// corrected within an hour. Otherwise, a node that follows a leader again ignores the restore until such a
     /// correction.
     pub fn handle_restore(&mut self, now: Instant, is_certain: bool) {
+        self.handle_disruption(now, None);
         self.protocols.council.note_restore(now, is_certain);
         self.protocols.update_least_term(now);
     }

@@ -5,7 +5,7 @@ use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
     Announcement, Answered, Append, Body, ClaimStep, Exit, FormerCouncil, Inquiry, KnownConstants,
-    Refused, SentRequest,
+    Refused, SentRequest, VoterLimits,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -65,24 +65,20 @@ impl<const N: usize> Node<N> {
         section: &PartSection<'_>,
     ) -> bool {
         let from = received.sender;
+        let beside = |kind| received.sections.of_part(kind..=kind).next();
         match section.kind() {
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
                 let (council, cluster) = (&self.protocols.council, announcement.cluster);
-                let has_news = |step| {
-                    let mut checks =
-                        received.sections.of_part(kind::CLAIM_CHECK..=kind::CLAIM_CHECK);
-                    checks.any(|it| {
-                        it.claim_check().is_some_and(|it| it.cluster == cluster && it.step == step)
-                    })
-                };
+                let check = beside(kind::CLAIM_CHECK).and_then(|it| it.claim_check());
+                let has_news =
+                    |step| check.is_some_and(|it| it.cluster == cluster && it.step == step);
                 if has_news(ClaimStep::Bound) {
                     self.announcements.note_bound(council, cluster);
                 }
                 let has_old_origin = has_news(ClaimStep::OldOrigin);
                 self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
-                let mut added = received.sections.of_part(kind::CONSTANTS..=kind::CONSTANTS);
-                let added = added.next().and_then(|it| it.known_constants());
+                let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement, added);
                 true
             }
@@ -90,8 +86,7 @@ impl<const N: usize> Node<N> {
             kind::CONSTANTS => section.known_constants().is_some(),
             kind::ASK => {
                 let Some((token, kind)) = section.ask() else { return false };
-                let mut sections = received.sections.of_part(kind::CHANGE_FROM..=kind::CHANGE_FROM);
-                let constants = sections.next().map(|section| section.change_from());
+                let constants = beside(kind::CHANGE_FROM).map(|section| section.change_from());
                 // Malformed constants make the request malformed.
                 if constants == Some(None) {
                     return false;
@@ -112,8 +107,7 @@ impl<const N: usize> Node<N> {
             kind::ANSWER => {
                 let Some((token, answer)) = section.answer() else { return false };
                 // The announcement comes first, so this node has handled it already.
-                let mut added = received.sections.of_part(kind::BEACON..=kind::BEACON);
-                let added = added.next().and_then(|section| section.beacon());
+                let added = beside(kind::BEACON).and_then(|section| section.beacon());
                 let is_confirmed = added.is_some_and(|it| self.announcements.handle_added(&it));
                 self.handle_answer(now, (from, token), answer, is_confirmed);
                 true
@@ -125,17 +119,15 @@ impl<const N: usize> Node<N> {
             kind::CLAIM_CHECK => {
                 section.claim_check().map(|it| self.handle_claim_check(now, from, it)).is_some()
             }
-            kind::SHORTEST_LEASE => {
-                let council = &mut self.protocols.council;
-                section
-                    .shortest_lease_ms()
-                    .map(|ms| council.note_shortest_lease(from, ms))
-                    .is_some()
-            }
+            // The code for messages uses this section.
+            kind::VOTER_LIMITS => section.voter_limits().is_some(),
             kind::PREDECESSOR => {
                 section.predecessor().map(|it| self.note_predecessor(it)).is_some()
             }
-            _ => self.handle_message(now, from, section),
+            _ => {
+                let limits = beside(kind::VOTER_LIMITS).and_then(|it| it.voter_limits());
+                self.handle_message(now, from, section, limits.unwrap_or(VoterLimits::NONE))
+            }
         }
     }
 
@@ -223,7 +215,13 @@ impl<const N: usize> Node<N> {
     }
 
     /// Returns `false` if the message is malformed or refused.
-    fn handle_message(&mut self, now: Instant, from: Address, section: &PartSection<'_>) -> bool {
+    fn handle_message(
+        &mut self,
+        now: Instant,
+        from: Address,
+        section: &PartSection<'_>,
+        limits: VoterLimits,
+    ) -> bool {
         let own = self.protocols.own_address();
         let Some(message) = section.decode(from, own) else { return false };
         if self.announcements.note_pre_voted(&self.protocols, &message) {
@@ -270,7 +268,7 @@ impl<const N: usize> Node<N> {
             }
             self.claim_checks.note_old_sender(&self.protocols.council, &message);
         }
-        let handled = self.protocols.council.handle_message(&clocks, &message);
+        let handled = self.protocols.council.handle_message_with(&clocks, &message, limits);
         if matches!(message.body, Body::Append(Append { state: Some(_), .. })) {
             // The version may have new voters, whose releases are stored with it.
             self.protocols.note_first_release_voters();

@@ -2,8 +2,8 @@
 
 use super::Node;
 use super::inquiry::encode_past_claims;
-use crate::council::{Append, Body, Outcome};
-use crate::time::{Duration, Instant};
+use crate::council::{Append, Body, Outcome, VoterLimits};
+use crate::time::Instant;
 use crate::wire::{Outgoing, council as codec, leader};
 
 impl<const N: usize> Node<N> {
@@ -54,9 +54,7 @@ impl<const N: usize> Node<N> {
         let Some(message) = messages.find(|message| message.to.address != own) else {
             return false;
         };
-        let shortest = council.shortest_lease_for_clock(&clocks).unwrap_or(Duration::ZERO);
-        let tells_shortest = matches!(message.body, Body::Ack(_)) && shortest > Duration::ZERO;
-        let shortest_ms = u32::try_from(shortest.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
+        let limits = council.limits_for(&clocks, &message);
         let has_state = matches!(message.body, Body::Append(Append { state: Some(_), .. }));
         let doubt = council.doubt_to_hand_on();
         if has_state {
@@ -64,7 +62,8 @@ impl<const N: usize> Node<N> {
         }
         self.protocols.swim.start_datagram(&message.to.address, out)
             && codec::encode(&message, &mut out.builder)
-            && (!tells_shortest || leader::encode_shortest_lease(shortest_ms, &mut out.builder))
+            && (limits == VoterLimits::NONE
+                || leader::encode_voter_limits(limits, &mut out.builder))
             && (!has_state || encode_past_claims(&self.protocols.council, &mut out.builder))
             && doubt.is_none_or(|it| leader::encode_ended(&it.told(now, 0), &mut out.builder))
     }

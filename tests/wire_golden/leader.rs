@@ -4,7 +4,7 @@
 use midge::Address;
 use midge::council::{
     ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, KnownConstants, NOBODY,
-    PROMISE_MS_MAX, Reading, ToldEnd, Version,
+    PROMISE_MS_MAX, Reading, ToldEnd, Version, VoterLimits,
 };
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
@@ -132,7 +132,8 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
                 step: ClaimStep::Answer,
             }),
         ),
-        ("shortest_lease", OwnedSection::ShortestLease(960)),
+        ("shortest_lease", voter_limits((960, 0))),
+        ("least_term", voter_limits((0, 1_800_000_000))),
         (
             "predecessor",
             OwnedSection::Predecessor(EndedCouncil { cluster: 7 << 32, term: term(7) }),
@@ -213,7 +214,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (any_announcement(), constants()).prop_map(|(Announcement { id, .. }, constants)| {
             OwnedSection::Constants(KnownConstants { id, constants })
         }),
-        any::<u32>().prop_map(OwnedSection::ShortestLease),
+        (any::<u32>(), prop_oneof![Just(0), any::<u32>()]).prop_map(voter_limits),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
         (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..14_usize).prop_map(
@@ -277,4 +278,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                 })
             }),
     ]
+}
+
+const fn voter_limits((shortest_lease_ms, least_term_secs): (u32, u32)) -> OwnedSection {
+    OwnedSection::VoterLimits(VoterLimits { shortest_lease_ms, least_term_secs })
 }

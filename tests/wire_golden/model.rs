@@ -71,7 +71,7 @@ pub(crate) enum OwnedSection {
     Inquiry(council::Inquiry),
     Ended(council::ToldEnd),
     ClaimCheck(council::ClaimCheck),
-    ShortestLease(u32),
+    VoterLimits(council::VoterLimits),
     Predecessor(council::EndedCouncil),
     Constants(council::KnownConstants),
     Unknown(u8, Vec<u8>),
@@ -108,7 +108,7 @@ impl OwnedSection {
             Self::Inquiry(_) => kind::INQUIRY,
             Self::Ended(..) => kind::ENDED,
             Self::ClaimCheck(..) => kind::CLAIM_CHECK,
-            Self::ShortestLease(_) => kind::SHORTEST_LEASE,
+            Self::VoterLimits(_) => kind::VOTER_LIMITS,
             Self::Constants(_) => kind::CONSTANTS,
             Self::Predecessor(_) => kind::PREDECESSOR,
             Self::Unknown(kind, _) => *kind,
@@ -151,10 +151,10 @@ impl OwnedSection {
         let inquiry = section.inquiry().map(Self::Inquiry);
         let ended = section.ended().map(Self::Ended);
         let check = section.claim_check().map(Self::ClaimCheck);
-        let lease = section.shortest_lease_ms().map(Self::ShortestLease);
+        let limits = section.voter_limits().map(Self::VoterLimits);
         let before = section.predecessor().map(Self::Predecessor);
         let mut results =
-            [message, beacon, ask, answer, from, inquiry, ended, check, lease, before]
+            [message, beacon, ask, answer, from, inquiry, ended, check, limits, before]
                 .into_iter()
                 .flatten();
         let decoded = results.next();
@@ -201,7 +201,7 @@ impl OwnedSection {
             Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
             Self::Ended(told) => leader::encode_ended(told, builder),
             Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
-            Self::ShortestLease(ms) => leader::encode_shortest_lease(*ms, builder),
+            Self::VoterLimits(limits) => leader::encode_voter_limits(*limits, builder),
             Self::Constants(it) => leader::encode_known_constants(it, builder),
             Self::Predecessor(ended) => leader::encode_predecessor(ended, builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),

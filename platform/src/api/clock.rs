@@ -177,9 +177,10 @@ impl<'p> TrueTime<'p> {
         if let Some(disruption) = self.disruptions.detect(&signs) {
             self.disruption = self.disruption.max(Some(disruption));
             self.disruption_count = self.disruption_count.wrapping_add(1);
-            node.handle_disruption(now, None);
-            // The image of a machine that hibernates is a snapshot, too.
-            if !matches!(disruption, Disruption::Suspected | Disruption::Migrated) {
+            if matches!(disruption, Disruption::Suspected | Disruption::Migrated) {
+                node.handle_disruption(now, None);
+            } else {
+                // The image of a machine that hibernates is a snapshot, too.
                 node.handle_restore(now, disruption == Disruption::Restored);
             }
         }

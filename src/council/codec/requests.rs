@@ -7,6 +7,7 @@ use super::{
 use crate::council::{
     Announcement, Answered, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry,
     KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading, Term, ToldEnd,
+    VoterLimits,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -94,10 +95,10 @@ impl PartSection<'_> {
         self.read_as(kind::CLAIM_CHECK, read_claim_check)
     }
 
-    /// The shortest lease that the sender's bounded clock allows, in milliseconds; `None` if the section has none.
+    /// The limits of the sender; `None` if the section has none.
     #[must_use]
-    pub fn shortest_lease_ms(&self) -> Option<u32> {
-        self.read_as(kind::SHORTEST_LEASE, |r| r.varint())
+    pub fn voter_limits(&self) -> Option<VoterLimits> {
+        self.read_as(kind::VOTER_LIMITS, read_voter_limits)
     }
 
     /// The last council that has given the founding claim back; `None` if the section names none.
@@ -122,10 +123,18 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::INQUIRY => drop(read_inquiry(r)),
         kind::ENDED => drop(read_ended(r)),
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
-        kind::SHORTEST_LEASE => drop(r.varint()),
+        kind::VOTER_LIMITS => drop(read_voter_limits(r)),
         kind::PREDECESSOR => drop(read_ended_council(r)),
         _ => drop(read_constants(r)),
     }
+}
+
+fn read_voter_limits(r: &mut Reader<'_>) -> VoterLimits {
+    let shortest_lease_ms = r.varint();
+    let has_term = !r.is_empty();
+    let least_term_secs = if has_term { r.varint() } else { 0 };
+    r.check(has_term == (least_term_secs != 0));
+    VoterLimits { shortest_lease_ms, least_term_secs }
 }
 
 fn read_known_constants(r: &mut Reader<'_>) -> KnownConstants {
@@ -319,10 +328,13 @@ pub fn encode_known_constants(known: &KnownConstants, builder: &mut Builder<'_>)
     })
 }
 
-/// Appends the shortest lease that the sender's bounded clock allows, or returns `false` if there is no room.
-pub fn encode_shortest_lease(lease_ms: u32, builder: &mut Builder<'_>) -> bool {
-    builder.section(kind::SHORTEST_LEASE, |b| {
-        b.put_varint(lease_ms);
+/// Appends the limits of a voter, or returns `false` if there is no room.
+pub fn encode_voter_limits(limits: VoterLimits, builder: &mut Builder<'_>) -> bool {
+    builder.section(kind::VOTER_LIMITS, |b| {
+        b.put_varint(limits.shortest_lease_ms);
+        if limits.least_term_secs != 0 {
+            b.put_varint(limits.least_term_secs);
+        }
         true
     })
 }

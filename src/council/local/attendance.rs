@@ -42,8 +42,6 @@ pub(crate) struct Attendance {
     /// When this node last led, heard a leader that no longer waited for earlier leases, restarted, or had a
     /// disruption. `None` = none of this has happened.
     present_at: Option<Instant>,
-    /// Like `present_at`, but a disruption does not count.
-    leaderless_since: Option<Instant>,
     /// This node has led or heard such a leader since it started, and since the last disruption.
     has_known_leader: bool,
     /// When the last disruption was. `None` = a leader has committed a version since then.
@@ -59,7 +57,6 @@ pub(crate) struct Attendance {
 impl Attendance {
     pub(crate) const NONE: Self = Self {
         present_at: None,
-        leaderless_since: None,
         has_known_leader: false,
         disrupted_at: None,
         news_until: Instant::ZERO,
@@ -68,15 +65,11 @@ impl Attendance {
     };
 
     pub(crate) const fn after_restart(now: Instant) -> Self {
-        Self { present_at: Some(now), leaderless_since: Some(now), ..Self::NONE }
+        Self { present_at: Some(now), ..Self::NONE }
     }
 
-    pub(crate) const fn after_disruption(self, now: Instant) -> Self {
-        Self {
-            disrupted_at: Some(now),
-            leaderless_since: self.leaderless_since,
-            ..Self::after_restart(now)
-        }
+    pub(crate) const fn after_disruption(now: Instant) -> Self {
+        Self { disrupted_at: Some(now), ..Self::after_restart(now) }
     }
 
     /// This node commits a version. Returns whether no leader has done so since a disruption.
@@ -89,7 +82,6 @@ impl Attendance {
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
             (self.present_at, self.has_known_leader, self.asked_at) = (Some(now), true, None);
-            self.leaderless_since = Some(now);
         }
     }
 
@@ -134,11 +126,6 @@ impl Attendance {
         // A leader that is cut off goes on for a lease, and followers beside it hear it. Gossip may be faster.
         let unnoticed = constants.lease().max(FAILURE_TIME);
         self.is_absent_for(now + unnoticed, FAILURE_TIME + shortest_recovery(constants))
-    }
-
-    /// For how long this node has known no leader, across disruptions.
-    pub(crate) fn time_without_leader(&self, now: Instant) -> Duration {
-        self.leaderless_since.map_or(Duration::ZERO, |at| now.since(at))
     }
 
     pub(crate) fn is_absent_for(&self, now: Instant, time: Duration) -> bool {

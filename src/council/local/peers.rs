@@ -2,13 +2,12 @@
 
 use heapless::Vec;
 
-use crate::address::Address;
 use crate::council::configuration::{Configuration, Voter};
 use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
 use crate::council::pace::Pace;
 use crate::council::promise::NO_TRUE_TIME;
-use crate::council::term::Version;
+use crate::council::term::{Term, Version};
 use crate::council::{Constants, Reading};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
@@ -43,6 +42,10 @@ pub(crate) struct Peer {
     pub(crate) records_true_time: bool,
     /// The shortest lease that its bounded clock allows; 0 if it needs no such clock, or has not said so.
     pub(crate) shortest_lease_ms: u32,
+    /// By its last answer, it may have forgotten terms with lower numbers than this one; `ZERO` = it has not.
+    pub(crate) least_term: Term,
+    /// Since when its answers have had a least term.
+    pub(crate) least_term_since: Instant,
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
     pub(crate) gossip: Gossip,
@@ -107,6 +110,8 @@ impl Peer {
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
             shortest_lease_ms: 0,
+            least_term: Term::ZERO,
+            least_term_since: Instant::ZERO,
             is_leaving: false,
             gossip: Gossip {
                 seems_dead: false,
@@ -232,9 +237,18 @@ impl Peers {
         }
     }
 
-    pub(crate) fn note_shortest_lease(&mut self, from: Address, lease_ms: u32) {
-        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.voter.address == from) {
+    pub(crate) fn note_shortest_lease(&mut self, id: u64, lease_ms: u32) {
+        if let Some(peer) = self.get_mut(id) {
             peer.shortest_lease_ms = lease_ms;
+        }
+    }
+
+    pub(crate) fn note_least_term(&mut self, now: Instant, id: u64, term: Term) {
+        if let Some(peer) = self.get_mut(id) {
+            if peer.least_term == Term::ZERO && term != Term::ZERO {
+                peer.least_term_since = now;
+            }
+            peer.least_term = term;
         }
     }
 
@@ -365,8 +379,6 @@ impl Peers {
             peer.number = ack.number;
             peer.accepted = ack.id;
             peer.is_leaving = ack.resigns;
-            // If the peer still needs a bounded clock, the same datagram says so.
-            peer.shortest_lease_ms = 0;
             // `bounded` alone is not enough. A leader without a usable bounded clock repeats an earlier promise in true
             // time, and the peer reports `bounded` for that promise, too. In this case, `promised` has no true time.
             let true_ns = promised.map(|it| it.true_ns).filter(|it| *it != NO_TRUE_TIME);

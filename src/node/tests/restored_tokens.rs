@@ -5,7 +5,6 @@ use super::*;
 impl Cluster {
     fn restore(&mut self, hosts: core::ops::Range<usize>, is_certain: bool) {
         for host in &mut self.hosts[hosts] {
-            host.node.handle_disruption(self.now, None);
             host.node.handle_restore(self.now, is_certain);
         }
     }
@@ -63,25 +62,28 @@ fn tokens_rise_once_if_all_machines_are_restored_from_a_snapshot() {
 /// The third voter has been cut off since the snapshot. The others begin no election, so that it wins.
 #[test]
 fn tokens_rise_if_restored_voters_elect_one_that_was_cut_off() {
-    let mut cluster = Cluster::with_voters_in_2027();
-    let first = cluster.token(0);
-    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
-    cluster.restore(0..2, true);
-    cluster.hosts[..2].iter_mut().for_each(|it| it.node.stop_leading(cluster.now));
-    cluster.run_until("the third voter leads", |it| it.leader() == Some(2));
-    assert!(cluster.token(2) > first + 1_000);
+    for is_certain in [true, false] {
+        let mut cluster = Cluster::with_voters_in_2027();
+        let first = cluster.token(0);
+        cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+        cluster.restore(0..2, is_certain);
+        cluster.hosts[..2].iter_mut().for_each(|it| it.node.stop_leading(cluster.now));
+        cluster.run_until("the third voter leads", |it| it.leader() == Some(2));
+        assert!(cluster.token(2) > first + 1_000);
+    }
 }
 
-/// The first two voters restart from a backup, and begin no election. The third one has been cut off since the backup.
-#[test]
-fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
+/// The first two voters go on without the third one, restart from a backup, and elect it. Its clock is `behind`.
+fn check_restored_disks(behind: Duration, go_on: fn(&mut Cluster)) {
     let mut cluster = Cluster::with_voters_in_2027();
+    cluster.run(60_000);
     cluster.hosts[2].cut = true;
     let backup = [0, 1].map(|at| cluster.hosts[at].disk.clone());
-    (0..3).for_each(|_| cluster.cut_leader_for(10_000));
+    go_on(&mut cluster);
     let (last, last_block) = (cluster.token(cluster.leader().unwrap()), cluster.lock_block());
     cluster.hosts.drain(..2);
-    // A live migration does not hide how long the third voter has been cut off.
+    cluster.set_clocks(cluster.now - behind);
+    // The third voter is migrated meanwhile.
     cluster.hosts[0].node.handle_disruption(cluster.now, None);
     cluster.hosts[0].cut = false;
     for (host, record) in (1..).zip(&backup) {
@@ -91,6 +93,79 @@ fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
     cluster.run_until("the third voter leads", |it| it.leader() == Some(0));
     assert!(cluster.token(0) > last, "{:x} after {last:x}", cluster.token(0));
     assert!(cluster.lock_block() > last_block);
+}
+
+#[test]
+fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
+    for behind in [0, 3_600].map(Duration::from_secs) {
+        check_restored_disks(behind, |it| (0..3).for_each(|_| it.cut_leader_for(10_000)));
+    }
+}
+
+#[test]
+fn tokens_rise_if_disks_are_restored_right_after_the_backup() {
+    check_restored_disks(Duration::ZERO, |cluster| {
+        for next in [1, 0] {
+            cluster.transfer_to(next);
+            cluster.run_until("the successor leads", |it| it.leader() == Some(next));
+        }
+    });
+}
+
+#[test]
+fn tokens_rise_if_restored_disks_lack_a_term_that_came_from_the_clock() {
+    check_restored_disks(Duration::ZERO, |cluster| {
+        cluster.restore(0..2, false);
+        cluster.run(10_000);
+    });
+}
+
+/// The backup has a vote that never reached its candidate. The candidate has been cut off since.
+#[test]
+fn vote_from_a_backup_elects_nobody() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.remove(0);
+    cluster.hosts[0].node.stop_leading(cluster.now);
+    cluster.hosts[0].write_time = Duration::from_millis(100);
+    let term = |it: &Cluster| it.hosts[0].node.council().record().term;
+    let first = term(&cluster);
+    cluster.run_until("a vote", |it| term(it) > first);
+    cluster.hosts[1].cut = true;
+    cluster.run(60_000);
+    let backup = cluster.hosts.remove(0).disk;
+    cluster.hosts[0].cut = false;
+    let at = cluster.start(2, backup.as_ref());
+    cluster.hosts[at].node.stop_leading(cluster.now);
+    cluster.run_until("the candidate leads", |it| it.leader() == Some(0));
+    assert!(cluster.token(0) > first.token() + 60);
+}
+
+/// The leader cannot read the `VMClock`. The third voter either is restored, too, or never returns.
+#[test]
+fn leader_that_has_missed_its_restore_rises_once_for_its_followers() {
+    for is_third_lost in [false, true] {
+        let mut cluster = Cluster::with_voters_in_2027();
+        let first = cluster.token(0);
+        cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+        cluster.restore(1..3, true);
+        cluster.hosts[2].cut = is_third_lost;
+        cluster.run(10_000);
+        let next = cluster.token(0);
+        assert!(next > first + 1_000, "{next:x} after {first:x}");
+        cluster.run(60_000);
+        assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), next));
+    }
+}
+
+#[test]
+fn failure_of_a_follower_after_the_restore_of_the_other_one_starts_no_election() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let token = cluster.token(0);
+    cluster.restore(1..2, true);
+    cluster.run(10_000);
+    cluster.remove(2);
+    cluster.run(20_000);
+    assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
 }
 
 #[test]

@@ -63,8 +63,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("age_ms", age_ms.into());
         output.flag("final", is_final);
         output.number("news", id.into());
-    } else if let Some(lease_ms) = section.shortest_lease_ms() {
-        output.number("lease_ms", lease_ms.into());
+    } else if let Some(limits) = section.voter_limits() {
+        output.number("lease_ms", limits.shortest_lease_ms.into());
+        output.number("least_term_secs", limits.least_term_secs.into());
     } else if let Some(ended) = section.predecessor() {
         output.hex("cluster", ended.cluster, 16);
         output.number("term", ended.term.token());

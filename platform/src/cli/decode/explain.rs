@@ -18,7 +18,7 @@ const SECTIONS: &str = "ping ack ping-req nack rumours details hello challenge p
 
 /// The names of the sections of the council. The first type is [`PRE_VOTE`].
 const COUNCIL: &str = "pre-vote pre-voted vote voted append append-ack beacon ask answer \
-                       change-from inquiry ended claim-check shortest-lease predecessor constants";
+                       change-from inquiry ended claim-check voter-limits predecessor constants";
 
 /// The names of the sections of locks. The first type is [`LOCK_REQUEST`].
 const LOCKS: &str = "lock-request lock-answer lock-grant lock-page-request lock-page \

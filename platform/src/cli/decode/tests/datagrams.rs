@@ -23,7 +23,7 @@ fn every_golden_datagram_is_decoded() {
     let kinds = "a number,ack,answer,append,append-ack,ask,beacon,buckets,challenge,\
                  change-from,claim-check,constants,details,ended,hello,inquiry,message-accept,message-ack,message-chunk,\
                  message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,\
-                 predecessor,refused,rumours,shortest-lease,vote,voted";
+                 predecessor,refused,rumours,vote,voted,voter-limits";
     assert_eq!(seen.join(","), kinds);
     // The text has one line for each datagram, section and row.
     let (_, text) = run(vectors().as_bytes(), None, false);
@@ -121,7 +121,8 @@ fn council_announcements_and_requests_show_all_fields() {
             ", from 0000000000000009, age_ms 1250, asking yes, reads_claim yes, knows_seeker yes",
         ),
         ("ended, cluster 0000000700000000", ", term 7, leases_ms 100, age_ms 5, final yes, news 0"),
-        ("shortest-lease, lease_ms 960", ""),
+        ("voter-limits, lease_ms 960", ", least_term_secs 0"),
+        ("voter-limits, lease_ms 0", ", least_term_secs 1800000000"),
         ("predecessor, cluster 0000000700000000", ", term 7"),
         ("claim-check, cluster 0000000700000000", ", age_ms 5, step answer"),
         (
