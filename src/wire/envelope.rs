@@ -8,7 +8,7 @@ use heapless::String;
 use super::codec::{Builder, Flaw, Reader};
 use super::header::{self, ClusterCrc, Condition, Header};
 use super::kind::{
-    APPEND_ACK, CHALLENGE, CONSTANTS, HELLO, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
+    APPEND_ACK, CHALLENGE, CONSTANTS, COUNCIL, HELLO, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
 };
 use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
@@ -259,10 +259,11 @@ impl<'a> Datagram<'a> {
         self.kinds & bit_of(kind) != 0
     }
 
-    /// Whether all sections are about votes or heartbeats of the council.
+    /// Whether a section is about votes or heartbeats, and all others belong to the council, too.
     pub(crate) const fn is_between_voters(&self) -> bool {
-        let kinds = bit_of(APPEND_ACK + 1) - bit_of(PRE_VOTE);
-        self.kinds != 0 && self.kinds & !kinds == 0
+        let messages = bit_of(APPEND_ACK + 1) - bit_of(PRE_VOTE);
+        let council = bit_of(*COUNCIL.end() + 1) - bit_of(*COUNCIL.start());
+        self.kinds & messages != 0 && self.kinds & !council == 0
     }
 
     pub(crate) const fn has_sections_for_other_parts(&self) -> bool {

@@ -129,12 +129,19 @@ fn near_majority_with_a_slow_disk_elects_a_leader_that_stays() {
     }
 }
 
-/// The near members declare the distant voter failed again and again, because it misses their probes.
+/// The near members declare the distant voter failed again and again, because it misses their probes. After a restore,
+/// its acknowledgements have a further section.
 #[test]
 fn distant_voter_keeps_the_lease_alive_although_gossip_takes_it_for_failed() {
-    for (lease_ms, round_trip_ms) in [(2_000, 1_200), (5_000, 3_000)] {
+    for (lease_ms, round_trip_ms, is_restored) in
+        [(2_000, 1_200, false), (5_000, 3_000, false), (2_000, 1_200, true)]
+    {
         let mut cluster = Cluster::founded_with(Constants::of_lease(lease_ms), 2);
         cluster.run(20_000);
+        if is_restored {
+            cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
+            cluster.hosts[1].node.handle_restore(cluster.now, true);
+        }
         for host in 4..=6 {
             let at = cluster.start(host, None);
             cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
