@@ -160,12 +160,17 @@ impl Configuration {
 /// The greatest value that a majority of this set has reached; `None` if the set is empty.
 pub(super) fn majority_value<T: Ord + Copy>(set: &Voters, of: &impl Fn(u64) -> T) -> Option<T> {
     let values: Vec<T, VOTERS> = set.iter().map(|voter| of(voter.id)).collect();
-    let is_reached = |value: &T| values.iter().filter(|it| *it >= value).count() > set.len() / 2;
+    let is_reached = |value: &T| are_most(values.iter().filter(|it| *it >= value).count(), set);
     values.iter().copied().filter(is_reached).max()
 }
 
 pub(super) fn is_majority(set: &Voters, agrees: &dyn Fn(u64) -> bool) -> bool {
-    set.iter().filter(|voter| agrees(voter.id)).count() > set.len() / 2
+    are_most(set.iter().filter(|voter| agrees(voter.id)).count(), set)
+}
+
+/// Whether so many voters are a majority of the `set`.
+pub(super) fn are_most(count: usize, set: &Voters) -> bool {
+    count > set.len() / 2
 }
 
 // The list of peers has room for all voters of a joint configuration.

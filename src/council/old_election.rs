@@ -4,6 +4,7 @@
 //! list" of `docs/council.md` have the rules.
 
 use super::change_timeouts::LONG_DISK_STALL;
+use super::configuration::are_most;
 use super::local::{Answer, NEWS_TIME, OwnVote, Peer};
 use super::{Body, Council, Message, Now, Record, Role, Rule, Term, Version, Voter, Voters};
 use crate::time::{Duration, Instant};
@@ -84,8 +85,7 @@ impl Council {
         voters: &Voters,
         is_old: &dyn Fn(&Voter) -> bool,
     ) -> bool {
-        let are_most_old =
-            |set: &Voters| set.iter().filter(|it| is_old(it)).count() > set.len() / 2;
+        let are_most_old = |set: &Voters| are_most(set.iter().filter(|it| is_old(it)).count(), set);
         let is_no_worse = voters.contains(&self.settings.me)
             && are_most_old(self.record.state.configuration.old_set());
         self.delays_old_successor(now) && are_most_old(voters) && !is_no_worse

@@ -259,7 +259,7 @@ pub enum Rule {
     IgnoreCostlyWindow,
     /// A lease that has certainly passed in true time stays over when the leader does without true time.
     ExpireHeartbeats,
-    /// A node that may have been restored from a snapshot takes the number of its term from the time.
+    /// If a node or its voters may have been restored, it takes the number of its term from the time.
     RiseAfterRestore,
 }
 

@@ -478,18 +478,22 @@ fn driver_learns_that_the_council_has_ended_only_when_all_client_leases_are_over
     assert!((1_199..=1_201).contains(&ms), "{ms} ms");
 }
 
-/// The process of the last node ends before the driver has given the founding claim back.
+/// The process of the `last` node ends before the driver has given the founding claim back, and starts again.
+fn end_and_restart(mut cluster: Cluster, last: usize) -> Cluster {
+    cluster.end_council(last);
+    cluster.deliver_datagrams();
+    let host = cluster.remove(last);
+    let mut next = Cluster { now: cluster.now, ..Cluster::new() };
+    next.start(host.address.octets()[15], host.disk.as_ref());
+    next
+}
+
 #[test]
 fn last_node_that_restarts_knows_that_its_council_has_ended() {
     let mut cluster = three_voters();
     let (last, ended) = cluster.leave_all();
     let id = cluster.hosts[last].node.id();
-    cluster.end_council(last);
-    cluster.deliver_datagrams();
-    let host = cluster.remove(last);
-    let mut next = Cluster::new();
-    next.now = cluster.now;
-    next.start(host.address.octets()[15], host.disk.as_ref());
+    let mut next = end_and_restart(cluster, last);
     assert_ne!(next.hosts[0].node.id(), id, "with the same id, the node could vote twice");
     assert_eq!(next.hosts[0].node.council().ended(), Some(ended));
     // The node has forgotten its client leases. None of them is longer than `promise_ms`, so the node waits that long.
@@ -503,11 +507,7 @@ fn last_node_that_restarts_knows_that_its_council_has_ended() {
 fn last_node_has_its_whole_time_after_a_restart() {
     let mut cluster = three_voters();
     let (last, _) = cluster.leave_all();
-    cluster.end_council(last);
-    cluster.deliver_datagrams();
-    let host = cluster.remove(last);
-    let mut next = Cluster { now: cluster.now, ..Cluster::new() };
-    next.start(host.address.octets()[15], host.disk.as_ref());
+    let mut next = end_and_restart(cluster, last);
     next.hosts[0].node.set_ends_council(true);
     next.hosts[0].node.leave(next.now);
     next.run(179_000);

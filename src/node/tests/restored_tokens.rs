@@ -209,20 +209,20 @@ fn tokens_rise_if_a_vote_request_is_the_first_input_after_a_restore() {
     assert!(cluster.token(1) > first + 1_000);
 }
 
-/// The last voter knows of no restore, so its term is too low if it begins the election. The lease is that of new
-/// clusters.
+/// The last voter knows of no restore, so the others have to tell it of their least term.
 #[test]
 fn restored_voters_with_slow_disks_have_a_leader_within_10_seconds() {
-    for (voters, phase_ms) in (0..1_200).step_by(100).flat_map(|ms| [(3, ms), (5, ms)]) {
+    let cases = |ms| [(3, 1_000, ms), (5, 1_000, ms), (5, 2_000, ms)];
+    for (voters, lease_ms, phase_ms) in (0..1_200).step_by(100).flat_map(cases) {
         let mut cluster =
-            Cluster::founded_in_2027(voters, Constants { voters, ..Constants::of_lease(1_000) });
+            Cluster::founded_in_2027(voters, Constants { voters, ..Constants::of_lease(lease_ms) });
         cluster.run(phase_ms);
         let first = cluster.token(0);
         cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(2));
         cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
         cluster.restore(0..usize::from(voters) - 1, true);
         let ms = cluster.run_until("a leader", |it| it.leader().is_some());
-        assert!(ms < 10_000, "{ms} ms with {voters} voters, in the phase {phase_ms} ms");
+        assert!(ms < 10_000, "{ms} ms: {voters} voters, lease {lease_ms} ms, phase {phase_ms} ms");
         assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
     }
 }
@@ -283,5 +283,7 @@ fn tokens_fall_if_terms_ignore_a_restore() {
     let test = tokens_rise_once_if_all_machines_are_restored_from_a_snapshot;
     assert_needed(Rule::RiseAfterRestore, test);
     let test = tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off;
+    assert_needed(Rule::RiseAfterRestore, test);
+    let test = leader_that_has_missed_its_restore_rises_once_for_its_followers;
     assert_needed(Rule::RiseAfterRestore, test);
 }

@@ -246,3 +246,13 @@ fn outcomes_are_listed_in_the_order_of_their_numbers() {
         assert_eq!(*outcome as usize, number);
     }
 }
+
+#[test]
+fn voter_limits_have_one_encoding() {
+    let read = |body| PartSection::new(kind::VOTER_LIMITS, body).voter_limits();
+    assert_eq!(read(&[5]), Some(VoterLimits { shortest_lease_ms: 5, least_term_secs: 0 }));
+    assert_eq!(read(&[5, 7]), Some(VoterLimits { shortest_lease_ms: 5, least_term_secs: 7 }));
+    for malformed in [&[][..], &[5, 0], &[5, 0x80], &[5, 7, 1]] {
+        assert_eq!(read(malformed), None, "{malformed:?}");
+    }
+}
