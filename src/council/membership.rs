@@ -64,11 +64,12 @@ impl Council {
             return Relation::Same;
         }
         // `relation` compares the terms that the two councils have reached. For this node's council, that is the term
-        // of the replicated state. `own_term` may be later, because a node also enters the term of an election that
-        // nobody wins. `own_term` is used in two cases only: the node has no replicated state, or it has recovered its
-        // council and the state may still be from before the recovery.
+        // of the newest version that it has or has heard of. `own_term` may be later, because a node also enters the
+        // term of an election that nobody wins. `own_term` is used in two cases only: the node has no replicated state,
+        // or it has recovered its council and the state may still be from before the recovery.
         let uses_state_term = self.has_council() && !self.can_give_up_recovery();
-        let reached = if uses_state_term { state.id.term } else { *own_term };
+        let newest = state.id.max(self.known_constants().id);
+        let reached = if uses_state_term { newest.term } else { *own_term };
         relation((*own, reached), (cluster, term))
     }
 

@@ -257,8 +257,11 @@ impl Announcements {
                     self.send_announcement_to(from);
                 }
                 if Some(from) == self.latest.leader() {
-                    // If this node knows a successor of the council, the council's leader may not know it yet.
-                    self.successor.member_to_tell = Some(from);
+                    // If this node knows a successor of the council, the council's leader may not know it yet. But a
+                    // leader that has overtaken it would answer with this announcement again.
+                    let successor = self.told_of_successor(&protocols.council);
+                    self.successor.member_to_tell =
+                        successor.filter(|(term, _)| *term > id.term).map(|_| from);
                     self.note_own_leader(protocols, now, id.term);
                 }
                 if announcement.id == self.latest.id && Some(from) == self.latest.leader() {

@@ -356,3 +356,29 @@ fn tokens_of_locks_rise_when_the_old_council_overtakes_a_lost_recovered_one() {
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     assert!(cluster.lock_block() > block, "{} after {block}", cluster.lock_block());
 }
+
+/// The former voter keeps a version from before the recovery, but knows that its council has gone on.
+#[test]
+fn former_voter_does_not_take_an_overtaken_council_for_a_successor() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    cluster.start(4, None);
+    cluster.hosts[2].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(40_000);
+    assert!(!cluster.voters(0).contains(&3));
+    let (now, own) = (cluster.now, cluster.cluster_id());
+    let term = cluster.hosts[0].node.council().record().term.next_generation().unwrap();
+    let lost = Announcement {
+        cluster: own ^ 5,
+        id: Version { term, seq: 1 },
+        promise_ms: 3_000,
+        addresses: [address(4)].into_iter().collect(),
+        ..Announcement::NONE
+    };
+    cluster.hosts[2].node.handle_announcement(now, address(4), lost, None);
+    cluster.run(60_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > term.token());
+    for Host { node, .. } in &cluster.hosts {
+        assert_eq!(node.council().record().cluster, own);
+        assert_eq!(node.announcements.told_of_successor(node.council()), None);
+    }
+}
