@@ -358,7 +358,7 @@ impl Council {
             self.role = Role::Follower;
             return self.restart_election_timeout(now);
         }
-        let term = self.next_term();
+        let term = self.next_term(now);
         let me = self.settings.me.id;
         self.record.change(|record| (record.term, record.voted_for) = (term, me));
         self.role = Role::Candidate;

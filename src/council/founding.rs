@@ -83,7 +83,7 @@ impl Council {
     }
 
     /// The term of the next election. The section "State" of `docs/council.md` has the rules.
-    pub(super) fn next_term(&self) -> Term {
+    pub(super) fn next_term(&self, now: &Now) -> Term {
         // The tokens of locks depend on the number of the term, and not on its generation. They must not fall, so the
         // number does not fall when the generation rises.
         let next = self.record.term.next().with_number_at_least(self.record.state.id.term);
@@ -99,10 +99,10 @@ impl Council {
             // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,
             // so the number is at least the Unix time. The same applies to a council of the first release, which
             // counts its terms from 1. The generation stays the same: a later one would look like a forced recovery.
-            next.with_number_at_least(self.least_term.max(self.least_term_of_pre_votes()))
+            next.with_number_at_least(self.least_term.max(self.least_term_of_voters(now.mono)))
         } else {
             // This is usually the very next term: a new leader inherits locks only from the term right before its own.
-            next.with_number_at_least(self.least_term_of_pre_votes())
+            next.with_number_at_least(self.least_term_of_voters(now.mono))
         }
     }
 

@@ -44,7 +44,7 @@ impl Council {
                 self.inquiry.ask_once_for_claim(now.mono);
             }
             // The disks may be from a backup, and the candidate takes no term of the present time.
-            let least = self.next_term();
+            let least = self.next_term(now);
             if least > self.record.term.max(message.term).next() {
                 self.enter_term(now, least);
                 // This write already shows whether the disk is too slow for the candidate.
@@ -131,7 +131,7 @@ impl Council {
             && message.term.max(self.record.term).is_counted_from_1(self.least_term)
             && self.follows(Rule::RaiseOldFounder)
         {
-            self.enter_term(now, self.next_term());
+            self.enter_term(now, self.next_term(now));
             // This write already shows whether the disk is too slow for the candidate.
             self.election.own_vote = OwnVote::cast(now.mono);
         }

@@ -224,7 +224,7 @@ impl Council {
             // Other voters may take over at the same time. Each chooses another term, and the highest one wins.
             let me = self.settings.me.id;
             let lesser = self.peers.iter().filter(|it| !it.runs_first_release && it.voter.id < me);
-            let before = self.old_race.highest.max(self.next_term());
+            let before = self.old_race.highest.max(self.next_term(now));
             self.enter_term(now, before.raised_by(lesser.count() as u64));
             self.start_election(now);
             self.old_race.note_attempt(self.record.term);

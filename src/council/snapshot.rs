@@ -12,13 +12,22 @@ const CORRECTION_TIME: Duration = Duration::from_secs(3_600);
 /// The Unix time and the time since the restore are whole seconds, so their difference varies by up to this much.
 const ROUNDING_SECS: u64 = 2;
 
+/// The clock of a machine that has not restarted or paused is hardly behind by more than this. That of a machine that
+/// has just booted may show anything.
+const MOST_LAG_SECS: u64 = 3_600;
+
+/// A leader needs this many leases to decide whether it rises for a restored voter.
+const LEASES_TO_DECIDE: u32 = 2;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Restore {
     /// When [`CORRECTION_TIME`] ends.
     until: Instant,
     /// The Unix time of the restore in seconds, by the present clock, or by that at `until`.
     unix_secs: u64,
-    /// `unix_secs` when this node followed a leader after an uncertain restore; 0 = it has not. That leader lacks no
+    /// When this node first heard a leader after the restore; [`Instant::ZERO`] = it has not.
+    leader_since: Instant,
+    /// `unix_secs` when this node had followed a leader for long enough; 0 = it has not. That leader hardly lacks a
     /// term, unless the clocks still showed the time of a snapshot.
     followed_secs: u64,
     /// The hypervisor has reported a restore. Otherwise the machine has more likely slept, or was migrated.
@@ -26,21 +35,31 @@ pub(super) struct Restore {
 }
 
 impl Restore {
-    pub(super) const NONE: Self =
-        Self { until: Instant::ZERO, unix_secs: 0, followed_secs: 0, is_certain: false };
+    pub(super) const NONE: Self = Self {
+        until: Instant::ZERO,
+        unix_secs: 0,
+        leader_since: Instant::ZERO,
+        followed_secs: 0,
+        is_certain: false,
+    };
 
     fn at(self) -> Instant {
         self.until - CORRECTION_TIME
     }
 
     /// Whether a term that this node has forgotten may be above this one.
-    fn may_exceed(self, term: Term) -> bool {
-        term.number().max(self.followed_secs) + ROUNDING_SECS < self.unix_secs
+    pub(super) fn may_exceed(self, term: Term) -> bool {
+        term.number() + ROUNDING_SECS < self.unix_secs && (self.is_certain || self.is_news())
     }
 
     /// Whether that is likely enough to justify another election. After a mere pause, it is not.
     pub(super) fn needs_rise_above(self, term: Term) -> bool {
-        self.is_certain && self.may_exceed(term)
+        self.is_certain && self.may_exceed(term) && self.is_news()
+    }
+
+    /// Whether this node has yet to follow a leader, or its clock has stepped forward since.
+    fn is_news(self) -> bool {
+        self.followed_secs + ROUNDING_SECS < self.unix_secs
     }
 }
 
@@ -62,14 +81,26 @@ impl Council {
             }
             return;
         }
-        let Restore { unix_secs, followed_secs, is_certain, .. } = self.restore;
-        if !is_certain && followed_secs == 0 && self.has_heard_leader_since_restore() {
-            self.restore.followed_secs = unix_secs;
+        if self.restore.followed_secs == 0 && self.has_heard_leader_since_restore() {
+            self.note_leader_after_restore();
         }
         let age_secs = now.since(self.restore.at()).as_millis() / 1_000;
         self.restore.unix_secs = self.least_term.number().saturating_sub(age_secs);
         if self.restore.needs_rise_above(self.record.term) {
             self.rise_to_number_of(self.least_term);
+        }
+    }
+
+    /// After a certain restore, this node goes on telling its least term until the leader has had time to decide.
+    fn note_leader_after_restore(&mut self) {
+        let Some((.., heard_at)) = self.last_leader() else { return };
+        let time_to_decide = self.record.state.constants.lease().times(LEASES_TO_DECIDE + 1);
+        let restore = &mut self.restore;
+        if restore.leader_since == Instant::ZERO {
+            restore.leader_since = heard_at;
+        }
+        if !restore.is_certain || heard_at.since(restore.leader_since) >= time_to_decide {
+            restore.followed_secs = restore.unix_secs;
         }
     }
 
@@ -90,23 +121,41 @@ impl Council {
             && self.record.term.number() < self.least_term.number()
     }
 
-    /// The greatest least term of the voters that have granted this node a pre-vote; `ZERO` without one. A quorum has
-    /// stored each term that had a leader, so one of these voters or this node either has that term, or has lost it.
-    pub(super) fn least_term_of_pre_votes(&self) -> Term {
-        let has_granted =
-            |it: &&Peer| self.role == Role::PreCandidate && self.election.has_pre_vote(it.voter.id);
-        self.peers.iter().filter(has_granted).map(|it| it.least_term).max().unwrap_or(Term::ZERO)
+    /// The least term that other voters need for this node's next election; `ZERO` = none. A quorum has stored each term
+    /// that had a leader, so each quorum of pre-votes has a voter that either knows that term, or has lost it. In a
+    /// transfer, the leader speaks instead.
+    pub(super) fn least_term_of_voters(&self, now: Instant) -> Term {
+        let supports = |it: &&Peer| match self.role {
+            Role::PreCandidate => self.election.has_pre_vote(it.voter.id),
+            Role::Follower => self.last_leader().is_some_and(|(leader, ..)| leader == it.voter),
+            Role::Candidate | Role::Leader => false,
+        };
+        let supporters = self.peers.iter().filter(supports);
+        supporters.map(|it| self.least_term_of(now, it)).max().unwrap_or(Term::ZERO)
+    }
+
+    /// This node takes its own time if that of the `voter` seems wrong. A voter of the first release tells none, so it
+    /// counts as restored after a long time without a leader.
+    fn least_term_of(&self, now: Instant, voter: &Peer) -> Term {
+        let (own, term) = (self.least_term, self.record.term);
+        let trusts_own = !self.may_lack_terms_above(term) && own.number() >= term.number();
+        let seems_wrong = trusts_own && voter.least_term.number() > own.number() + MOST_LAG_SECS;
+        let is_unknown = voter.runs_first_release
+            && self.role == Role::PreCandidate
+            && self.attendance.has_been_absent_long(now, &self.record.state.constants);
+        if seems_wrong || is_unknown { own } else { voter.least_term }
     }
 
     /// If the `voter` was restored, this leader may have been restored with it, without knowing. So it takes a greater
-    /// term, unless voters that were not restored are a quorum. They have two leases to answer. The first lease does
-    /// not count, because answers from before the snapshot may arrive in it.
+    /// term, unless voters that were not restored are a quorum. They have [`LEASES_TO_DECIDE`] to answer. The
+    /// first lease does not count, because answers from before the snapshot may arrive in it.
     pub(super) fn rise_for_restored_voter(&mut self, now: Instant, voter: u64) {
         let is_restored = |it: &Peer| it.least_term.number() > self.record.term.number();
         let Some(restored) = self.peers.get(voter).filter(|it| is_restored(it)) else { return };
         let (since, lease) = (restored.least_term_since, self.record.state.constants.lease());
         let confirms = |it: &Peer| {
-            !is_restored(it) && (it.heard_at > since + lease || now < since + lease.times(2))
+            !is_restored(it)
+                && (it.heard_at > since + lease || now < since + lease.times(LEASES_TO_DECIDE))
         };
         if !self.is_elected_by(&|id| self.peers.get(id).is_some_and(confirms)) {
             self.rise_to_number_of(restored.least_term);

@@ -1,9 +1,9 @@
 //! What a voter needs of a leader. The messages of the first release have no room for it, so it travels beside them.
 
-use super::{Body, Council, Message, Now, Role, Rule, Term};
+use super::{Append, Body, Council, Message, Now, Role, Rule, Term};
 use crate::time::Duration;
 
-/// The limits that a voter adds to a pre-vote or to the acknowledgement of a heartbeat.
+/// The limits that a voter adds to a pre-vote, to the acknowledgement of a heartbeat, or to a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VoterLimits {
     /// The shortest lease that the voter's bounded clock allows, in milliseconds; 0 = it needs no such clock.
@@ -29,6 +29,9 @@ impl Council {
             Body::Ack(_) => {
                 (self.shortest_lease_for_clock(now), self.restore.needs_rise_above(message.term))
             }
+            Body::Append(Append { stand: true, .. }) => {
+                (None, self.restore.may_exceed(message.term))
+            }
             _ => (None, false),
         };
         let lease_ms = lease.unwrap_or(Duration::ZERO).as_micros().div_ceil(1_000);
@@ -48,13 +51,15 @@ impl Council {
                 message.term == self.record.term
                     && self.peers.get(voter).is_some_and(|it| ack.number >= it.number)
             }
+            Body::Append(_) => message.term >= self.record.term,
             _ => false,
         };
         if is_newest && self.follows(Rule::LeaseFitsAllClocks) {
             self.peers.note_shortest_lease(voter, limits.shortest_lease_ms);
         }
         if is_newest && self.follows(Rule::RiseAfterRestore) {
-            self.peers.note_least_term(now.mono, voter, limits.least_term());
+            let step = self.record.state.constants.lease() + Duration::from_secs(1);
+            self.peers.note_least_term(now.mono, voter, limits.least_term(), step);
             self.rise_for_restored_voter(now.mono, voter);
         }
     }

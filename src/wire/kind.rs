@@ -54,7 +54,8 @@ pub const INQUIRY: u8 = 42;
 pub const ENDED: u8 = 43;
 /// A node asks whether the founding claim names its council, or a member answers.
 pub const CLAIM_CHECK: u8 = 44;
-/// Council: sent after a [`PRE_VOTED`] or an [`APPEND_ACK`] by a voter that needs a least lease or a least term.
+/// Council: sent after a [`PRE_VOTED`], an [`APPEND`] or an [`APPEND_ACK`]. Contains the shortest lease and the least
+/// term that the sender needs.
 pub const VOTER_LIMITS: u8 = 45;
 /// Council: sent after an [`APPEND`] with a replicated state, or after an [`INQUIRY`]. Names the last council that has
 /// given the founding claim back.

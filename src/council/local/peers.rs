@@ -44,7 +44,7 @@ pub(crate) struct Peer {
     pub(crate) shortest_lease_ms: u32,
     /// By its last answer, it may have forgotten terms with lower numbers than this one; `ZERO` = it has not.
     pub(crate) least_term: Term,
-    /// Since when its answers have had a least term.
+    /// Since when its answers have had a least term without a jump.
     pub(crate) least_term_since: Instant,
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
@@ -243,9 +243,10 @@ impl Peers {
         }
     }
 
-    pub(crate) fn note_least_term(&mut self, now: Instant, id: u64, term: Term) {
+    /// A least term rises with the time. If it jumps by more than `step`, the peer may have been restored again.
+    pub(crate) fn note_least_term(&mut self, now: Instant, id: u64, term: Term, step: Duration) {
         if let Some(peer) = self.get_mut(id) {
-            if peer.least_term == Term::ZERO && term != Term::ZERO {
+            if term.number() > peer.least_term.number() + step.as_millis().div_ceil(1_000) {
                 peer.least_term_since = now;
             }
             peer.least_term = term;

@@ -97,7 +97,7 @@ fn check_restored_disks(behind: Duration, go_on: fn(&mut Cluster)) {
 
 #[test]
 fn tokens_rise_if_voters_with_restored_disks_elect_one_that_was_cut_off() {
-    for behind in [0, 3_600].map(Duration::from_secs) {
+    for behind in [0, 3_000].map(Duration::from_secs) {
         check_restored_disks(behind, |it| (0..3).for_each(|_| it.cut_leader_for(10_000)));
     }
 }
@@ -169,6 +169,65 @@ fn failure_of_a_follower_after_the_restore_of_the_other_one_starts_no_election()
 }
 
 #[test]
+fn followers_that_are_restored_one_after_the_other_start_no_election() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let token = cluster.token(0);
+    for follower in [1..2, 2..3] {
+        cluster.restore(follower, true);
+        cluster.run(15_000);
+    }
+    assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
+}
+
+/// In the snapshot, the follower still tells of an earlier restore, after which the third voter has answered.
+#[test]
+fn answer_from_before_the_snapshot_does_not_confirm_a_restored_leader() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.restore(1..2, true);
+    cluster.run(5_000);
+    cluster.remove(2);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.restore(1..2, true);
+    cluster.run(10_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
+}
+
+#[test]
+fn voter_that_boots_with_a_wrong_clock_does_not_bring_it_into_the_token_of_another_one() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let disk = cluster.remove(1).disk;
+    cluster.remove(0);
+    let at = cluster.start(2, disk.as_ref());
+    let (now, node) = (cluster.now, &mut cluster.hosts[at].node);
+    node.handle_unix_time(now, now.as_micros() / 1_000 + 7_200_000);
+    node.stop_leading(now);
+    cluster.run_until("the third voter leads", |it| it.leader() == Some(0));
+    let secs = |at: Instant| at.as_micros() / 1_000_000;
+    let number = cluster.hosts[0].node.council().record().term.number();
+    assert!((secs(now)..=secs(cluster.now)).contains(&number), "{number}");
+}
+
+/// Such a voter would not tell of a restore.
+#[test]
+fn token_comes_from_the_clock_if_an_old_voter_ends_a_long_outage() {
+    let mut cluster =
+        Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_100_000_000));
+    cluster.transfer_to(2);
+    cluster.run(5_000);
+    cluster.remove(2);
+    cluster.hosts[1].node.stop_leading(cluster.now);
+    let first = cluster.token(0);
+    for is_cut in [true, false] {
+        cluster.hosts[0].cut = is_cut;
+        cluster.run(20_000);
+    }
+    assert_eq!(cluster.leader(), Some(0));
+    assert!(cluster.token(0) > first + 20);
+}
+
+#[test]
 fn outage_does_not_bring_a_wrong_clock_into_the_tokens() {
     let mut cluster = Cluster::with_voters_in_2027();
     cluster.set_clocks(cluster.now + Duration::from_secs(86_400));
@@ -179,19 +238,23 @@ fn outage_does_not_bring_a_wrong_clock_into_the_tokens() {
     assert!(cluster.lock_block() < cluster.now.as_micros() / 1_000_000);
 }
 
-/// The hypervisor reports a mere pause, and the voters elect a leader before their clocks are corrected.
+/// The hypervisor reports a mere pause, and the voters elect a leader before their clocks are corrected. The
+/// successor was paused with them, or was cut off.
 #[test]
 fn transfer_raises_the_token_after_a_late_correction_of_paused_clocks() {
-    let mut cluster = Cluster::with_voters_in_2027();
-    let first = cluster.token(0);
-    cluster.restore(0..3, false);
-    cluster.run(10_000);
-    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
-    cluster.run(10_000);
-    let next = (cluster.leader().unwrap() + 1) % 3;
-    cluster.transfer_to(next);
-    cluster.run_until("the successor leads", |it| it.leader() == Some(next));
-    assert!(cluster.token(next) > first + 1_000);
+    for paused in [3, 2] {
+        let mut cluster = Cluster::with_voters_in_2027();
+        let first = cluster.token(0);
+        cluster.restore(0..paused, false);
+        cluster.hosts[2].cut = true;
+        cluster.run(10_000);
+        cluster.hosts[2].cut = false;
+        cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+        cluster.run(10_000);
+        cluster.transfer_to(2);
+        cluster.run_until("the successor leads", |it| it.leader() == Some(2));
+        assert!(cluster.token(2) > first + 1_000, "{paused} voters were paused");
+    }
 }
 
 /// The snapshot was taken during an election. After the restore, a vote request arrives before any timer is due.
