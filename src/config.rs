@@ -36,7 +36,8 @@ pub struct Config<'a> {
     /// The address at which the other members reach this node.
     pub advertise: Address,
     /// The time when the node starts, in Unix milliseconds, below 2^42. A node without a clock can give the number of
-    /// its earlier starts instead, or 0.
+    /// its earlier starts instead, or 0. From [the year 2074](crate::limits::EPOCH_RUMOUR_END) on, the node tells other
+    /// members the epoch 0.
     pub epoch: u64,
     /// The protocol period in milliseconds, 50 to 60,000; the same on every node (default 1,000).
     pub period_ms: u32,

@@ -109,9 +109,9 @@ impl<const N: usize> Swim<N> {
         let Token(life) = self.random.draw_token();
         self.setup = Setup::new(config, life, now);
         self.envelope.set_cluster(config.cluster);
-        self.introductions.may_repeat_incarnation = config.epoch == 0;
+        self.introductions.may_repeat_incarnation = self.setup.epoch == 0;
 
-        let incarnation = Incarnation { epoch: config.epoch, refutation: 0 };
+        let incarnation = Incarnation { epoch: self.setup.epoch, refutation: 0 };
         // The table is empty and has at least one place, so this row gets slot 0.
         let _ = self.table.insert(&config.advertise, incarnation, State::Alive, self.now);
         let own = self.row_mut(Slot::OWN);

@@ -1,6 +1,7 @@
 //! The settings that a node was started with.
 
 use crate::config::Config;
+use crate::limits::EPOCH_RUMOUR_END;
 use crate::time::{Duration, Instant};
 
 /// Only `Swim::init` changes these settings.
@@ -34,7 +35,8 @@ impl Setup {
             linger: Duration::from_millis(u64::from(config.linger_ms)),
             lifeguard: config.lifeguard,
             life,
-            epoch: config.epoch,
+            // After a restart with the right time, the node could not refute a later epoch.
+            epoch: if config.epoch < EPOCH_RUMOUR_END { config.epoch } else { 0 },
         }
     }
 

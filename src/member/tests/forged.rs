@@ -196,9 +196,20 @@ fn node_whose_clock_was_days_ahead_refutes_rumours_about_its_earlier_life() {
 /// future.
 #[test]
 fn member_whose_clock_was_days_ahead_restarts_quickly_with_the_right_time() {
+    check_quick_restart_after(CLOCK + 2 * DAY_MS);
+}
+
+#[test]
+fn member_whose_clock_was_decades_ahead_restarts_quickly_with_the_right_time() {
+    [EPOCH_RUMOUR_END - 1, EPOCH_RUMOUR_END, EPOCH_END - 1]
+        .into_iter()
+        .for_each(check_quick_restart_after);
+}
+
+fn check_quick_restart_after(wrong_epoch: u64) {
     for (size, down_ms) in [(2, 0), (2, 300), (3, 0), (3, 1_000), (5, 300), (12, 0), (12, 2_500)] {
         let mut world = World::cluster_of_epoch(size - 1, CLOCK);
-        let ahead = world.start(size, CLOCK + 2 * DAY_MS);
+        let ahead = world.start(size, wrong_epoch);
         world.peers[ahead].node.join(world.now, address(1)).unwrap();
         let has_all = |world: &World| world.is_one_view(usize::from(size));
         assert!(world.run_until(20_000, has_all).is_some(), "{:?}", world.view(0));
