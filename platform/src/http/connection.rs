@@ -17,7 +17,7 @@ use super::reply::{self, Client, StatusCode, Written};
 use super::request::{Head, Request};
 use super::stats::Stats;
 use super::transport::{Step, Transport};
-use super::{CLOSING_TIME, PAGE_BYTES, REQUEST_TIME};
+use super::{CLOSING_TIME, FIRST_BYTE_TIME, PAGE_BYTES, REQUEST_TIME};
 use crate::poll::{Event, Poll, Token};
 use crate::socket::Socket;
 
@@ -151,11 +151,13 @@ impl Connection {
     /// To make room for a new client, the server closes the connection with the lowest rank. The ranks of idle
     /// connections are lower than those of connections on which a request is arriving.
     ///
-    /// `None`: the server must not close this connection, because the client has had no answer yet, or waits for one.
-    pub(super) fn eviction_rank(&self) -> Option<(bool, Instant)> {
+    /// `None`: the server must not close this connection, because the client waits for an answer, sends its first
+    /// request, or has just connected.
+    pub(super) fn eviction_rank(&self, now: Instant) -> Option<(bool, Instant)> {
         let sends_request = !self.incoming.is_empty();
+        let is_unused = !sends_request && now.since(self.since) >= FIRST_BYTE_TIME;
         let has_all_answers = self.phase == Phase::Receive
-            && self.has_answered
+            && (self.has_answered || is_unused)
             && !self.incoming.may_be_complete()
             && (sends_request || !self.transport.can_read());
         has_all_answers.then_some((sends_request, self.since))

@@ -97,6 +97,10 @@ pub const CLOSING: usize = 4;
 /// each page.
 pub const REQUEST_TIME: midge::Duration = midge::Duration::from_secs(10);
 
+/// A new connection counts as idle if its client has sent nothing for this long. It is less than the time for which
+/// `midge lead` does without an answer.
+const FIRST_BYTE_TIME: midge::Duration = midge::Duration::from_millis(100);
+
 /// The time that a client has to read the last answer of a connection.
 pub const CLOSING_TIME: midge::Duration = midge::Duration::from_secs(2);
 

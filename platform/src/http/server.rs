@@ -279,7 +279,7 @@ impl<'b, L: Listener> Server<'b, L> {
     fn admit(&mut self, socket: Socket, listener: usize, now: Instant, poll: &Poll) {
         self.stats.connections += 1;
         let mut connection = Connection::new(socket, listener, now);
-        let is_refused = !self.make_place(connection.is_guest());
+        let is_refused = !self.make_place(connection.is_guest(), now);
         let Some(slot) = self.free_slot() else { return };
         if is_refused {
             self.stats.busy += 1;
@@ -295,20 +295,20 @@ impl<'b, L: Listener> Server<'b, L> {
 
     /// Makes sure that one more connection can be served, if necessary by evicting another one. Returns `false` if the
     /// new connection cannot be served.
-    fn make_place(&mut self, is_guest: bool) -> bool {
+    fn make_place(&mut self, is_guest: bool, now: Instant) -> bool {
         let (served, guests) = self.count(|connection| !connection.is_closing());
         if is_guest && guests >= GUESTS {
-            return self.evict(true);
+            return self.evict(true, now);
         }
-        served < SERVED || self.evict(false)
+        served < SERVED || self.evict(false, now)
     }
 
     /// Closes the connection with the lowest [rank](Connection::eviction_rank). Returns `false` if none may be closed.
-    fn evict(&mut self, only_guests: bool) -> bool {
+    fn evict(&mut self, only_guests: bool, now: Instant) -> bool {
         let mut lowest = None;
         for (slot, connection) in self.memory.connections.iter().enumerate() {
             let Some(connection) = connection else { continue };
-            let Some(rank) = connection.eviction_rank() else { continue };
+            let Some(rank) = connection.eviction_rank(now) else { continue };
             let is_candidate = connection.is_guest() || !only_guests;
             if is_candidate && lowest.is_none_or(|(least, _)| rank < least) {
                 lowest = Some((rank, slot));

@@ -84,6 +84,18 @@ fn new_connection_replaces_the_longest_idle_one() {
     }
 }
 
+/// A pool of connections must not keep `midge lead` from its renewals.
+#[test]
+fn new_connection_replaces_one_that_has_never_been_used() {
+    let mut world = World::new();
+    let _pool: Vec<Client> = (0..SERVED).map(|_| world.connect()).collect();
+    world.settle();
+    assert_eq!(world.ask(&get("/hello")).take_only_answer().status, 503);
+    world.advance_clock(crate::http::FIRST_BYTE_TIME);
+    assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
+    assert_eq!(world.server.stats().evicted, 1);
+}
+
 #[test]
 fn new_connection_replaces_the_slowest_one_if_none_is_idle() {
     let mut world = World::new();
