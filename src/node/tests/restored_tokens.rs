@@ -211,12 +211,12 @@ fn voter_that_boots_with_a_wrong_clock_does_not_bring_it_into_the_token_of_anoth
 /// Such a voter would not tell of a restore.
 #[test]
 fn token_comes_from_the_clock_if_an_old_voter_ends_a_long_outage() {
-    let mut cluster =
-        Cluster { first_release: [2].into(), ..Cluster::new() }.found_with_the_claim(1_000);
-    cluster.set_clocks(cluster.now + Duration::from_secs(1_100_000_000));
-    cluster.transfer_to(2);
-    cluster.run(5_000);
-    cluster.remove(2);
+    let mut cluster = Cluster::with_voters_in_2027();
+    let disk = cluster.remove(2).disk;
+    cluster.first_release.push(3);
+    cluster.start(3, disk.as_ref());
+    cluster.run(10_000);
+    cluster.remove(1);
     cluster.hosts[1].node.stop_leading(cluster.now);
     let first = cluster.token(0);
     for is_cut in [true, false] {
