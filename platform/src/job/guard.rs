@@ -159,6 +159,7 @@ impl Guard<'_> {
     /// Returns when all processes of the command have ended.
     fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, waker: &mut Waker) {
         let (mut is_ending, mut round, mut next_check) = (false, 0, Instant::ZERO);
+        let mut time_to_kill = Duration::ZERO;
         loop {
             while let Ok(Some(_)) = sigchld.read_signal() {}
             let now = os::now();
@@ -186,9 +187,9 @@ impl Guard<'_> {
                 let has_exited = matches!(self.shared.outcome(), Some(Outcome::Exited(_)));
                 let has_leftovers = has_exited && !self.has_got_sigterm;
                 self.shared.has_leftovers.store(has_leftovers, Ordering::Relaxed);
-                self.children.terminate();
+                time_to_kill = self.children.terminate();
             }
-            let sigkill_at = self.certificate.sigkill_at();
+            let sigkill_at = self.certificate.sigkill_at() - time_to_kill;
             // This cannot fail, because no certificate ends in the far future.
             let _ = waker.set(sigkill_at);
             let (deadline, next) = match is_ending {

@@ -33,6 +33,9 @@ const OWN_CHILDREN: &CStr = c"/proc/thread-self/children";
 /// generations.
 const DEPTH: u32 = 32;
 
+/// Finding and killing one idle process takes about this long, including the work of the kernel.
+const KILL_TIME: Duration = Duration::from_micros(100);
+
 /// The time between the first rounds of SIGKILL.
 const KILL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -87,11 +90,12 @@ impl Children {
         })
     }
 
-    pub(super) fn terminate(&self) {
+    /// Sends SIGTERM to the children and the processes below them. Returns how long it may take to kill them all.
+    pub(super) fn terminate(&self) -> Duration {
         let mut children = Vec::new();
         // SIGKILL follows in any case.
         let _ = self.for_each(&mut |pid| try_push(&mut children, pid));
-        children.iter().for_each(|pid| terminate_tree(*pid, DEPTH));
+        KILL_TIME.times(children.iter().map(|pid| terminate_tree(*pid, DEPTH)).sum())
     }
 
     /// Sends SIGKILL to the children and the processes below them. Returns `false` if there are certainly no children.
@@ -100,8 +104,10 @@ impl Children {
         let mut has_children = false;
         let listed = self.for_each(&mut |pid| {
             has_children = true;
-            kill_tree(pid, DEPTH);
+            signal(pid, libc::SIGKILL);
         });
+        // The list may have grown meanwhile. After an error, the next round tries again.
+        let _ = self.for_each(&mut |pid| kill_tree(pid, DEPTH));
         has_children || listed.is_err()
     }
 
@@ -151,24 +157,29 @@ pub(super) fn has_no_children() -> bool {
 }
 
 /// Sends SIGTERM to a process, then to its children. In the other order, a shell could see its child end, and start the
-/// next command. The children are listed first, because an ended process has none.
-fn terminate_tree(pid: Pid, depth: u32) {
+/// next command. The children are listed first, because an ended process has none. Returns the number of processes.
+fn terminate_tree(pid: Pid, depth: u32) -> u32 {
     let children = children_of(pid);
     signal(pid, libc::SIGTERM);
     // A stopped process reacts only after SIGCONT.
     signal(pid, libc::SIGCONT);
-    if depth > 0 {
-        children.iter().for_each(|pid| terminate_tree(*pid, depth - 1));
-    }
+    let Some(depth) = depth.checked_sub(1) else { return 1 };
+    1 + children.iter().map(|pid| terminate_tree(*pid, depth)).sum::<u32>()
 }
 
 /// Sends SIGKILL to a process, then to its children. In this order, the process cannot reap a child first, so the PID
 /// of the child cannot belong to another process when the signal is sent.
 fn kill_tree(pid: Pid, depth: u32) {
     signal(pid, libc::SIGKILL);
-    if depth > 0 {
-        children_of(pid).iter().for_each(|pid| kill_tree(*pid, depth - 1));
-    }
+    kill_below(pid, depth);
+}
+
+/// Kills all children of a killed process before it looks for theirs, because that takes much longer than a signal.
+fn kill_below(pid: Pid, depth: u32) {
+    let Some(depth) = depth.checked_sub(1) else { return };
+    let children = children_of(pid);
+    children.iter().for_each(|pid| signal(*pid, libc::SIGKILL));
+    children.iter().for_each(|pid| kill_below(*pid, depth));
 }
 
 /// Returns the children of a process. `/proc` has a separate list for each of its threads.
@@ -273,7 +284,7 @@ mod tests {
         assert!(children.iter().all(|child| is_listed(child.id())));
 
         let started = Instant::now();
-        listed.terminate();
+        assert_eq!(listed.terminate(), KILL_TIME.times(401));
         // Each process keeps the pipe open until it ends, so this read returns when all have ended.
         assert_eq!(reader.read(&mut [0]).unwrap(), 0);
         assert!(started.elapsed().as_secs() < 20, "some have slept to their end");
