@@ -10,7 +10,7 @@ use crate::time::{Duration, Instant};
 const CORRECTION_TIME: Duration = Duration::from_secs(3_600);
 
 /// The Unix time and the time since the restore are whole seconds, so their difference varies by up to this much.
-const ROUNDING_SECS: u64 = 2;
+pub(super) const ROUNDING_SECS: u64 = 2;
 
 /// The clock of a machine that has not restarted or paused is hardly behind by more than this. That of a machine that
 /// has just booted may show anything.
@@ -45,6 +45,11 @@ impl Restore {
 
     fn at(self) -> Instant {
         self.until - CORRECTION_TIME
+    }
+
+    /// The term of the time of the restore.
+    pub(super) const fn term(self) -> Term {
+        Term::at_unix_secs(self.unix_secs)
     }
 
     /// Whether a term that this node has forgotten may be above this one.
@@ -153,12 +158,18 @@ impl Council {
         let is_restored = |it: &Peer| it.least_term.number() > self.record.term.number();
         let Some(restored) = self.peers.get(voter).filter(|it| is_restored(it)) else { return };
         let (since, lease) = (restored.least_term_since, self.record.state.constants.lease());
-        let confirms = |it: &Peer| {
-            !is_restored(it)
-                && (it.heard_at > since + lease || now < since + lease.times(LEASES_TO_DECIDE))
+        let time_to_decide = lease.times(LEASES_TO_DECIDE);
+        let age_secs = self.least_term.number().saturating_sub(restored.least_term.number());
+        let restored_at = now - Duration::from_secs(age_secs);
+        // With the clock of its snapshot, this `voter` may have wrongly confirmed the term for another restored one.
+        let is_in_doubt = |it: &Peer| {
+            it.least_term_since != Instant::ZERO
+                && restored_at < it.least_term_since + time_to_decide
         };
+        let may_answer = |it: &Peer| it.heard_at > since + lease || now < since + time_to_decide;
+        let confirms = |it: &Peer| !is_restored(it) && !is_in_doubt(it) && may_answer(it);
         if !self.is_elected_by(&|id| self.peers.get(id).is_some_and(confirms)) {
-            self.rise_to_number_of(restored.least_term);
+            self.rise_to_number_of(restored.least_term.raised_by(ROUNDING_SECS));
         }
     }
 

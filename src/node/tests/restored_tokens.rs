@@ -179,6 +179,21 @@ fn followers_that_are_restored_one_after_the_other_start_no_election() {
     assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
 }
 
+/// While the first follower tells of its restore, the second one still has the clock of the snapshot.
+#[test]
+fn restored_followers_do_not_confirm_a_low_term_in_turn() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.hosts[2].node.handle_unix_time(cluster.now, IN_2027.as_micros() / 1_000);
+    cluster.restore(1..3, true);
+    cluster.run(20_000);
+    assert_eq!(cluster.token(0), first);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.run(10_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
+}
+
 /// In the snapshot, the follower still tells of an earlier restore, after which the third voter has answered.
 #[test]
 fn answer_from_before_the_snapshot_does_not_confirm_a_restored_leader() {

@@ -91,7 +91,7 @@ fn new_connection_replaces_one_that_has_never_been_used() {
     let _pool: Vec<Client> = (0..SERVED).map(|_| world.connect()).collect();
     world.settle();
     assert_eq!(world.ask(&get("/hello")).take_only_answer().status, 503);
-    world.advance_clock(crate::http::FIRST_BYTE_TIME);
+    world.advance_clock(FIRST_BYTE_TIME);
     assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
     assert_eq!(world.server.stats().evicted, 1);
 }
