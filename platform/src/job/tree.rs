@@ -33,8 +33,8 @@ const OWN_CHILDREN: &CStr = c"/proc/thread-self/children";
 /// generations.
 const DEPTH: u32 = 32;
 
-/// Finding and killing one idle process takes about this long, including the work of the kernel.
-const KILL_TIME: Duration = Duration::from_micros(100);
+/// Finding and killing an idle process takes about this long, and as long again for each of its threads.
+const KILL_TIME: Duration = Duration::from_micros(50);
 
 /// The time between the first rounds of SIGKILL.
 const KILL_INTERVAL: Duration = Duration::from_millis(1);
@@ -157,14 +157,15 @@ pub(super) fn has_no_children() -> bool {
 }
 
 /// Sends SIGTERM to a process, then to its children. In the other order, a shell could see its child end, and start the
-/// next command. The children are listed first, because an ended process has none. Returns the number of processes.
+/// next command. The children are listed first, because an ended process has none. Returns the number of processes
+/// plus that of their threads.
 fn terminate_tree(pid: Pid, depth: u32) -> u32 {
-    let children = children_of(pid);
+    let (children, threads) = children_of(pid);
     signal(pid, libc::SIGTERM);
     // A stopped process reacts only after SIGCONT.
     signal(pid, libc::SIGCONT);
-    let Some(depth) = depth.checked_sub(1) else { return 1 };
-    1 + children.iter().map(|pid| terminate_tree(*pid, depth)).sum::<u32>()
+    let Some(depth) = depth.checked_sub(1) else { return 1 + threads };
+    1 + threads + children.iter().map(|pid| terminate_tree(*pid, depth)).sum::<u32>()
 }
 
 /// Sends SIGKILL to a process, then to its children. In this order, the process cannot reap a child first, so the PID
@@ -177,20 +178,21 @@ fn kill_tree(pid: Pid, depth: u32) {
 /// Kills all children of a killed process before it looks for theirs, because that takes much longer than a signal.
 fn kill_below(pid: Pid, depth: u32) {
     let Some(depth) = depth.checked_sub(1) else { return };
-    let children = children_of(pid);
+    let (children, _) = children_of(pid);
     children.iter().for_each(|pid| signal(*pid, libc::SIGKILL));
     children.iter().for_each(|pid| kill_below(*pid, depth));
 }
 
-/// Returns the children of a process. `/proc` has a separate list for each of its threads.
-fn children_of(pid: Pid) -> Vec<Pid> {
-    let mut children = Vec::new();
+/// Returns the children of a process, and the number of its threads. `/proc` has a separate list for each of those.
+fn children_of(pid: Pid) -> (Vec<Pid>, u32) {
+    let (mut children, mut threads) = (Vec::new(), 0);
     for_each_thread(pid, &mut |thread| {
+        threads += 1;
         if let Ok(file) = open_process_file(pid, Some(thread)) {
             let _ = for_each_number(&file, &mut |pid| try_push(&mut children, pid));
         }
     });
-    children
+    (children, threads)
 }
 
 /// Adds a process unless no memory is left. A process that is left out gets SIGKILL when its parent has ended.
@@ -284,7 +286,7 @@ mod tests {
         assert!(children.iter().all(|child| is_listed(child.id())));
 
         let started = Instant::now();
-        assert_eq!(listed.terminate(), KILL_TIME.times(401));
+        assert_eq!(listed.terminate(), KILL_TIME.times(2 * 401));
         // Each process keeps the pipe open until it ends, so this read returns when all have ended.
         assert_eq!(reader.read(&mut [0]).unwrap(), 0);
         assert!(started.elapsed().as_secs() < 20, "some have slept to their end");
