@@ -79,7 +79,7 @@ pub const BODY_BYTES: usize = 16_384;
 pub const PAGE_BYTES: usize = 4096;
 
 /// The most connections that are served at the same time. If one more client connects, the server closes a connection
-/// whose client has had an answer and waits for no other one. If there is no such connection, the new client gets the
+/// whose client has sent nothing, or has had an answer and waits for no other one. Without one, the new client gets the
 /// error `busy`.
 pub const SERVED: usize = 60;
 
