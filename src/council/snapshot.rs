@@ -126,9 +126,9 @@ impl Council {
             && self.record.term.number() < self.least_term.number()
     }
 
-    /// The least term that other voters need for this node's next election; `ZERO` = none. A quorum has stored each term
-    /// that had a leader, so each quorum of pre-votes has a voter that either knows that term, or has lost it. In a
-    /// transfer, the leader speaks instead.
+    /// The least term that other voters need for this node's next election; `ZERO` = none. A quorum has stored each
+    /// term that had a leader, so each quorum of pre-votes has a voter that either knows that term, or has lost it. In
+    /// a transfer, the leader speaks instead.
     pub(super) fn least_term_of_voters(&self, now: Instant) -> Term {
         let supports = |it: &&Peer| match self.role {
             Role::PreCandidate => self.election.has_pre_vote(it.voter.id),
