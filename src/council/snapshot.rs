@@ -10,7 +10,7 @@ use crate::time::{Duration, Instant};
 const CORRECTION_TIME: Duration = Duration::from_secs(3_600);
 
 /// The Unix time and the time since the restore are whole seconds, so their difference varies by up to this much.
-pub(super) const ROUNDING_SECS: u64 = 2;
+const ROUNDING_SECS: u64 = 2;
 
 /// The clock of a machine that has not restarted or paused is hardly behind by more than this. That of a machine that
 /// has just booted may show anything.
@@ -25,9 +25,7 @@ pub(super) struct Restore {
     until: Instant,
     /// The Unix time of the restore in seconds, by the present clock, or by that at `until`.
     unix_secs: u64,
-    /// When this node first heard a leader after the restore; [`Instant::ZERO`] = it has not.
-    leader_since: Instant,
-    /// `unix_secs` when this node had followed a leader for long enough; 0 = it has not. That leader hardly lacks a
+    /// `unix_secs` when this node followed a leader after an uncertain restore; 0 = it has not. That leader lacks no
     /// term, unless the clocks still showed the time of a snapshot.
     followed_secs: u64,
     /// The hypervisor has reported a restore. Otherwise the machine has more likely slept, or was migrated.
@@ -35,36 +33,21 @@ pub(super) struct Restore {
 }
 
 impl Restore {
-    pub(super) const NONE: Self = Self {
-        until: Instant::ZERO,
-        unix_secs: 0,
-        leader_since: Instant::ZERO,
-        followed_secs: 0,
-        is_certain: false,
-    };
+    pub(super) const NONE: Self =
+        Self { until: Instant::ZERO, unix_secs: 0, followed_secs: 0, is_certain: false };
 
     fn at(self) -> Instant {
         self.until - CORRECTION_TIME
     }
 
-    /// The term of the time of the restore.
-    pub(super) const fn term(self) -> Term {
-        Term::at_unix_secs(self.unix_secs)
-    }
-
     /// Whether a term that this node has forgotten may be above this one.
     pub(super) fn may_exceed(self, term: Term) -> bool {
-        term.number() + ROUNDING_SECS < self.unix_secs && (self.is_certain || self.is_news())
+        term.number().max(self.followed_secs) + ROUNDING_SECS < self.unix_secs
     }
 
     /// Whether that is likely enough to justify another election. After a mere pause, it is not.
     pub(super) fn needs_rise_above(self, term: Term) -> bool {
-        self.is_certain && self.may_exceed(term) && self.is_news()
-    }
-
-    /// Whether this node has yet to follow a leader, or its clock has stepped forward since.
-    fn is_news(self) -> bool {
-        self.followed_secs + ROUNDING_SECS < self.unix_secs
+        self.is_certain && self.may_exceed(term)
     }
 }
 
@@ -86,26 +69,14 @@ impl Council {
             }
             return;
         }
-        if self.restore.followed_secs == 0 && self.has_heard_leader_since_restore() {
-            self.note_leader_after_restore();
+        let Restore { unix_secs, followed_secs, is_certain, .. } = self.restore;
+        if !is_certain && followed_secs == 0 && self.has_heard_leader_since_restore() {
+            self.restore.followed_secs = unix_secs;
         }
         let age_secs = now.since(self.restore.at()).as_millis() / 1_000;
         self.restore.unix_secs = self.least_term.number().saturating_sub(age_secs);
         if self.restore.needs_rise_above(self.record.term) {
             self.rise_to_number_of(self.least_term);
-        }
-    }
-
-    /// After a certain restore, this node goes on telling its least term until the leader has had time to decide.
-    fn note_leader_after_restore(&mut self) {
-        let Some((.., heard_at)) = self.last_leader() else { return };
-        let time_to_decide = self.record.state.constants.lease().times(LEASES_TO_DECIDE + 1);
-        let restore = &mut self.restore;
-        if restore.leader_since == Instant::ZERO {
-            restore.leader_since = heard_at;
-        }
-        if !restore.is_certain || heard_at.since(restore.leader_since) >= time_to_decide {
-            restore.followed_secs = restore.unix_secs;
         }
     }
 
@@ -116,6 +87,17 @@ impl Council {
     /// Whether this node may have forgotten a term above this one. After each restart, its disk may be from a backup.
     pub(super) fn may_lack_terms_above(&self, term: Term) -> bool {
         self.committed == Version::ZERO || self.restore.may_exceed(term)
+    }
+
+    /// Whether the successor of this leader has to take the present time, because this node or a follower was restored.
+    /// It might otherwise have to start another election at once.
+    pub(super) fn raises_successor(&self) -> bool {
+        self.restore.may_exceed(self.record.term)
+            || self.peers.iter().any(|it| self.is_restored(it))
+    }
+
+    fn is_restored(&self, follower: &Peer) -> bool {
+        follower.least_term.number() > self.record.term.number()
     }
 
     /// Whether the stored vote may be from a backup or a snapshot. It must not elect a candidate that has missed it,
@@ -155,21 +137,15 @@ impl Council {
     /// term, unless voters that were not restored are a quorum. They have [`LEASES_TO_DECIDE`] to answer. The
     /// first lease does not count, because answers from before the snapshot may arrive in it.
     pub(super) fn rise_for_restored_voter(&mut self, now: Instant, voter: u64) {
-        let is_restored = |it: &Peer| it.least_term.number() > self.record.term.number();
-        let Some(restored) = self.peers.get(voter).filter(|it| is_restored(it)) else { return };
+        let Some(restored) = self.peers.get(voter).filter(|it| self.is_restored(it)) else {
+            return;
+        };
         let (since, lease) = (restored.least_term_since, self.record.state.constants.lease());
         let time_to_decide = lease.times(LEASES_TO_DECIDE);
-        let age_secs = self.least_term.number().saturating_sub(restored.least_term.number());
-        let restored_at = now - Duration::from_secs(age_secs);
-        // With the clock of its snapshot, this `voter` may have wrongly confirmed the term for another restored one.
-        let is_in_doubt = |it: &Peer| {
-            it.least_term_since != Instant::ZERO
-                && restored_at < it.least_term_since + time_to_decide
-        };
         let may_answer = |it: &Peer| it.heard_at > since + lease || now < since + time_to_decide;
-        let confirms = |it: &Peer| !is_restored(it) && !is_in_doubt(it) && may_answer(it);
+        let confirms = |it: &Peer| !self.is_restored(it) && may_answer(it);
         if !self.is_elected_by(&|id| self.peers.get(id).is_some_and(confirms)) {
-            self.rise_to_number_of(restored.least_term.raised_by(ROUNDING_SECS));
+            self.rise_to_number_of(restored.least_term);
         }
     }
 

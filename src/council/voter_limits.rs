@@ -24,22 +24,19 @@ impl VoterLimits {
 impl Council {
     /// The limits that this node adds to its `message`.
     pub(crate) fn limits_for(&self, now: &Now, message: &Message) -> VoterLimits {
-        let least = match message.body {
-            Body::PreVoted { granted: true, .. } if self.may_lack_terms_above(message.term) => {
-                self.least_term
+        let (lease, is_term_low) = match message.body {
+            Body::PreVoted { granted: true, .. } => (None, self.may_lack_terms_above(message.term)),
+            Body::Ack(_) => {
+                (self.shortest_lease_for_clock(now), self.restore.needs_rise_above(message.term))
             }
-            Body::Append(Append { stand: true, .. }) if self.restore.may_exceed(message.term) => {
-                self.least_term
-            }
-            Body::Ack(_) if self.restore.needs_rise_above(message.term) => self.restore.term(),
-            _ => Term::ZERO,
+            Body::Append(Append { stand: true, .. }) => (None, self.raises_successor()),
+            _ => (None, false),
         };
-        let lease =
-            self.shortest_lease_for_clock(now).filter(|_| matches!(message.body, Body::Ack(_)));
         let lease_ms = lease.unwrap_or(Duration::ZERO).as_micros().div_ceil(1_000);
+        let secs = if is_term_low { self.least_term.number() } else { 0 };
         VoterLimits {
             shortest_lease_ms: u32::try_from(lease_ms).unwrap_or(u32::MAX),
-            least_term_secs: u32::try_from(least.number()).unwrap_or(0),
+            least_term_secs: u32::try_from(secs).unwrap_or(0),
         }
     }
 
@@ -59,7 +56,8 @@ impl Council {
             self.peers.note_shortest_lease(voter, limits.shortest_lease_ms);
         }
         if is_newest && self.follows(Rule::RiseAfterRestore) {
-            self.peers.note_least_term(now.mono, voter, limits.least_term());
+            let step = self.record.state.constants.lease() + Duration::from_secs(1);
+            self.peers.note_least_term(now.mono, voter, limits.least_term(), step);
             self.rise_for_restored_voter(now.mono, voter);
         }
     }

@@ -7,7 +7,6 @@ use crate::council::lease::LeaseEnd;
 use crate::council::message::Ack;
 use crate::council::pace::Pace;
 use crate::council::promise::NO_TRUE_TIME;
-use crate::council::snapshot::ROUNDING_SECS;
 use crate::council::term::{Term, Version};
 use crate::council::{Constants, Reading};
 use crate::limits::COUNCIL_PEERS;
@@ -45,7 +44,7 @@ pub(crate) struct Peer {
     pub(crate) shortest_lease_ms: u32,
     /// By its last answer, it may have forgotten terms with lower numbers than this one; `ZERO` = it has not.
     pub(crate) least_term: Term,
-    /// When its least term last appeared or jumped; [`Instant::ZERO`] = never.
+    /// Since when its answers have had a least term without a jump.
     pub(crate) least_term_since: Instant,
     /// It is about to leave, and asks to be replaced.
     pub(crate) is_leaving: bool,
@@ -244,10 +243,10 @@ impl Peers {
         }
     }
 
-    /// If the least term of a follower jumps, it was restored again, or its clock was corrected.
-    pub(crate) fn note_least_term(&mut self, now: Instant, id: u64, term: Term) {
+    /// A least term rises with the time. If it jumps by more than `step`, the peer may have been restored again.
+    pub(crate) fn note_least_term(&mut self, now: Instant, id: u64, term: Term, step: Duration) {
         if let Some(peer) = self.get_mut(id) {
-            if term.number() > peer.least_term.number() + ROUNDING_SECS {
+            if term.number() > peer.least_term.number() + step.as_millis().div_ceil(1_000) {
                 peer.least_term_since = now;
             }
             peer.least_term = term;

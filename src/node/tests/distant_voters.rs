@@ -129,8 +129,8 @@ fn near_majority_with_a_slow_disk_elects_a_leader_that_stays() {
     }
 }
 
-/// The near members declare the distant voter failed again and again, because it misses their probes. After a restore
-/// and a late correction of its clock, its acknowledgements have a further section.
+/// The near members declare the distant voter failed again and again, because it misses their probes. After a restore,
+/// its acknowledgements have a further section.
 #[test]
 fn distant_voter_keeps_the_lease_alive_although_gossip_takes_it_for_failed() {
     for (lease_ms, round_trip_ms, is_restored) in
@@ -141,8 +141,6 @@ fn distant_voter_keeps_the_lease_alive_although_gossip_takes_it_for_failed() {
         if is_restored {
             cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_000_000_000);
             cluster.hosts[1].node.handle_restore(cluster.now, true);
-            cluster.run(15_000);
-            cluster.hosts[1].node.handle_unix_time(cluster.now, 1_800_001_000_000);
         }
         for host in 4..=6 {
             let at = cluster.start(host, None);

@@ -168,28 +168,47 @@ fn failure_of_a_follower_after_the_restore_of_the_other_one_starts_no_election()
     assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
 }
 
+/// The successor has no majority without the restored follower, so it would have to rise.
 #[test]
-fn followers_that_are_restored_one_after_the_other_start_no_election() {
+fn transfer_beside_a_restored_follower_needs_one_election() {
     let mut cluster = Cluster::with_voters_in_2027();
-    let token = cluster.token(0);
-    for follower in [1..2, 2..3] {
-        cluster.restore(follower, true);
-        cluster.run(15_000);
-    }
-    assert_eq!((cluster.leader(), cluster.token(0)), (Some(0), token));
+    cluster.restore(1..2, true);
+    cluster.run(15_000);
+    cluster.transfer_to(2);
+    cluster.run_until("the successor leads", |it| it.leader() == Some(2));
+    let token = cluster.token(2);
+    cluster.remove(0);
+    cluster.run(15_000);
+    assert_eq!((cluster.leader(), cluster.token(1)), (Some(1), token));
 }
 
-/// While the first follower tells of its restore, the second one still has the clock of the snapshot.
+/// The leader may have been restored much later than the follower.
+#[test]
+fn leader_rises_to_the_present_time_for_an_earlier_restore() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.restore(1..2, true);
+    cluster.hosts[1].cut = true;
+    cluster.run(60_000);
+    cluster.hosts[1].cut = false;
+    cluster.remove(2);
+    cluster.run(15_000);
+    assert!(cluster.token(cluster.leader().unwrap()) > first + 60);
+}
+
+/// While the first follower tells of its restore, the second one still has the clock of the snapshot. The clock of the
+/// leader stays behind.
 #[test]
 fn restored_followers_do_not_confirm_a_low_term_in_turn() {
     let mut cluster = Cluster::with_voters_in_2027();
     let first = cluster.token(0);
-    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    let right_ms = |now: Instant| now.as_micros() / 1_000 + 1_000_000;
+    cluster.hosts[1].node.handle_unix_time(cluster.now, right_ms(cluster.now));
     cluster.hosts[2].node.handle_unix_time(cluster.now, IN_2027.as_micros() / 1_000);
     cluster.restore(1..3, true);
     cluster.run(20_000);
     assert_eq!(cluster.token(0), first);
-    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.hosts[2].node.handle_unix_time(cluster.now, right_ms(cluster.now));
     cluster.run(10_000);
     assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
 }
