@@ -8,6 +8,7 @@ use super::{
     Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
     Version, relation,
 };
+use crate::address::Address;
 use crate::time::Instant;
 
 impl Council {
@@ -71,6 +72,18 @@ impl Council {
         let newest = state.id.max(self.known_constants().id);
         let reached = if uses_state_term { newest.term } else { *own_term };
         relation((*own, reached), (cluster, term))
+    }
+
+    /// The announcement of this node at the address `own` while it knows no leader. If its council has gone on to a
+    /// later generation, the node tells of that, as if it had no replicated state. So other nodes find the same
+    /// [relation](Self::relation_to) as this one.
+    pub(crate) fn memory(&self, own: Address) -> Announcement {
+        let mut memory = Announcement::of_record(self.record(), own);
+        let term = self.known_constants().id.term;
+        if memory.is_some() && term.generation() > memory.id.term.generation() {
+            memory.id = Version { term, seq: 0 };
+        }
+        memory
     }
 
     /// The announcement of this council; `None` unless this node leads and has committed the newest version of the

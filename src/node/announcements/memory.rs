@@ -25,7 +25,7 @@ pub(super) fn time_to_elect(promise_ms: u32) -> Duration {
 /// late datagram would say that its leadership is over.
 #[inline(never)]
 pub(in crate::node) fn own_memory<const N: usize>(protocols: &Protocols<N>) -> Announcement {
-    let mut memory = Announcement::of_record(protocols.council.record(), protocols.own_address());
+    let mut memory = protocols.council.memory(protocols.own_address());
     if protocols.council.role() == Role::Leader {
         memory.id.term = memory.id.term.previous();
     }

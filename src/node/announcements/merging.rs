@@ -204,8 +204,7 @@ impl Announcements {
 
     /// The version with the greatest fencing tokens that this node knows of its own council.
     fn own_version(&self, council: &Council) -> Version {
-        let stored = Announcement::of_record(council.record(), Address::NONE).id;
-        stored.max(self.latest.id)
+        council.memory(Address::NONE).id.max(self.latest.id)
     }
 
     /// Handles an announcement without a leader if it asks for greater fencing tokens, and for the drift limit in the
