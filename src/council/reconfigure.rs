@@ -1,7 +1,7 @@
 //! Rule 7 of `docs/council.md`: how voters change.
 
 use super::change_timeouts::DISTANT_LEARNER_TIMEOUT;
-use super::configuration::is_majority;
+use super::configuration::{are_most, is_majority};
 use super::leader::LONGEST_WRITE;
 use super::local::{FailedLearners, Stage};
 use super::{
@@ -449,10 +449,10 @@ impl Council {
         // joins, or if one of the two sets has a single voter.
         let has_single = has_single_voter(old, target);
         let count_all = learners().next().is_none() || has_single;
-        let old_agree = (if count_all { answering } else { staying }) > old.len() / 2;
+        let old_agree = are_most(if count_all { answering } else { staying }, old);
         // Learners count in the majority of `target` only in the second case.
         let joining = if has_single { learners().count() } else { 0 };
-        let new_agree = staying + joining > target.len() / 2;
+        let new_agree = are_most(staying + joining, target);
         learners().all(is_ready) && old_agree && new_agree && !self.awaits_second_choice()
     }
 

@@ -106,7 +106,8 @@ impl Children {
             has_children = true;
             signal(pid, libc::SIGKILL);
         });
-        // The list may have grown meanwhile. After an error, the next round tries again.
+        // The slow search below the children begins only when all of them have their signal. The list may have grown
+        // meanwhile. After an error, the next round tries again.
         let _ = self.for_each(&mut |pid| kill_tree(pid, DEPTH));
         has_children || listed.is_err()
     }
