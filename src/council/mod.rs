@@ -77,6 +77,7 @@ mod trace;
 mod transfer;
 mod transfer_check;
 mod voter_limits;
+mod voting;
 mod wide_window;
 
 #[cfg(test)]
