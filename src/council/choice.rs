@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 
 use heapless::Vec;
 
-use super::configuration::{Voter, Voters};
+use super::configuration::{Voter, Voters, are_most, majority_of};
 use crate::limits::VOTERS;
 use crate::time::Duration;
 
@@ -111,7 +111,7 @@ pub(crate) fn choose_voters(
     let (mut chosen, silent) = remaining_voters(me, current, members);
     let has_leaver = chosen.len() + silent.len() < current.len();
     // Whether the loss of one more voter would cost the majority.
-    let is_urgent = chosen.len() <= current.len() / 2 + 1;
+    let is_urgent = chosen.len() <= majority_of(current.len());
     while chosen.len() > target {
         drop_worst(&mut chosen, me);
     }
@@ -138,7 +138,7 @@ pub(crate) fn choose_voters(
     // Without the voters that leave, the silent ones may be a majority. The leader could not commit such a change.
     let count_silent =
         |all: &PossibleVoters| all.iter().filter(|c| !c.answers && c.voter.id != me).count();
-    while has_leaver && count_silent(&chosen) > chosen.len() / 2 {
+    while has_leaver && are_most(count_silent(&chosen), &chosen) {
         drop_worst(&mut chosen, me);
         drop_worst(&mut chosen, me);
     }
@@ -162,7 +162,7 @@ fn keep_majority(
         let staying =
             chosen.iter().filter(|c| is_old(c) && (c.answers || c.voter.id == me)).count();
         let Some(fresh) = chosen.iter().rposition(|c| !is_old(c)) else { return };
-        if staying > current.len().max(chosen.len()) / 2 {
+        if staying >= majority_of(current.len().max(chosen.len())) {
             return;
         }
         let mut leaver: Option<PossibleVoter> = None;

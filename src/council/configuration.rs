@@ -169,8 +169,13 @@ pub(super) fn is_majority(set: &Voters, agrees: &dyn Fn(u64) -> bool) -> bool {
 }
 
 /// Whether so many voters are a majority of the `set`.
-pub(super) fn are_most(count: usize, set: &Voters) -> bool {
-    count > set.len() / 2
+pub(crate) const fn are_most<T>(count: usize, set: &[T]) -> bool {
+    count >= majority_of(set.len())
+}
+
+/// The smallest majority of so many voters.
+pub(crate) const fn majority_of(voters: usize) -> usize {
+    voters / 2 + 1
 }
 
 // The list of peers has room for all voters of a joint configuration.

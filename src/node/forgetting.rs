@@ -4,7 +4,9 @@
 use super::Node;
 use super::founding::Founders;
 use super::protocols::Protocols;
-use crate::council::{EndedCouncil, NOBODY, OF_CLAIMANT, Record, Trace, Voter};
+use crate::council::{
+    EndedCouncil, NOBODY, OF_CLAIMANT, Record, Trace, Voter, are_most, majority_of,
+};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -60,10 +62,10 @@ impl<const N: usize> Node<N> {
         };
         let (old, new) = (configuration.old_set(), configuration.new_set());
         let lacks_majority = [old, new].iter().any(|set| {
-            !set.is_empty() && set.iter().filter(|it| is_intact(it)).count() <= set.len() / 2
+            !set.is_empty() && !are_most(set.iter().filter(|it| is_intact(it)).count(), set)
         });
         let are_traces_enough =
-            old.iter().filter(leaves_trace).count() > old.len().max(new.len()) / 2;
+            old.iter().filter(leaves_trace).count() >= majority_of(old.len().max(new.len()));
         // The traces may be from a merge. Then this node has to follow, and must not found a third council.
         let may_follow = council.has_hidden_claim() && self.other_council().is_some();
         if council.has_vote()
@@ -132,7 +134,7 @@ impl<const N: usize> Node<N> {
         let voters = self.voters(now);
         let lost =
             voters.iter().filter(|it| it.state == Some(State::Alive) && self.has_lost_vote(it));
-        lost.count() > voters.len() / 2
+        lost.count() >= majority_of(voters.len())
     }
 
     /// Another node has ended the council. Lost voters of it may have a leader all the same, so this node tells them,

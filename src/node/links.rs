@@ -4,7 +4,7 @@
 
 use heapless::Vec;
 
-use crate::council::{Council, NOBODY, Role, Rule, Version, Voter};
+use crate::council::{Council, NOBODY, Role, Rule, Version, Voter, are_most};
 use crate::limits::VOTERS;
 use crate::member::Swim;
 use crate::time::{Duration, Instant};
@@ -258,12 +258,12 @@ pub(super) fn are_followers_split(
     counts: &dyn Fn(&Voter) -> bool,
     is_cut: &dyn Fn(u64, u64) -> bool,
 ) -> bool {
-    let half = council.record().state.configuration.old_set().len() / 2;
+    let voters = council.record().state.configuration.old_set();
     let ids: Vec<u64, VOTERS> =
         followers(council).filter(|it| counts(it)).map(|it| it.id).collect();
     let reached = |a: &u64| ids.iter().filter(|b| a == *b || !is_cut(*a, **b)).count();
     council.role() == Role::Leader
-        && ids.len() > half
-        && ids.iter().all(|id| reached(id) <= half)
+        && are_most(ids.len(), voters)
+        && ids.iter().all(|id| !are_most(reached(id), voters))
         && council.follows(Rule::KeepFollowersLinked)
 }

@@ -13,7 +13,7 @@ use super::protocols::{Protocols, RESTART_TIME, may_be_live};
 use super::voter_watch::VoterWatch;
 use super::voters::{possible_voter_at_stop, target};
 use crate::address::Address;
-use crate::council::{NOBODY, Role, Rule, Voter};
+use crate::council::{NOBODY, Role, Rule, Voter, majority_of};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::State;
 use crate::time::{Duration, Instant};
@@ -302,7 +302,7 @@ impl<const N: usize> Others<'_, N> {
         // The leader chooses an odd number of voters, and keeps a silent one that it cannot replace.
         let present = configuration.old_set().len();
         let voters = target(self.protocols).min(present.max(others / 2 * 2 + 1));
-        voters > 1 && others > voters / 2 && has_quorum()
+        voters > 1 && others >= majority_of(voters) && has_quorum()
     }
 
     /// How many members could get a vote. `needs_record` = only those count that keep their records.

@@ -9,7 +9,7 @@ use super::founding::DISCOVERY_TIME;
 use super::leadership::{VoterStatus, find_voters};
 use super::protocols::{Protocols, may_be_live};
 use crate::address::Address;
-use crate::council::{Constants, LostCouncil, Rule, Term, Voter, Voters};
+use crate::council::{Constants, LostCouncil, Rule, Term, Voter, Voters, majority_of};
 use crate::member::State;
 use crate::time::Instant;
 
@@ -106,7 +106,7 @@ impl VoterCounts {
     /// How many make a majority.
     #[must_use]
     pub const fn majority(&self) -> usize {
-        self.voters / 2 + 1
+        majority_of(self.voters)
     }
 }
 

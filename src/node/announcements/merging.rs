@@ -5,6 +5,7 @@ use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader, may_be_other};
 use crate::address::Address;
 use crate::council::{
     Announcement, ClaimCheck, ClaimStep, Constants, Council, Relation, Role, Rule, Version, Voter,
+    are_most, majority_of,
 };
 use crate::lock::LEASE;
 use crate::member::State;
@@ -196,7 +197,7 @@ impl Announcements {
         } else {
             let voters = self.latest.addresses.len();
             let known = self.voters().filter_map(|(address, id)| Some(Voter { id: id?, address }));
-            let may_elect = known.filter(|it| may_be_live(swim, it)).count() > voters / 2;
+            let may_elect = known.filter(|it| may_be_live(swim, it)).count() >= majority_of(voters);
             is_leaderless
                 && (is_outranked(voters) || !may_elect || !council.follows(Rule::AwaitOwnElection))
         }
@@ -235,7 +236,7 @@ fn has_lasting_quorum<const N: usize>(protocols: &Protocols<N>, council: &Announ
             && swim.present_id(**at).is_some()
             && !swim.condition(**at).is_stopping()
     };
-    council.addresses.iter().filter(stays).count() > council.addresses.len() / 2
+    are_most(council.addresses.iter().filter(stays).count(), &council.addresses)
         || !protocols.council.follows(Rule::MeetVotersBeforeMerge)
 }
 

@@ -2,7 +2,7 @@
 //! may be unable to wait. The section "The inquiry" of `docs/council.md` has the rules.
 
 use super::{Review, Step};
-use crate::council::{PossibleVoter, Voter, Voters};
+use crate::council::{PossibleVoter, Voter, Voters, are_most};
 
 impl<const N: usize> Review<'_, N> {
     /// The [next step](Self::next_step) if an open inquiry allows it. Otherwise [fewer voters](Self::fewer_voters), if
@@ -50,7 +50,7 @@ impl<const N: usize> Review<'_, N> {
         let fits = |set: &Voters| {
             !set.len().is_multiple_of(2)
                 && set.iter().any(|it| it.id == self.me())
-                && count_staying(set) > set.len() / 2
+                && are_most(count_staying(set), set)
                 && self.allows(set)
         };
         let sets = (0..1 << useful.len()).map(subset).filter(fits);

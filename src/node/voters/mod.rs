@@ -21,7 +21,7 @@ use super::shutdown::Shutdown;
 use super::voter_watch::VoterWatch;
 use crate::council::{
     Constants, Council, Eligible, Gossip, NOBODY, PeerStatus, PossibleVoter, Rule, Voter, Voters,
-    choose_voters, voter_target,
+    are_most, choose_voters, voter_target,
 };
 use crate::limits::COUNCIL_PEERS;
 use crate::member::{Member, State, Swim};
@@ -479,7 +479,7 @@ impl<const N: usize> Review<'_, N> {
         let stays = |it: &&Voter| {
             !is_excluded(it) && if it.id == self.me() { !self.is_leaving } else { self.is_well(it) }
         };
-        self.voters().iter().filter(stays).count() <= self.voters().len() / 2
+        !are_most(self.voters().iter().filter(stays).count(), self.voters())
     }
 
     fn are_voters_right(&self) -> bool {

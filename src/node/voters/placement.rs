@@ -5,7 +5,7 @@
 use heapless::Vec;
 
 use super::{Review, Step};
-use crate::council::{PossibleVoter, Rule, Voter, Voters};
+use crate::council::{PossibleVoter, Rule, Voter, Voters, majority_of};
 use crate::limits::VOTERS;
 use crate::node::links::are_followers_split;
 use crate::node::protocols::Protocols;
@@ -91,7 +91,7 @@ impl<const N: usize> Review<'_, N> {
         // A split may end by itself, but votes that a power cut takes are lost for good.
         let disks =
             self.voters().iter().filter_map(|it| self.describe_voter(it)).filter(|it| it.has_disk);
-        let may_lose_disk = disks.count() != self.voters().len() / 2 + 1;
+        let may_lose_disk = disks.count() != majority_of(self.voters().len());
         let replaceable = self.followers(&staying).filter(|it| {
             (gain(it) > 0 || gain(it) == 0 && has_partner)
                 && (may_lose_disk || spare.has_disk >= it.has_disk)

@@ -1,7 +1,7 @@
 //! How the leader replaces voters that stop. The section "Stopping" of `docs/council.md` has the rules.
 
 use super::{Review, target};
-use crate::council::{Eligible, PossibleVoter, Rule, Voter};
+use crate::council::{Eligible, PossibleVoter, Rule, Voter, majority_of};
 use crate::node::protocols::Protocols;
 
 impl<const N: usize> Review<'_, N> {
@@ -10,7 +10,7 @@ impl<const N: usize> Review<'_, N> {
     pub(super) fn plan_for_stops(&mut self) {
         let Protocols { council, swim, .. } = self.protocols;
         let stops = |voter: &&Voter| swim.condition(voter.address).is_stopping();
-        let majority = self.voters().len() / 2 + 1;
+        let majority = majority_of(self.voters().len());
         let staying = self.voters().iter().filter(|it| self.stays(it)).count();
         if staying >= majority
             || !self.voters().iter().any(|it| stops(&it))

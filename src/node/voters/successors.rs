@@ -6,7 +6,7 @@ use super::{PROBE_INTERVAL, Review, begins_period, must_not_vote};
 use crate::address::Address;
 use crate::council::{
     Council, DISK_STALL, Eligible, NOBODY, Pace, PeerStatus, PossibleVoter, Rule, ShowMembers,
-    Voter, Voters, choose_voters,
+    Voter, Voters, are_most, choose_voters,
 };
 use crate::member::{Member, State};
 use crate::node::links::are_followers_split;
@@ -119,7 +119,7 @@ impl<const N: usize> Review<'_, N> {
         // A check shows whether a voter is still slow, but is a risk for the lease.
         let electing = answering.filter(|it| self.do_voters_go() || council.can_elect_alone(it.id));
         let must_transfer =
-            gives_way || has_failed_disk && electing.count() > self.voters().len() / 2;
+            gives_way || has_failed_disk && are_most(electing.count(), self.voters());
         let has_to_wait = |it: &Voter| self.is_old(it) && council.delays_old_successor(self.now);
         // If no transfer has worked, the leader changes the voters itself.
         let untried = well.filter(|it| self.may_succeed(it) && !has_to_wait(it)).map(|it| it.id);
@@ -166,7 +166,7 @@ impl<const N: usize> Review<'_, N> {
             && others().any(has_failed)
             && !useful.clone().any(|it| !self.is_old(it) && self.may_succeed(it))
             // A leader that leaves votes, too.
-            && useful.filter(|it| self.is_old(it)).count() + usize::from(self.is_leaving) <= self.voters().len() / 2
+            && !are_most(useful.filter(|it| self.is_old(it)).count() + usize::from(self.is_leaving), self.voters())
     }
 
     /// Whether this leader tries members again that have failed as learners, because old voters cannot take over. A
