@@ -247,7 +247,8 @@ impl CouncilFile {
     }
 
     /// Whether the last write has stored a shorter promise, a shorter lease or a lower drift limit than this `past`
-    /// has. A recovery with those values could lead too soon.
+    /// has. A recovery with those values could lead too soon. The same goes for an earlier generation, with which a
+    /// former voter would take an overtaken council for a successor.
     fn has_less_than(&self, past: &Past) -> bool {
         let Some(record) = slot::record(&self.last) else { return false };
         let stored = ClaimNotes::decode(&self.last).past;
@@ -257,11 +258,15 @@ impl CouncilFile {
         let [wanted, noted] =
             [past, &stored].map(|it| limits(it.constants.constants, it.promise.promise_ms));
         let recorded = limits(record.state.constants, 0);
-        wanted
-            .into_iter()
-            .zip(noted)
-            .zip(recorded)
-            .any(|((wanted, noted), recorded)| wanted > noted.max(recorded))
+        let version = record.state.id;
+        let generation = version.max(stored.constants.id).term.generation();
+        let is_behind = version.seq > 0 && generation < past.constants.id.term.generation();
+        is_behind
+            || wanted
+                .into_iter()
+                .zip(noted)
+                .zip(recorded)
+                .any(|((wanted, noted), recorded)| wanted > noted.max(recorded))
     }
 
     /// Whether the last write has stored a time, and the Unix time has been set since.

@@ -446,6 +446,20 @@ fn greater_limits_than_those_in_the_record_are_written_at_once() {
     }
 }
 
+/// A former voter keeps its last version, so only the constants show that its council has gone on.
+#[test]
+fn later_generation_than_that_of_the_stored_version_is_written_at_once() {
+    let State { id, constants, .. } = record(4).state;
+    for (term, is_urgent) in [(id.term.next(), false), (id.term.next_generation().unwrap(), true)] {
+        let mut file = CouncilFile::new(OWNER);
+        file.last = slot(&OWNER, 1, &record(4));
+        let constants = KnownConstants { id: Version { term, ..id }, constants };
+        let past = Past { constants, ..Past::NONE };
+        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
+        assert_eq!(file.has_changed, is_urgent, "{term:?}");
+    }
+}
+
 #[test]
 fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
     let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
