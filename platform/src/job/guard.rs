@@ -118,7 +118,7 @@ fn start_and_guard(
         shared.set_outcome(Outcome::Lost(Loss::NotRenewed));
         return Ok(());
     }
-    waker.set(certificate.sigkill_at())?;
+    waker.set(certificate.sigterm_at())?;
     shared.has_started.store(true, Ordering::Relaxed);
     write(&go, &[0])?;
     let mut guard = Guard {
@@ -190,8 +190,6 @@ impl Guard<'_> {
                 time_to_kill = self.children.terminate();
             }
             let sigkill_at = self.certificate.sigkill_at() - time_to_kill;
-            // This cannot fail, because no certificate ends in the far future.
-            let _ = waker.set(sigkill_at);
             let (deadline, next) = match is_ending {
                 false => (end_at, self.lease.poll_timeout()),
                 true if sigkill_at > now + ALARM_MARGIN => (sigkill_at, next_check),
@@ -203,6 +201,8 @@ impl Guard<'_> {
                     (next, next)
                 }
             };
+            // This cannot fail, because no certificate ends in the far future.
+            let _ = waker.set(deadline.min(sigkill_at));
             let signal_pipe = self.signal_pipe.as_ref().map(AsFd::as_fd);
             // While the command ends, only `find_successor` reads the answers of the agent.
             let is_read = !is_ending || next_check != Instant::FAR_FUTURE;

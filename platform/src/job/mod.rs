@@ -14,7 +14,7 @@
 //!   wrapper kills the guard and all processes of the command.
 //! - If the command starts a daemon, the daemon becomes a child of the guard or the wrapper, because both are
 //!   subreapers (prctl(2)). So they can end the daemon, too.
-//! - If both are stopped, a timer lets the guard continue before the lease ends. If the guard is killed, the
+//! - If both are stopped, a timer lets the guard continue before a signal is due. If the guard is killed, the
 //!   [`Lifeline`] lets a stopped wrapper continue.
 //! - If both are killed, the kernel kills the command (`PR_SET_PDEATHSIG`), and the [`Lifeline`] kills the process
 //!   groups that the wrapper and the command lead.

@@ -226,6 +226,22 @@ fn signal_that_comes_after_the_end_of_the_command_changes_nothing() {
     assert_eq!(status.code(), Some(7));
 }
 
+/// The guard learns only with SIGTERM how long it will take to kill the command. So it has to continue before that, and
+/// then it can also renew the lease.
+#[test]
+fn paused_guard_continues_before_sigterm_is_due() {
+    let council = council_of_one();
+    let script = "trap 'echo ended; exit' TERM; trap 'echo runs' USR1; echo ready; while :; do sleep 0.01; done";
+    let (lead, lines) = running(&council.agents[0], script);
+    kill(child_of(pid_of(&lead)), Signal::SIGSTOP).unwrap();
+    let mut lines = lines.lines().map(Result::unwrap);
+    // Only the guard forwards signals. It may forward the first one before it has checked the lease.
+    for _ in 0..2 {
+        kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
+        assert_eq!(lines.next().as_deref(), Some("runs"));
+    }
+}
+
 /// Does the same as [`running`], but `midge lead` has a session of its own, like a service.
 fn service(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>>) {
     let mut service = without_variables(binary());
