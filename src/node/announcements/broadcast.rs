@@ -11,7 +11,7 @@ use crate::wire::Outgoing;
 /// A new leader announces itself to this many members at a time, so that it sends no burst in a large cluster.
 const BATCH: u16 = 4;
 /// The time between two batches.
-const PAUSE: Duration = Duration::from_millis(20);
+pub(super) const BATCH_PAUSE: Duration = Duration::from_millis(20);
 /// The time between two broadcasts of the same announcement.
 const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -20,9 +20,14 @@ const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 /// time.
 const FOUNDING_BATCHES: u32 = 100;
 
+/// A broadcast to this many members takes about half a second.
+const MANY_MEMBERS: u16 = 100;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Broadcast {
     is_running: bool,
+    /// See [`Self::prolong`].
+    pub(super) is_prolonged: bool,
     /// The slot in the member table where the search for the next member begins.
     next_slot: u16,
     /// How many members still get an announcement in this batch.
@@ -31,11 +36,16 @@ pub(super) struct Broadcast {
 }
 
 impl Broadcast {
-    pub(super) const NONE: Self =
-        Self { is_running: false, next_slot: 0, left: 0, next_at: Instant::ZERO };
+    pub(super) const NONE: Self = Self {
+        is_running: false,
+        is_prolonged: false,
+        next_slot: 0,
+        left: 0,
+        next_at: Instant::ZERO,
+    };
 
     pub(super) const fn start(now: Instant) -> Self {
-        Self { is_running: true, next_slot: 0, left: BATCH, next_at: now }
+        Self { is_running: true, left: BATCH, next_at: now, ..Self::NONE }
     }
 
     /// Starts another broadcast after [`REPEAT_PAUSE`], unless one is under way.
@@ -43,6 +53,15 @@ impl Broadcast {
         if !self.is_running {
             *self = Self::start(now + REPEAT_PAUSE);
         }
+    }
+
+    /// Delays the end of a long broadcast once, so that its last receivers can answer. Returns whether it has done so.
+    pub(super) const fn prolong(&mut self, until: Instant) -> bool {
+        let prolongs = !self.is_prolonged && self.next_slot >= MANY_MEMBERS;
+        if prolongs {
+            (self.is_prolonged, self.next_at) = (true, until);
+        }
+        prolongs
     }
 
     pub(super) fn stop(&mut self) {
@@ -57,7 +76,7 @@ impl Broadcast {
         self.next_slot = slot as u16 + 1;
         self.left -= 1;
         if self.left == 0 {
-            (self.left, self.next_at) = (batch, now + PAUSE);
+            (self.left, self.next_at) = (batch, now + BATCH_PAUSE);
         }
     }
 }

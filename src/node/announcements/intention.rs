@@ -9,7 +9,7 @@
 //! of that founder, too.
 
 use super::Announcements;
-use super::broadcast::Broadcast;
+use super::broadcast::{BATCH_PAUSE, Broadcast};
 use crate::address::Address;
 use crate::council::{Announcement, Council, LONGEST_WRITE, NOBODY, Rule, Version};
 use crate::member::{Member, State};
@@ -433,6 +433,12 @@ impl Announcements {
         protocols: &mut Protocols<N>,
         now: Instant,
     ) {
+        // Without the last answers, the whole broadcast would not count. So the pause comes before its end then.
+        let is_heard = self.intention.cluster == 0 || self.is_heard(protocols, now);
+        if !is_heard && self.broadcast.prolong(now + PAUSE) {
+            return;
+        }
+        let next_at = now + if self.broadcast.is_prolonged { BATCH_PAUSE } else { PAUSE };
         self.broadcast.stop();
         if self.intention.withdrawn_at.is_some() && !self.latest.is_some() {
             let pause = if self.has_just_withdrawn(now) { PAUSE } else { WITHDRAWAL_INTERVAL };
@@ -441,7 +447,6 @@ impl Announcements {
         if self.intention.cluster == 0 || self.latest.is_some() {
             return;
         }
-        let is_heard = self.is_heard(protocols, now);
         let has_begun = protocols.council.can_give_up_founding();
         if has_begun && now.since(self.intention.asked_at) >= ANSWERS_INTERVAL {
             self.intention.is_cut_off |= !is_heard;
@@ -457,7 +462,7 @@ impl Announcements {
                     self.ask_anew(protocols, now);
                 }
             }
-            self.broadcast = Broadcast::start(now + PAUSE);
+            self.broadcast = Broadcast::start(next_at);
         } else {
             self.end_intention();
             self.intention.retry_at =
