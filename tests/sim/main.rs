@@ -11,7 +11,7 @@ mod scenarios;
 use std::io::Write;
 
 use harness::judge::Coverage;
-use runner::{Results, Scenario, check, print_number, replay};
+use runner::{Params, Results, Scenario, check, print_number, replay, run_one};
 use scenarios::{
     churn, council, faulty, hostile, messages, network, numbers, sealing, tables, upgrade,
 };
@@ -53,8 +53,8 @@ fn replay_gives_the_same_trace() {
 #[test]
 fn another_seed_gives_another_trace() {
     let run = |seed| {
-        let params = runner::Params { seed, nodes: 5 };
-        runner::run_one(&churn::JOIN, params).map_or_else(|v| panic!("{v}"), |report| report.hash)
+        let params = Params { seed, nodes: 5 };
+        run_one(&churn::JOIN, params).map_or_else(|v| panic!("{v}"), |report| report.hash)
     };
     assert_ne!(run(1), run(2));
 }
@@ -112,6 +112,20 @@ fn run_scenario(test: &str, scenario: &Scenario) -> Results {
     let results = check(scenario);
     print_number(&format!("run_scenario/{test}"), &results.times());
     results
+}
+
+/// The usual seeds do not reach these cases.
+#[test]
+fn rare_cases_of_the_council() {
+    for (scenario, seed, case) in [
+        (council::walls::PARTED, 100_006, "a check of a link is due at a challenge"),
+        (council::founding::MOVED, 100_018, "the operator acts before the node has joined"),
+        (council::founding::TWO_AMONG_MANY, 300_001, "the other founder is in the last batch"),
+    ] {
+        if let Err(violation) = run_one(&scenario, Params { seed, nodes: scenario.nodes }) {
+            panic!("{}, seed {seed}, where {case}: {}", scenario.name, violation.0);
+        }
+    }
 }
 
 scenario_tests! {

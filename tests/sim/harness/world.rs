@@ -306,7 +306,19 @@ impl World {
         }
     }
 
+    fn has_live_member(&self, process: ProcessId, address: Address) -> bool {
+        let mut is_live = false;
+        if let Some(node) = &self.processes[process].node {
+            node.visit_members(&mut |it| is_live |= it.address == address && it.is_live());
+        }
+        is_live
+    }
+
     pub(crate) fn deliver(&mut self, process: ProcessId, from: Address, bytes: &[u8]) {
+        // A leader also writes to voters that gossip takes for failed. What is due already is no answer.
+        if self.judge.elected().contains(&process) && !self.has_live_member(process, from) {
+            self.run_driver(process, None);
+        }
         let now = self.read_clocks(process);
         let Some(node) = &mut self.processes[process].node else { return };
         // A node that has left returns no error, but ignores the datagram. So `judge_seal` does not check the datagram.

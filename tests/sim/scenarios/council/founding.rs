@@ -1,6 +1,7 @@
 //! Founding a council, and forced recoveries.
 
 use midge::council::Constants;
+use midge::node::RecoverError;
 
 use super::{allow_more_councils, cluster_with_council, council_rules};
 use crate::harness::council::{LEADER_WITHIN, VOTERS_WITHIN};
@@ -419,6 +420,11 @@ fn moved(params: Params) -> Outcome {
     // The operator acts soon in some runs, and after a long time without a leader in others.
     let pause = world.between(0, 20 * SECOND);
     world.run_for(pause)?;
+    // For 5 s after its start, a node tells the operator to wait if it has not found all voters.
+    let check = world.call(process, |node, now| node.check_recovery(now));
+    if check == Some(Err(RecoverError::Suspected)) {
+        world.run_for((5 * SECOND).saturating_sub(pause))?;
+    }
     if world.leader().is_some() {
         return Err(world.council_violation("there is a leader, though no node has a vote"));
     }
