@@ -354,6 +354,9 @@ impl Council {
             return Err(Refused::Impossible);
         }
         self.check_cluster(now, message)?;
+        if self.is_impossible_append(message) {
+            return Err(Refused::Impossible);
+        }
         self.peers.note_elsewhere(message.from.id, false);
         if matches!(message.body, Body::Append(_) | Body::Ack(_)) {
             // Voters of the first release take part in no inquiry.
@@ -367,7 +370,7 @@ impl Council {
             Body::PreVoted { granted, id } => self.receive_pre_vote(now, message, *granted, *id),
             Body::Vote { id, transfer } => self.receive_vote_request(now, message, *id, *transfer),
             Body::Voted { report } => self.receive_vote(now, message, report.as_ref()),
-            Body::Append(append) => return self.receive_append(now, message, append),
+            Body::Append(append) => self.receive_append(now, message, append),
             Body::Ack(ack) => self.receive_ack(now, message, ack),
         }
         Ok(())

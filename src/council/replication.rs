@@ -6,8 +6,7 @@ use super::local::{Answer, Peer};
 use super::old_race::OldRace;
 use super::promise::{NO_TRUE_TIME, Promise, ROUNDING};
 use super::{
-    Ack, Append, Body, Council, DISK_STALL, Message, Now, Refused, RemainingPromise, Role, Rule,
-    State,
+    Ack, Append, Body, Council, DISK_STALL, Message, Now, RemainingPromise, Role, Rule, State,
 };
 use crate::time::{Duration, Instant};
 
@@ -61,20 +60,10 @@ impl Council {
     }
 
     /// Rules 5, 8 and 9: handles a heartbeat of a leader.
-    pub(super) fn receive_append(
-        &mut self,
-        now: &Now,
-        message: &Message,
-        append: &Append,
-    ) -> Result<(), Refused> {
+    pub(super) fn receive_append(&mut self, now: &Now, message: &Message, append: &Append) {
         self.old_race = OldRace::NONE;
         if message.term < self.record.term {
-            self.reply(message, self.record.term, Answer::Refusal);
-            return Ok(());
-        }
-        let is_second_leader = self.role == Role::Leader && message.term == self.record.term;
-        if is_second_leader || !is_possible(message, append) {
-            return Err(Refused::Impossible);
+            return self.reply(message, self.record.term, Answer::Refusal);
         }
         if message.term > self.record.term {
             self.enter_term(now, message.term);
@@ -121,7 +110,13 @@ impl Council {
         if append.stand && has_newest && self.has_release_of(message) && self.may_vote(now) {
             self.start_transferred_election(now);
         }
-        Ok(())
+    }
+
+    /// Whether this is a heartbeat of the present term or a later one, which no leader can have sent.
+    pub(super) fn is_impossible_append(&self, message: &Message) -> bool {
+        let Body::Append(append) = &message.body else { return false };
+        let is_second_leader = self.role == Role::Leader && message.term == self.record.term;
+        is_second_leader || message.term >= self.record.term && !is_possible(message, append)
     }
 
     /// Rule 5: stores a version that is newer than this node's own. Returns `false` if it is not newer.

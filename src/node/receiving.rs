@@ -125,8 +125,10 @@ impl<const N: usize> Node<N> {
                 section.predecessor().map(|it| self.note_predecessor(it)).is_some()
             }
             _ => {
-                let limits = beside(kind::VOTER_LIMITS).and_then(|it| it.voter_limits());
-                self.handle_message(now, from, section, limits.unwrap_or(VoterLimits::NONE))
+                // Malformed limits make the message malformed.
+                beside(kind::VOTER_LIMITS)
+                    .map_or(Some(VoterLimits::NONE), |it| it.voter_limits())
+                    .is_some_and(|limits| self.handle_message(now, from, section, limits))
             }
         }
     }

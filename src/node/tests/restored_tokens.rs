@@ -1,6 +1,8 @@
 //! Fencing tokens rise after the disks or the memory of voters were restored.
 
 use super::*;
+use crate::council::{Body, Message};
+use crate::wire::{council as codec, kind};
 
 impl Cluster {
     fn restore(&mut self, hosts: core::ops::Range<usize>, is_certain: bool) {
@@ -383,4 +385,34 @@ fn tokens_fall_if_terms_ignore_a_restore() {
     assert_needed(Rule::RiseAfterRestore, test);
     let test = leader_that_has_missed_its_restore_rises_once_for_its_followers;
     assert_needed(Rule::RiseAfterRestore, test);
+}
+
+/// A message must not count as one without limits only because its limits cannot be read.
+#[test]
+fn message_with_malformed_limits_is_ignored() {
+    for (limits, is_read) in [([5, 7], true), ([5, 0], false)] {
+        let mut cluster = Cluster::with_voters_in_2027();
+        let [leader, follower, ..] = &mut cluster.hosts[..] else {
+            panic!("there are three hosts")
+        };
+        let Record { cluster: own, term, .. } = *leader.node.council().record();
+        let message = Message {
+            cluster: own,
+            from: follower.node.council().me(),
+            to: leader.node.council().me(),
+            term: term.next(),
+            body: Body::Voted { report: None },
+        };
+        let (swim, mut buffer) = (&mut follower.node.protocols.swim, [0; MTU_BYTES]);
+        let mut out = swim.start_transmit(&mut buffer);
+        assert!(swim.start_datagram(&leader.address, &mut out));
+        assert!(codec::encode(&message, &mut out.builder));
+        assert!(out.builder.section(kind::VOTER_LIMITS, |builder| {
+            limits.into_iter().for_each(|number: u32| builder.put_varint(number));
+            true
+        }));
+        let Transmit { len, .. } = swim.close(out);
+        let _ = leader.node.handle_datagram(cluster.now, follower.address, &buffer[..len]);
+        assert_eq!(leader.node.council().record().term > term, is_read, "{limits:?}");
+    }
 }
