@@ -15,6 +15,7 @@ pub(crate) trait CouncilNode {
     fn leader(&self, now: Instant, window: Option<TimeWindow>) -> Leadership;
     /// The number of live voters, as far as this node knows.
     fn count_live_voters(&self, now: Instant) -> usize;
+    fn has_live_member(&self, address: Address) -> bool;
     fn poll_persist(&self) -> Option<(u64, &Record)>;
     fn check_recovery(&self, now: Instant) -> Result<(), RecoverError>;
 
@@ -47,6 +48,10 @@ impl<const N: usize> CouncilNode for Node<N> {
 
     fn leader(&self, now: Instant, window: Option<TimeWindow>) -> Leadership {
         Self::leader(self, now, window)
+    }
+
+    fn has_live_member(&self, address: Address) -> bool {
+        self.member(address).is_some_and(|it| it.is_live())
     }
 
     fn count_live_voters(&self, now: Instant) -> usize {

@@ -306,17 +306,10 @@ impl World {
         }
     }
 
-    fn has_live_member(&self, process: ProcessId, address: Address) -> bool {
-        let mut is_live = false;
-        if let Some(node) = &self.processes[process].node {
-            node.visit_members(&mut |it| is_live |= it.address == address && it.is_live());
-        }
-        is_live
-    }
-
     pub(crate) fn deliver(&mut self, process: ProcessId, from: Address, bytes: &[u8]) {
-        // A leader also writes to voters that gossip takes for failed. What is due already is no answer.
-        if self.judge.elected().contains(&process) && !self.has_live_member(process, from) {
+        // A node also writes to voters that are no live members. What is due for them already is no answer.
+        let node = self.processes[process].node.as_ref();
+        if self.rules.council.is_some() && node.is_some_and(|it| !it.seat().has_live_member(from)) {
             self.run_driver(process, None);
         }
         let now = self.read_clocks(process);
