@@ -120,6 +120,7 @@ fn rare_cases_of_the_council() {
     for (scenario, seed, case) in [
         (council::walls::PARTED, 100_006, "a check of a link is due at a challenge"),
         (council::faults::FAULTS, 500_431, "a question to a voter is due after a pause"),
+        (council::faults::FAULTS, 601_183, "a leader proposes a version as it steps down"),
         (council::founding::MOVED, 100_018, "the operator acts before the node has joined"),
         (council::founding::TWO_AMONG_MANY, 300_001, "the other founder is in the last batch"),
     ] {

@@ -137,7 +137,8 @@ impl World {
         let record = council.record();
         let judge = &mut self.judge;
         let leads = council.role() == Role::Leader;
-        if leads != judge.elected.contains(&process) {
+        let has_led = judge.elected.contains(&process);
+        if leads != has_led {
             judge.elected.retain(|p| *p != process);
             judge.elected.extend(leads.then_some(process));
         }
@@ -149,7 +150,8 @@ impl World {
         let chronicle = judge.chronicles.entry(record.cluster).or_default();
         let before = judge.states.get(&process);
         if before.is_none_or(|before| before.id != record.state.id) {
-            if leads {
+            // After a pause, a leader may abandon a change of voters and step down in one step.
+            if leads || has_led && before.is_some_and(|it| it.id.term == record.state.id.term) {
                 chronicle.note_proposal(before.unwrap_or(&State::EMPTY), &record.state);
             }
             judge.states.insert(process, record.state.clone());
