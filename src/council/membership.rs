@@ -69,9 +69,8 @@ impl Council {
         // term of an election that nobody wins. `own_term` is used in two cases only: the node has no replicated state,
         // or it has recovered its council and the state may still be from before the recovery.
         let uses_state_term = self.has_council() && !self.can_give_up_recovery();
-        let newest = state.id.max(self.known_constants().id);
-        let reached = if uses_state_term { newest.term } else { *own_term };
-        relation((*own, reached), (cluster, term))
+        let stored = if uses_state_term { state.id.term } else { *own_term };
+        relation((*own, stored.max(self.known_constants().id.term)), (cluster, term))
     }
 
     /// The announcement of this node at the address `own` while it knows no leader. If its council has gone on to a

@@ -248,7 +248,7 @@ impl CouncilFile {
 
     /// Whether the last write has stored a shorter promise, a shorter lease or a lower drift limit than this `past`
     /// has. A recovery with those values could lead too soon. The same goes for an earlier generation, with which a
-    /// former voter would take an overtaken council for a successor.
+    /// node would take an overtaken council for a successor.
     fn has_less_than(&self, past: &Past) -> bool {
         let Some(record) = slot::record(&self.last) else { return false };
         let stored = ClaimNotes::decode(&self.last).past;
@@ -258,9 +258,9 @@ impl CouncilFile {
         let [wanted, noted] =
             [past, &stored].map(|it| limits(it.constants.constants, it.promise.promise_ms));
         let recorded = limits(record.state.constants, 0);
-        let version = record.state.id;
-        let generation = version.max(stored.constants.id).term.generation();
-        let is_behind = version.seq > 0 && generation < past.constants.id.term.generation();
+        let term = if record.state.id.seq > 0 { record.state.id.term } else { record.term };
+        let is_behind =
+            term.max(stored.constants.id.term).generation() < past.constants.id.term.generation();
         is_behind
             || wanted
                 .into_iter()

@@ -61,15 +61,18 @@ impl Announcements {
         let names_leader = is_to_voter || !self.is_leadership_over;
         // The remembered council may be another one than that in `latest`.
         let is_of_council = |it: &&Announcement| !is_known || it.cluster == self.latest.cluster;
-        let of_record;
+        // This node may have learned of a later generation since it has noted that announcement.
+        let own = own_memory(protocols);
+        let is_outdated = |it: &Announcement| {
+            it.cluster == own.cluster && it.id.term.generation() < own.id.term.generation()
+        };
         let announcement = if is_known && !is_former_leader && names_leader {
             Some(&self.latest)
         } else if let Some(remembered) = self.memory(protocols).filter(is_of_council) {
-            Some(remembered)
+            Some(if is_outdated(remembered) { &own } else { remembered })
         } else {
             // Members of earlier councils have to learn of this council, even while it has no leader.
-            of_record = own_memory(protocols);
-            Some(&of_record).filter(|it| is_known && it.is_some())
+            Some(&own).filter(|it| is_known && it.is_some())
         };
         if announcement.is_some_and(|it| self.encode_with_constants(protocols, it, out)) {
             self.sent = self.sent.saturating_add(1);

@@ -214,7 +214,7 @@ impl Announcements {
         has_origin_of_claim(cluster, id.term)
     }
 
-    pub(in crate::node) fn remember_own_record<const N: usize>(
+    pub(super) fn remember_own_record<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,

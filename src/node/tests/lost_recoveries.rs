@@ -390,3 +390,61 @@ fn former_voter_does_not_take_an_overtaken_council_for_a_successor() {
     let told = cluster.hosts[other].node.council().record().term;
     assert!(told.generation() > term.generation(), "{told:x?}");
 }
+
+/// This host is off while its council goes on by two generations. After a power cut, a member tells it of them. Returns
+/// the cluster with this host alone, and the last term.
+fn told_of_later_generation(host: u8) -> (Cluster, Term) {
+    let mut cluster = Cluster::with_voters_in_2027();
+    for member in [4, 5] {
+        let at = cluster.start(member, None);
+        cluster.hosts[at].node.set_tags(cluster.now, "voter=never").unwrap();
+    }
+    cluster.run(10_000);
+    let absent = cluster.remove(cluster.position(host));
+    let protocols = &mut cluster.hosts[0].node.protocols;
+    let overtaken = protocols.council.record().term.next_generation().unwrap();
+    protocols.council.overtake(&protocols.clocks(cluster.now), overtaken);
+    cluster.run(10_000);
+    let last = cluster.hosts[0].node.council().record().term;
+    cluster.hosts.retain(|it| it.address == address(5));
+    cluster.restart_host(5);
+    cluster.start_with_disk_of(&absent, host);
+    cluster.run(8_000);
+    cluster.remove(0);
+    (cluster, last)
+}
+
+#[test]
+fn node_announces_a_generation_that_it_has_learned_without_a_leader() {
+    for host in [3, 4] {
+        let (mut cluster, last) = told_of_later_generation(host);
+        let other = cluster.start(9, None);
+        cluster.run(3_000);
+        let told = cluster.hosts[other].node.council().record().term;
+        assert_eq!(told.generation(), last.generation(), "host {host}");
+    }
+}
+
+#[test]
+fn node_compares_the_generation_that_it_has_learned_without_a_leader() {
+    for host in [3, 4] {
+        let (cluster, _) = told_of_later_generation(host);
+        let council = cluster.hosts[0].node.council();
+        let overtaken =
+            Term::at_unix_secs(IN_2027.as_micros() / 1_000_000).next_generation().unwrap();
+        let relation = council.relation_to(council.record().cluster ^ 5, overtaken);
+        assert_eq!(relation, crate::council::Relation::Predecessor, "host {host}");
+    }
+}
+
+#[test]
+fn recovery_exceeds_a_generation_that_was_learned_before_the_restart() {
+    for host in [3, 4] {
+        let (mut cluster, last) = told_of_later_generation(host);
+        cluster.restart_host(host);
+        cluster.run(6_000);
+        cluster.hosts[0].node.recover(cluster.now).unwrap();
+        cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(cluster.token(0) > last.token(), "host {host}");
+    }
+}
