@@ -125,17 +125,24 @@ impl Council {
     }
 
     /// Starts the election for greater tokens as soon as a new version has shown that a quorum can write. Without that
-    /// check, this leader could give up its term for an election that nobody wins.
+    /// check, this leader could give up its term for an election that nobody wins. A token that is too low is not worth
+    /// keeping, unless only this leader can abandon a change of voters.
     pub(crate) fn continue_rise(&mut self, now: &Now) {
         self.raise_drift(now);
         let least = Version { term: self.leadership.rises_above, seq: 0 };
-        if self.record.state.id.is_above(least) || self.check_may_propose(now).is_err() {
+        let cannot_wait = self.leadership.has_low_token
+            && self.role == Role::Leader
+            && self.leadership.transfer().is_none()
+            && !self.may_abandon_change();
+        if self.record.state.id.is_above(least)
+            || !cannot_wait && self.check_may_propose(now).is_err()
+        {
             return;
         }
         let have_disks_worked = self.leadership.check_for_rise == self.record.state.id
             || now.mono.since(self.leadership.first_commit_at()) < FRESH_COMMIT
             || !self.follows(Rule::CheckDisksForMerge);
-        if have_disks_worked && self.record.term <= least.term {
+        if (cannot_wait || have_disks_worked) && self.record.term <= least.term {
             self.enter_term(now, self.record.term.greatest_parts(least.term));
             self.start_election(now);
         } else if self.renew_version(now).is_ok() {

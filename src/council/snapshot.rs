@@ -82,6 +82,7 @@ impl Council {
 
     fn rise_to_number_of(&mut self, least: Term) {
         self.rise_above(Version { term: self.record.term.with_number_at_least(least), seq: 0 });
+        self.leadership.has_low_token = true;
     }
 
     /// Whether this node may have forgotten a term above this one. After each restart, its disk may be from a backup.
@@ -89,11 +90,13 @@ impl Council {
         self.committed == Version::ZERO || self.restore.may_exceed(term)
     }
 
-    /// Whether the successor of this leader has to take the present time, because this node or a follower was restored.
-    /// It might otherwise have to start another election at once.
-    pub(super) fn raises_successor(&self) -> bool {
-        self.restore.may_exceed(self.record.term)
-            || self.peers.iter().any(|it| self.is_restored(it))
+    /// The least term of the successor of this leader, if this node or a follower was restored. It might otherwise have
+    /// to start another election at once. Any of these clocks may still show the time of the snapshot.
+    pub(super) fn least_term_of_successor(&self) -> Option<Term> {
+        let told =
+            self.peers.iter().filter(|it| self.is_restored(it)).map(|it| it.least_term).max();
+        let is_needed = told.is_some() || self.restore.may_exceed(self.record.term);
+        told.max(is_needed.then_some(self.least_term))
     }
 
     fn is_restored(&self, follower: &Peer) -> bool {

@@ -24,16 +24,20 @@ impl VoterLimits {
 impl Council {
     /// The limits that this node adds to its `message`.
     pub(crate) fn limits_for(&self, now: &Now, message: &Message) -> VoterLimits {
-        let (lease, is_term_low) = match message.body {
-            Body::PreVoted { granted: true, .. } => (None, self.may_lack_terms_above(message.term)),
-            Body::Ack(_) => {
-                (self.shortest_lease_for_clock(now), self.restore.needs_rise_above(message.term))
+        let present_if = |is_low: bool| is_low.then_some(self.least_term);
+        let (lease, least_term) = match message.body {
+            Body::PreVoted { granted: true, .. } => {
+                (None, present_if(self.may_lack_terms_above(message.term)))
             }
-            Body::Append(Append { stand: true, .. }) => (None, self.raises_successor()),
-            _ => (None, false),
+            Body::Ack(_) => (
+                self.shortest_lease_for_clock(now),
+                present_if(self.restore.needs_rise_above(message.term)),
+            ),
+            Body::Append(Append { stand: true, .. }) => (None, self.least_term_of_successor()),
+            _ => (None, None),
         };
         let lease_ms = lease.unwrap_or(Duration::ZERO).as_micros().div_ceil(1_000);
-        let secs = if is_term_low { self.least_term.number() } else { 0 };
+        let secs = least_term.map_or(0, Term::number);
         VoterLimits {
             shortest_lease_ms: u32::try_from(lease_ms).unwrap_or(u32::MAX),
             least_term_secs: u32::try_from(secs).unwrap_or(0),

@@ -49,7 +49,9 @@ pub(crate) struct Leadership {
     pub(crate) renewal: Version,
     /// The members of another council need an election above this term; [`Term::ZERO`] = none does.
     pub(crate) rises_above: Term,
-    /// They need this drift limit; 0 = nobody has asked since the last change for it.
+    /// That election is for a restore, so the present token may be too low already.
+    pub(crate) has_low_token: bool,
+    /// Those members need this drift limit; 0 = nobody has asked since the last change for it.
     pub(crate) needed_drift_ppm: u32,
     /// The version that checks the disks before that election.
     pub(crate) check_for_rise: Version,
@@ -99,6 +101,7 @@ impl Leadership {
         proposed_at: Instant::ZERO,
         renewal: Version::ZERO,
         rises_above: Term::ZERO,
+        has_low_token: false,
         needed_drift_ppm: 0,
         check_for_rise: Version::ZERO,
         first_commit_at: Instant::ZERO,
@@ -122,7 +125,7 @@ impl Leadership {
         self.lease = Lease::after(own, earlier_leases);
         self.elected_at = now;
         (self.first_commit_at, self.first_lease_at) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
-        self.has_had_lease = false;
+        (self.has_had_lease, self.has_low_token) = (false, false);
         (self.rises_above, self.needed_drift_ppm) = (Term::ZERO, 0);
         self.lease_lowered_at = now;
         self.is_checking_end = false;

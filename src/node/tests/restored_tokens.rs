@@ -416,3 +416,33 @@ fn message_with_malformed_limits_is_ignored() {
         assert_eq!(leader.node.council().record().term > term, is_read, "{limits:?}");
     }
 }
+
+#[test]
+fn leader_gives_up_a_low_token_although_a_needed_disk_hangs() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.remove(2);
+    cluster.set_clocks(cluster.now + Duration::from_secs(1_000));
+    cluster.hosts[1].disk_hangs = true;
+    cluster.restore(1..2, true);
+    cluster.run(3 * u64::from(Constants::DEFAULT.lease_ms));
+    assert_eq!(cluster.leader(), None);
+    cluster.hosts[1].disk_hangs = false;
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > first + 1_000);
+}
+
+/// The clocks of the leader and its successor still show the time of the snapshot.
+#[test]
+fn transfer_passes_on_the_time_of_a_restored_follower() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let first = cluster.token(0);
+    cluster.hosts[1]
+        .node
+        .handle_unix_time(cluster.now, cluster.now.as_micros() / 1_000 + 1_000_000);
+    cluster.restore(1..2, true);
+    cluster.run(15_000);
+    cluster.transfer_to(2);
+    cluster.run_until("the successor leads", |it| it.leader() == Some(2));
+    assert!(cluster.token(2) > first + 1_000);
+}
