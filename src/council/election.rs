@@ -98,6 +98,7 @@ impl Council {
             && !self.can_win_without(message.from.id)
         {
             self.end_hold(now);
+            self.end_futile_wait(now, message.from.id);
         }
     }
 
@@ -179,7 +180,7 @@ impl Council {
 
     /// Becomes a candidate in the next term, and votes for itself. A node that may not vote or lead becomes a follower
     /// instead.
-    pub(super) fn start_election(&mut self, now: &Now) {
+    pub(crate) fn start_election(&mut self, now: &Now) {
         if !self.may_vote(now) || self.participation.has_stopped_leading {
             self.role = Role::Follower;
             return self.restart_election_timeout(now);

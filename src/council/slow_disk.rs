@@ -1,7 +1,7 @@
 //! How a voter with a slow disk takes part in elections. The section "Slow disks" of `docs/council.md` has the rules.
 
 use super::local::LastLeader;
-use super::{Council, NOBODY, Now, Rule, Version};
+use super::{Council, NOBODY, Now, Role, Rule, Version};
 use crate::time::{Duration, Instant};
 
 /// A voter that is writing gives up a leader that it has not heard for this long. A leader that is away for less time
@@ -28,6 +28,23 @@ impl Council {
         let is_open = !self.has_heard_leader_of_term();
         let until = self.election.own_vote.patient_until();
         until.filter(|_| is_open && self.follows(Rule::AwaitVotes)).unwrap_or(Instant::ZERO)
+    }
+
+    /// Ends that wait if nobody can win the present term: each quorum of live voters needs this node, and its candidate
+    /// seems dead, or needs the voter that has `refused`.
+    pub(super) fn end_futile_wait(&mut self, now: &Now, refused: u64) {
+        let is_live = |id| self.peers.get(id).is_some_and(|it| !it.gossip.seems_dead);
+        let has_candidate_lost = match self.record.voted_for {
+            id if id == self.settings.me.id => {
+                !self.is_elected_by(&|id| id != refused && is_live(id))
+            }
+            id => self.peers.get(id).is_some_and(|it| it.gossip.seems_dead),
+        };
+        let is_waiting = self.role != Role::Leader && now.mono < self.awaits_votes_until();
+        if is_waiting && has_candidate_lost && !self.has_quorum(&is_live) {
+            self.election.own_vote.end_patience(now.mono);
+            self.restart_election_timeout(now);
+        }
     }
 
     /// Whether the disk of this node was slow to store its last vote.

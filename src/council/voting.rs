@@ -68,6 +68,7 @@ impl Council {
         if self.role == Role::PreCandidate {
             self.update_reach(now.mono, message.from.id);
         }
+        self.end_futile_wait(now, NOBODY);
         self.raise_old_founder(now, message, version);
         let can_store_vote = self.is_durable() || self.has_lost_leader_of_term(now);
         let would_vote = self.would_vote(now, message, version, false) && can_store_vote;

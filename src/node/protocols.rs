@@ -82,8 +82,10 @@ impl<const N: usize> Protocols<N> {
     /// Tells the council which voters gossip does not show as alive.
     pub(super) fn note_dead_voters(&mut self) {
         let is_alive = |it: Member<'_>| it.state == State::Alive;
-        self.council
-            .note_dead_voters(|voter| !self.swim.member(voter.address).is_some_and(is_alive));
+        self.council.note_dead_voters(|voter| {
+            !self.swim.member(voter.address).is_some_and(is_alive)
+                || !may_be_live(&self.swim, voter)
+        });
     }
 
     /// Whether this node has just been paused. The membership shows that, because it always has a timer.

@@ -43,6 +43,10 @@ impl OwnVote {
         was_slow
     }
 
+    pub(crate) fn end_patience(&mut self, now: Instant) {
+        self.patient_until = self.patient_until.min(now);
+    }
+
     /// Until when this node leaves other voters time for their writes; `None` if its own write was fast.
     pub(crate) fn patient_until(&self) -> Option<Instant> {
         (self.patient_until != Instant::ZERO).then_some(self.patient_until)

@@ -499,3 +499,26 @@ fn voter_that_stops_stays_until_a_slow_election_is_over() {
     cluster.run_until("the stop", |it| it.hosts[1].node.may_stop());
     assert!(cluster.hosts[2].node.council().committed().term > term);
 }
+
+/// One disk has stalled for a single write. The third voter is gone, so no further vote can decide that term.
+#[test]
+fn voter_does_not_wait_for_a_term_that_nobody_can_win() {
+    for is_split in [true, false] {
+        let mut cluster = Cluster::with_voters_in_2027();
+        cluster.hosts[1].disk_hangs = true;
+        cluster.walls.push([1, 3]);
+        if is_split {
+            cluster.remove(0);
+        }
+        // Either both remaining voters are candidates, or host 1 is one, and fails.
+        for host in &mut cluster.hosts[..1 + usize::from(is_split)] {
+            let protocols = &mut host.node.protocols;
+            protocols.council.start_election(&protocols.clocks(cluster.now));
+        }
+        cluster.run(100);
+        cluster.hosts.retain(|it| it.address != address(1));
+        cluster.run(9_000);
+        cluster.hosts[0].disk_hangs = false;
+        cluster.assert_leader_within(5_000, |_, _| {});
+    }
+}
