@@ -121,6 +121,8 @@ fn rare_cases_of_the_council() {
         (council::walls::PARTED, 100_006, "a check of a link is due at a challenge"),
         (council::faults::FAULTS, 500_431, "a question to a voter is due after a pause"),
         (council::faults::FAULTS, 601_183, "a leader proposes a version as it steps down"),
+        (council::faults::FAULTS, 613_035, "a disk stalls during a split vote"),
+        (council::faults::FAULTS, 617_230, "a node refutes that it has left, and then leaves"),
         (council::founding::MOVED, 100_018, "the operator acts before the node has joined"),
         (council::founding::TWO_AMONG_MANY, 300_001, "the other founder is in the last batch"),
     ] {

@@ -208,8 +208,8 @@ impl World {
     pub(crate) fn leave(&mut self, process: ProcessId) {
         let now = self.read_clocks(process);
         let Process { host, incarnations: ref own, .. } = self.processes[process];
-        let epoch = own.last().map_or(0, |own| own.epoch);
-        self.hosts[host].left.push((epoch, self.now + LONGEST_LEAVE));
+        let incarnation = own.last().copied().unwrap_or_default();
+        self.hosts[host].left.push((incarnation, self.now + LONGEST_LEAVE));
         self.processes[process].leaving = true;
         self.changed = true;
         self.trace.line(self.now, [host; 2], |out| {
@@ -238,7 +238,7 @@ impl World {
         self.judge.forget(process);
         self.hosts[host].stopped = Some(self.now);
         let epoch = self.processes[process].incarnations.last().map_or(0, |own| own.epoch);
-        for (_, at) in self.hosts[host].left.iter_mut().filter(|(life, _)| *life == epoch) {
+        for (_, at) in self.hosts[host].left.iter_mut().filter(|(life, _)| life.epoch == epoch) {
             *at = self.now.min(*at);
         }
         self.hosts[host].disk.cut_power(&mut self.rng);

@@ -323,12 +323,15 @@ impl World {
             // `left` is final only if the node itself has begun to leave. Other nodes also mark a member as left if it
             // was a voter and has moved to another address. A rumour with a newer incarnation can make this member live
             // again.
-            let has_begun_to_leave = subject.left.iter().any(|(life, _)| *life == epoch);
+            let has_begun_to_leave = subject
+                .left
+                .iter()
+                .any(|(life, _)| life.epoch == epoch && *life <= before.incarnation);
             if before.state == Some(State::Left) && same_life && has_begun_to_leave {
                 return Err("it had left");
             }
-            let left_long_ago = |&(life, at): &(u64, u64)| {
-                life == epoch && self.now > at + LEFT_IS_FINAL_AFTER && !self.rules.hostile
+            let left_long_ago = |&(life, at): &(Incarnation, u64)| {
+                life.epoch == epoch && self.now > at + LEFT_IS_FINAL_AFTER && !self.rules.hostile
             };
             if subject.left.iter().any(left_long_ago) {
                 return Err("it left long ago");

@@ -238,6 +238,11 @@ impl Run {
         self.world.hosts[self.world.processes[process].host].disk.kept.is_some()
     }
 
+    fn can_lose_vote(&mut self, process: usize) -> bool {
+        let host = self.world.processes[process].host;
+        self.world.voters(process) != [host] && self.world.is_council_complete()
+    }
+
     /// Crashes a process. Its node restarts later.
     ///
     /// While the council is complete and has other voters, it can do without the vote of this node. Then a node without
@@ -247,8 +252,7 @@ impl Run {
     fn crash(&mut self, process: usize) {
         let host = self.world.processes[process].host;
         let loses_vote = !self.has_disk(process) || self.world.rng.below(4) == 0;
-        let loses_vote =
-            loses_vote && self.world.voters(process) != [host] && self.world.is_council_complete();
+        let loses_vote = loses_vote && self.can_lose_vote(process);
         if !self.has_disk(process) && !loses_vote {
             return;
         }
@@ -307,9 +311,8 @@ impl Run {
                 self.world.processes[process].bounded_clock.width_us = None;
                 self.end_later(100 * MS, 20 * SECOND, End::RestoreClock(process));
             }
-            // A node without a disk gets a new id, and so loses its vote. Only a complete council can do without this
-            // vote.
-            Fault::Disrupt if self.has_disk(process) || self.world.is_council_complete() => {
+            // A node without a disk gets a new id, and so loses its vote.
+            Fault::Disrupt if self.has_disk(process) || self.can_lose_vote(process) => {
                 self.world.disrupt(process);
             }
             Fault::Disrupt => {}
