@@ -17,8 +17,8 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// The kind of a cursor of [`Api::required_leader_answer`] once the node has known a leader during the wait.
 const HAD_LEADER: u8 = 1;
 
-const SILENT: &str = "the leader did not answer, but may have carried out the request. It may also still wait for \
-                      the disks of the voters";
+const SILENT: &str = "the leader did not answer, or still waits for the disks of the voters. It may have carried \
+                      out the request";
 
 /// The token in a cursor from [`Api::ask_leader`].
 pub(super) const fn token_in(cursor: Cursor) -> Token {
