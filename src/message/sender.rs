@@ -318,6 +318,10 @@ impl<const M: usize, const C: usize> Sender<M, C> {
             {
                 self.handle_accept(now, from, receiver, connect.sent);
             }
+            // A late question for an earlier connection has replaced the present one.
+            Reply::Accept(..) if self.last_contact.receiver == from => {
+                self.last_contact = Contact::NONE
+            }
             Reply::Accept(..) => {}
             Reply::Ack(id, status) => {
                 let rules = self.rules;

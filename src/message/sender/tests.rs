@@ -40,3 +40,17 @@ fn requests_arrive_after_the_sender_has_used_all_numbers() {
     }
     assert_eq!((sender.part, sender.last_number), (8, 2));
 }
+
+/// The receiver has only one connection for each sender. Without a new question, the next request would be lost.
+#[test]
+fn sender_asks_again_after_a_late_question_has_replaced_its_connection() {
+    let (to, now) = (Address::v4([10, 0, 0, 2], 6434), Instant::from_micros(1));
+    for (last_part, expected) in [(8, State::Sending), (7, State::Connecting)] {
+        let mut sender = Sender::<4, 4> { part: 8, ..Sender::EMPTY };
+        for part in [8, last_part] {
+            sender.handle_reply(now, to, Reply::Accept(Connect { sender: part, sent: now }, 5));
+        }
+        sender.call(now, Kind::Broadcast, [to], b"a", FRESH).unwrap();
+        assert_eq!(sender.requests[0].state, expected);
+    }
+}
