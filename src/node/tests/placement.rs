@@ -19,7 +19,7 @@ fn only_vote_goes_to_the_member_with_a_disk() {
     {
         let mut cluster = three_voters(&[diskless]);
         cluster.hosts[usize::from(leaving) - 1].node.leave(cluster.now);
-        cluster.run(15_000);
+        cluster.run(4_000);
         cluster.hosts.retain(|it| it.address == address(durable));
         cluster.restart_host(durable);
         cluster.run_until("a leader after the power cut", |it| it.leader().is_some());

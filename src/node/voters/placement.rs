@@ -18,7 +18,9 @@ impl<const N: usize> Review<'_, N> {
         if are_followers_split(council, &|it| self.stays(it), &|a, b| links.is_broken(a, b)) {
             return self.mend_split();
         }
-        let is_due = self.watch.trials.is_due(self.now);
+        let lacks_disk = |it| self.describe_voter(it).is_some_and(|it| !it.has_disk);
+        let is_urgent = matches!(&self.voters()[..], [only] if lacks_disk(only));
+        let is_due = self.watch.trials.is_due(self.now, is_urgent);
         if !is_due && links.spare(self.now).is_none()
             || self.protocols.is_any_voter_going()
             || !council.follows(Rule::ImprovePlacement)

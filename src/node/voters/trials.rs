@@ -10,6 +10,9 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// A trial costs each voter a write. So each one that fails doubles that interval, up to this many times.
 const DOUBLINGS: u32 = 5;
 
+/// The interval of an only voter without a disk, whose crash would end the council.
+const URGENT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// While the followers are split, the leader checks one member in each such time.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -58,8 +61,10 @@ impl Trials {
         self.changes = self.changes.saturating_add(1);
     }
 
-    pub(super) fn is_due(&self, now: Instant) -> bool {
-        now.since(self.looked_at) >= INTERVAL.times(1 << self.count.min(DOUBLINGS))
+    /// `is_urgent` = the first trial has to come soon.
+    pub(super) fn is_due(&self, now: Instant, is_urgent: bool) -> bool {
+        let interval = if is_urgent && self.count == 0 { URGENT_INTERVAL } else { INTERVAL };
+        now.since(self.looked_at) >= interval.times(1 << self.count.min(DOUBLINGS))
     }
 
     /// If no member is worth a trial, the next one that is need not wait for the failures of others.
