@@ -141,7 +141,8 @@ pub enum Refusal {
 /// What to do if the file cannot be repaired.
 const WITHOUT_VOTE: &str = "Move it away to start this node without its vote. If the node was the only voter, there \
                             is no leader until you run `midge recover --force`. If it has no other members, \
-                            start it with --bootstrap instead";
+                            found a new cluster: remove the founding claim, if there is one, and start it with \
+                            its usual option for founding";
 
 /// The message names the state directory before this text. "In it" means in that directory.
 impl fmt::Display for Refusal {
