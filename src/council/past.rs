@@ -108,9 +108,6 @@ impl Council {
         self.participation.has_old_origin |= past.has_old_origin && self.record.cluster != 0;
         self.restore_releases(now, past.releases);
         self.keep_constants(past.constants);
-        if self.known_constants().id > self.record.state.id {
-            self.note_announced_version(self.known_constants().id);
-        }
         self.keep_announced_promise(self.record.cluster, past.promise);
         if self.has_council() {
             self.doubt.news = past.news;

@@ -66,6 +66,7 @@ impl Council {
     /// the council has reached the last generation.
     pub fn recover(&mut self, now: &Now, lost: &LostCouncil, random: u32) -> bool {
         self.count_marks_as_announced();
+        self.note_announced_version(self.known_constants().id);
         let last_term = lost.id.term.max(self.record.term);
         let mut last = self.record.state.id.max(lost.id);
         if last.term == Term::ZERO {

@@ -61,7 +61,7 @@ impl Announcements {
         let names_leader = is_to_voter || !self.is_leadership_over;
         // The remembered council may be another one than that in `latest`.
         let is_of_council = |it: &&Announcement| !is_known || it.cluster == self.latest.cluster;
-        // This node may have learned of a later generation since it has noted that announcement.
+        // This node may have learned of a later generation since it has noted an announcement.
         let own = own_memory(protocols);
         let is_outdated = |it: &Announcement| {
             it.cluster == own.cluster && it.id.term.generation() < own.id.term.generation()
@@ -69,11 +69,12 @@ impl Announcements {
         let announcement = if is_known && !is_former_leader && names_leader {
             Some(&self.latest)
         } else if let Some(remembered) = self.memory(protocols).filter(is_of_council) {
-            Some(if is_outdated(remembered) { &own } else { remembered })
+            Some(remembered)
         } else {
             // Members of earlier councils have to learn of this council, even while it has no leader.
             Some(&own).filter(|it| is_known && it.is_some())
         };
+        let announcement = announcement.map(|it| if is_outdated(it) { &own } else { it });
         if announcement.is_some_and(|it| self.encode_with_constants(protocols, it, out)) {
             self.sent = self.sent.saturating_add(1);
             // A hello does not count as a reminder. Otherwise, a leader that sends a hello to a lost seed each second

@@ -355,7 +355,10 @@ impl Announcements {
         } else if protocols.council.has_council() {
             protocols.handle_announced_council(clocks, cluster, id.term)
         } else if self.latest.is_some() {
-            relation((self.latest.cluster, self.latest.id.term), (cluster, id.term))
+            // Members without a leader may have told of a later generation.
+            let own = own_memory(protocols);
+            let told = if own.cluster == self.latest.cluster { own.id.term } else { Term::ZERO };
+            relation((self.latest.cluster, self.latest.id.term.max(told)), (cluster, id.term))
         } else {
             // A node that has restarted may remember its former council, but not the replicated state.
             protocols.council.relation_to(cluster, id.term)

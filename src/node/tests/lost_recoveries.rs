@@ -391,9 +391,12 @@ fn former_voter_does_not_take_an_overtaken_council_for_a_successor() {
     assert!(told.generation() > term.generation(), "{told:x?}");
 }
 
-/// This host is off while its council goes on by two generations. After a power cut, a member tells it of them. Returns
-/// the cluster with this host alone, and the last term.
-fn told_of_later_generation(host: u8) -> (Cluster, Term) {
+/// A voter or another member, and whether it is off or only cut off.
+const ABSENCES: [(u8, bool); 4] = [(3, true), (4, true), (3, false), (4, false)];
+
+/// This host is away while its council goes on by two generations. After a power cut, a member tells it of them.
+/// Returns the cluster with this host alone, and the last term.
+fn told_of_later_generation(host: u8, is_off: bool) -> (Cluster, Term) {
     let mut cluster = Cluster::with_voters_in_2027();
     for member in [4, 5] {
         let at = cluster.start(member, None);
@@ -408,7 +411,12 @@ fn told_of_later_generation(host: u8) -> (Cluster, Term) {
     let last = cluster.hosts[0].node.council().record().term;
     cluster.hosts.retain(|it| it.address == address(5));
     cluster.restart_host(5);
-    cluster.start_with_disk_of(&absent, host);
+    if is_off {
+        cluster.start_with_disk_of(&absent, host);
+    } else {
+        cluster.hosts.push(absent);
+        cluster.hosts[0].node.join(cluster.now, address(host)).unwrap();
+    }
     cluster.run(8_000);
     cluster.remove(0);
     (cluster, last)
@@ -416,35 +424,55 @@ fn told_of_later_generation(host: u8) -> (Cluster, Term) {
 
 #[test]
 fn node_announces_a_generation_that_it_has_learned_without_a_leader() {
-    for host in [3, 4] {
-        let (mut cluster, last) = told_of_later_generation(host);
+    for (host, is_off) in ABSENCES {
+        let (mut cluster, last) = told_of_later_generation(host, is_off);
         let other = cluster.start(9, None);
         cluster.run(3_000);
         let told = cluster.hosts[other].node.council().record().term;
-        assert_eq!(told.generation(), last.generation(), "host {host}");
+        assert_eq!(told.generation(), last.generation(), "host {host}, {is_off}");
     }
 }
 
 #[test]
 fn node_compares_the_generation_that_it_has_learned_without_a_leader() {
-    for host in [3, 4] {
-        let (cluster, _) = told_of_later_generation(host);
-        let council = cluster.hosts[0].node.council();
-        let overtaken =
-            Term::at_unix_secs(IN_2027.as_micros() / 1_000_000).next_generation().unwrap();
-        let relation = council.relation_to(council.record().cluster ^ 5, overtaken);
-        assert_eq!(relation, crate::council::Relation::Predecessor, "host {host}");
+    for (host, is_off) in ABSENCES {
+        let (mut cluster, _) = told_of_later_generation(host, is_off);
+        let (own, node) = (cluster.cluster_id(), &mut cluster.hosts[0].node);
+        let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000).next_generation().unwrap();
+        assert_eq!(
+            node.council().relation_to(own ^ 5, term),
+            crate::council::Relation::Predecessor
+        );
+        let overtaken = Announcement { leader_id: 9, ..memory_of_host_9(own ^ 5, term) };
+        node.handle_announcement(cluster.now, address(9), overtaken, None);
+        assert_eq!(cluster.cluster_id(), own, "host {host}, {is_off}");
     }
 }
 
 #[test]
 fn recovery_exceeds_a_generation_that_was_learned_before_the_restart() {
-    for host in [3, 4] {
-        let (mut cluster, last) = told_of_later_generation(host);
+    for (host, is_off) in ABSENCES {
+        let (mut cluster, last) = told_of_later_generation(host, is_off);
         cluster.restart_host(host);
         cluster.run(6_000);
         cluster.hosts[0].node.recover(cluster.now).unwrap();
         cluster.run_until("a leader", |it| it.leader().is_some());
-        assert!(cluster.token(0) > last.token(), "host {host}");
+        assert!(cluster.token(0) > last.token(), "host {host}, {is_off}");
     }
+}
+
+fn memory_of_host_9(cluster: u64, term: Term) -> Announcement {
+    let (id, addresses) = (Version { term, seq: 1 }, [address(9)].into_iter().collect());
+    Announcement { cluster, id, promise_ms: 3_000, addresses, ..Announcement::NONE }
+}
+
+/// A node of the first release sends no constants with its announcement.
+#[test]
+fn member_stores_a_generation_that_comes_without_constants() {
+    let (mut cluster, last) = told_of_later_generation(4, true);
+    let term = last.next_generation().unwrap();
+    let told = memory_of_host_9(cluster.cluster_id(), term);
+    cluster.hosts[0].node.handle_announcement(cluster.now, address(9), told, None);
+    cluster.run(100);
+    assert_eq!(cluster.hosts[0].disk.as_ref().unwrap().term, term);
 }
