@@ -182,16 +182,6 @@ impl Council {
         }
     }
 
-    /// A member without a vote stores a later generation of its council that is announced without a leader. It may have
-    /// to recover the council after a restart.
-    pub(crate) fn remember_generation(&mut self, now: &Now, cluster: u64, term: Term) {
-        let is_later =
-            cluster == self.record.cluster && term.generation() > self.record.term.generation();
-        if is_later && !self.has_vote() && !self.is_founding() {
-            self.enter_term(now, term);
-        }
-    }
-
     /// A member without a vote stores an announced term whose number is ahead of `present`, the term of the present
     /// time. After a restart, the clock would not tell it that fencing tokens have been so great.
     pub(crate) fn remember_early_term(&mut self, now: &Now, term: Term, present: Term) {

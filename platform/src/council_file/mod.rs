@@ -229,6 +229,7 @@ impl CouncilFile {
             != (predecessor, offer, Past { releases, constants, promise, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
             || has_missed
+            || before.seq > 0 && id.term.generation() > before.term.generation()
             // Otherwise a recovery after a power cut would wait for the longer promise.
             || constants.constants.promise_ms < past.constants.constants.promise_ms
             || notes.past != past && self.has_less_than(&notes.past)

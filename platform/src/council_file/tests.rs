@@ -460,6 +460,22 @@ fn later_generation_than_that_of_the_stored_version_is_written_at_once() {
     }
 }
 
+/// After a power cut, only the constants of this voter can tell the members of that generation.
+#[test]
+fn constants_of_the_next_generation_are_written_at_once() {
+    let mut voter = record(4);
+    let State { id, constants, .. } = voter.state;
+    voter.term = id.term.next_generation().unwrap();
+    voter.state.id.term = voter.term;
+    let mut file = CouncilFile::new(OWNER);
+    file.last = slot(&OWNER, 1, &voter);
+    for (id, is_urgent) in [(id, false), (voter.state.id, true)] {
+        let past = Past { constants: KnownConstants { id, constants }, ..Past::NONE };
+        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
+        assert_eq!(file.has_changed, is_urgent, "{id:?}");
+    }
+}
+
 #[test]
 fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
     let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };

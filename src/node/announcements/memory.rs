@@ -313,8 +313,6 @@ impl Announcements {
             }
             return;
         }
-        let clocks = protocols.clocks(now);
-        protocols.council.remember_generation(&clocks, announcement.cluster, announcement.id.term);
         self.note_leaderless_council(protocols, now, from, &announcement);
         if member == Some(from) {
             self.note_state_holder(protocols, from, &announcement);

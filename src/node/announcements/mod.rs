@@ -356,8 +356,7 @@ impl Announcements {
             protocols.handle_announced_council(clocks, cluster, id.term)
         } else if self.latest.is_some() {
             // Members without a leader may have told of a later generation.
-            let own = own_memory(protocols);
-            let told = if own.cluster == self.latest.cluster { own.id.term } else { Term::ZERO };
+            let told = protocols.council.known_term_of(self.latest.cluster);
             relation((self.latest.cluster, self.latest.id.term.max(told)), (cluster, id.term))
         } else {
             // A node that has restarted may remember its former council, but not the replicated state.

@@ -466,13 +466,19 @@ fn memory_of_host_9(cluster: u64, term: Term) -> Announcement {
     Announcement { cluster, id, promise_ms: 3_000, addresses, ..Announcement::NONE }
 }
 
-/// A node of the first release sends no constants with its announcement.
+/// A founder that has given up keeps its term, whose generation the council has never had.
 #[test]
-fn member_stores_a_generation_that_comes_without_constants() {
-    let (mut cluster, last) = told_of_later_generation(4, true);
-    let term = last.next_generation().unwrap();
-    let told = memory_of_host_9(cluster.cluster_id(), term);
-    cluster.hosts[0].node.handle_announcement(cluster.now, address(9), told, None);
-    cluster.run(100);
-    assert_eq!(cluster.hosts[0].disk.as_ref().unwrap().term, term);
+fn generation_in_the_record_of_a_member_does_not_spread() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let [founder, other] = [4, 5].map(|host| cluster.start(host, None));
+    cluster.run(3_000);
+    let (own, protocols) = (cluster.cluster_id(), &mut cluster.hosts[founder].node.protocols);
+    let term = protocols.council.record().term.next_generation().unwrap();
+    protocols.council.remember_council(&protocols.clocks(cluster.now), own, term, 0);
+    let told = Announcement { id: Version { term, seq: 0 }, ..memory_of_host_9(own, term) };
+    cluster.hosts[other].node.handle_announcement(cluster.now, address(9), told, None);
+    cluster.transfer_to(1);
+    cluster.run(30_000);
+    assert!(cluster.hosts[other].node.council().record().term < term);
+    assert!(cluster.hosts[..3].iter().all(|it| it.node.announcements.told_of(own).0 < term));
 }
