@@ -28,7 +28,7 @@ pub(crate) struct Host {
     pub(crate) clusters: u8,
     /// The highest incarnation that a node at this address has ever had.
     pub(crate) incarnation: Incarnation,
-    /// The nodes on this host that were told to leave: the incarnation of each then, and when it has left at the latest.
+    /// The nodes on this host that were told to leave: their incarnations then, and when they have left at the latest.
     pub(crate) left: Vec<(Incarnation, Micros)>,
     pub(crate) disk: Disk,
     /// When a process last stopped here.
