@@ -384,6 +384,8 @@ fn former_voter_does_not_take_an_overtaken_council_for_a_successor() {
     // After a power cut, it may be the only one that can tell the overtaken council.
     cluster.hosts.retain(|it| it.address == address(3));
     cluster.restart_host(3);
+    let told = announcements::own_memory(&cluster.hosts[0].node.protocols).id;
+    assert!(told.term.generation() > term.generation() && told.seq == 0, "{told:x?}");
     let other = cluster.start(9, None);
     cluster.hosts[other].node.join(cluster.now, address(3)).unwrap();
     cluster.run(3_000);
