@@ -172,7 +172,7 @@ impl Council {
             && race.has_stalled
             && race.favourite == candidate
             && now < race.favourite_until
-            && !self.has_quorum(&|id| self.peers.get(id).is_some_and(|it| !it.gossip.seems_dead))
+            && !self.has_quorum(&|id| self.peers.seems_alive(id))
             && self.follows(Rule::VoteAheadAtOnce)
     }
 
@@ -180,7 +180,7 @@ impl Council {
     /// version. Then their terms only keep that one from winning.
     pub(super) fn has_better_candidate(&self, now: Instant) -> bool {
         let OldRace { asked_at, later_candidate, .. } = self.old_race;
-        self.peers.get(later_candidate).is_some_and(|peer| !peer.gossip.seems_dead)
+        self.peers.seems_alive(later_candidate)
             && self.terms_in_vain() >= TERMS_OF_A_RACE
             && (asked_at == Instant::ZERO || now.since(asked_at) >= HOLD)
             && self.follows(Rule::PreferLaterCandidate)

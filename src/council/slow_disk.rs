@@ -33,15 +33,17 @@ impl Council {
     /// Ends that wait if nobody can win the present term: each quorum of live voters needs this node, and its candidate
     /// seems dead, or needs the voter that has `refused`.
     pub(super) fn end_futile_wait(&mut self, now: &Now, refused: u64) {
-        let is_live = |id| self.peers.get(id).is_some_and(|it| !it.gossip.seems_dead);
+        if self.role == Role::Leader || now.mono >= self.awaits_votes_until() {
+            return;
+        }
+        let is_live = |id| self.peers.seems_alive(id);
         let has_candidate_lost = match self.record.voted_for {
             id if id == self.settings.me.id => {
                 !self.is_elected_by(&|id| id != refused && is_live(id))
             }
             id => self.peers.get(id).is_some_and(|it| it.gossip.seems_dead),
         };
-        let is_waiting = self.role != Role::Leader && now.mono < self.awaits_votes_until();
-        if is_waiting && has_candidate_lost && !self.has_quorum(&is_live) {
+        if has_candidate_lost && !self.has_quorum(&is_live) {
             self.election.own_vote.end_patience(now.mono);
             self.restart_election_timeout(now);
         }

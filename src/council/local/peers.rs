@@ -305,6 +305,11 @@ impl Peers {
         }
     }
 
+    /// Whether this is a peer that gossip shows as alive.
+    pub(crate) fn seems_alive(&self, id: u64) -> bool {
+        self.get(id).is_some_and(|it| !it.gossip.seems_dead)
+    }
+
     pub(crate) fn clear_votes(&mut self) {
         self.peers.iter_mut().for_each(|peer| peer.has_voted = false);
     }

@@ -214,11 +214,7 @@ impl Announcements {
         has_origin_of_claim(cluster, id.term)
     }
 
-    pub(super) fn remember_own_record<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        now: Instant,
-    ) {
+    fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
         let council = &protocols.council;
         let announcement = own_memory(protocols);
         if announcement.is_some() {
