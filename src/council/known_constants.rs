@@ -86,12 +86,6 @@ impl Council {
         if cluster == self.record.cluster { known } else { KnownConstants::NONE }
     }
 
-    /// The term of those constants, if they are of this `cluster`; otherwise zero. Unlike the term in the record, it is
-    /// certainly one of that council.
-    pub(crate) fn known_term_of(&self, cluster: u64) -> Term {
-        if cluster == self.record.cluster { self.known_constants().id.term } else { Term::ZERO }
-    }
-
     /// What this node tells the members. The first release keeps only the record, whose constants then lack a version.
     pub(crate) fn constants_to_tell(&self) -> KnownConstants {
         let (known, stored) = (self.known_constants(), self.record.state.constants);

@@ -8,7 +8,6 @@ use super::{
     Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
     Version, relation,
 };
-use crate::address::Address;
 use crate::time::Instant;
 
 impl Council {
@@ -60,29 +59,16 @@ impl Council {
     /// How a council is related to that of this node; [`Relation::Same`] if this node has none yet.
     #[must_use]
     pub fn relation_to(&self, cluster: u64, term: Term) -> Relation {
-        let Record { cluster: own, term: own_term, state, .. } = self.record.get();
+        let Record { cluster: own, term: own_term, .. } = self.record.get();
         if *own == 0 || self.is_founding() {
             return Relation::Same;
         }
-        // `relation` compares the terms that the two councils have reached. For this node's council, that is the term
-        // of the newest version that it has or has heard of. `own_term` may be later, because a node also enters the
-        // term of an election that nobody wins. `own_term` is used in two cases only: the node has no replicated state,
-        // or it has recovered its council and the state may still be from before the recovery.
-        let uses_state_term = self.has_council() && !self.can_give_up_recovery();
-        let stored = if uses_state_term { state.id.term } else { *own_term };
-        relation((*own, stored.max(self.known_constants().id.term)), (cluster, term))
-    }
-
-    /// The announcement of this node at the address `own` while it knows no leader. If its council has gone on to a
-    /// later generation, the node tells of that, as if it had no replicated state. So other nodes find the same
-    /// [relation](Self::relation_to) as this one.
-    pub(crate) fn memory(&self, own: Address) -> Announcement {
-        let mut memory = Announcement::of_record(self.record(), own);
-        let term = self.known_constants().id.term;
-        if memory.is_some() && term.generation() > memory.id.term.generation() {
-            memory.id = Version { term, seq: 0 };
+        let mut reached = self.reached_term();
+        // After a recovery, the replicated state may still be that of the former council.
+        if reached == Term::ZERO || self.can_give_up_recovery() {
+            reached = reached.max(*own_term);
         }
-        memory
+        relation((*own, reached), (cluster, term))
     }
 
     /// The announcement of this council; `None` unless this node leads and has committed the newest version of the
@@ -170,9 +156,9 @@ impl Council {
         }
         // This node may have a later generation from an ended council. Only the number shows then that this council
         // has begun after that end.
-        let term = term.max(self.record.term.with_number_at_least(term));
-        if term > self.record.term {
-            self.enter_term(now, term);
+        let raised = term.max(self.record.term.with_number_at_least(term));
+        if raised > self.record.term {
+            self.enter_term(now, raised);
         }
         if !is_known {
             self.record.change(|record| {
@@ -180,6 +166,7 @@ impl Council {
                 record.state.constants.promise_ms = longest_ms.max(promise_ms);
             });
         }
+        self.note_reached(cluster, term);
     }
 
     /// A member without a vote stores an announced term whose number is ahead of `present`, the term of the present
@@ -201,6 +188,7 @@ impl Council {
             record.term = term;
             record.voted_for = NOBODY;
         });
+        self.note_reached(cluster, term);
     }
 
     /// Leaves the council, or stops founding one. The node keeps its term and its vote, so that it never votes twice in

@@ -129,6 +129,7 @@ impl Council {
     /// keeping, unless only this leader can abandon a change of voters.
     pub(crate) fn continue_rise(&mut self, now: &Now) {
         self.raise_drift(now);
+        self.rise_above_reached(now);
         let least = Version { term: self.leadership.rises_above, seq: 0 };
         let cannot_wait = self.leadership.has_low_token
             && self.role == Role::Leader

@@ -65,6 +65,7 @@ mod merging;
 mod old_election;
 mod old_race;
 mod optional_change;
+mod reached;
 mod reconfigure;
 mod recovery;
 mod replication;
@@ -219,6 +220,8 @@ pub struct Council {
     known_constants: (u64, KnownConstants),
     /// With the cluster id of its council.
     announced_promise: (u64, AnnouncedPromise),
+    /// The cluster id of a council, and the latest term that members have announced for it.
+    reached: (u64, Term),
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
     /// When this leader last proposed a joint configuration.
@@ -267,6 +270,7 @@ impl Council {
         failed_learners: FailedLearners::NONE,
         slow_members: SlowMembers::NONE,
         known_constants: (0, KnownConstants::NONE),
+        reached: (0, Term::ZERO),
         announced_promise: (0, AnnouncedPromise::NONE),
         expects_slow_learners_until: Instant::ZERO,
         joint_since: Instant::ZERO,
@@ -314,6 +318,7 @@ impl Council {
         council.participation.awaits_lease_until =
             promise.map_or(Instant::ZERO, |it| now.mono + it.times(2));
         council.attendance = Attendance::after_restart(now.mono);
+        council.restore_reached(Term::ZERO);
         council.assume_longest_promise(now);
         council.update_peers();
         council.restart_election_timeout(now);

@@ -58,6 +58,9 @@ pub struct Past {
     pub constants: KnownConstants,
     /// A promise of a later version than those constants.
     pub promise: AnnouncedPromise,
+    /// The latest term that the council in the record has reached; zero = none is known. Only a later generation needs
+    /// a write.
+    pub reached: Term,
     /// The cluster id and the term of a council that has replaced the one in the record, if a member has told of one.
     pub successor: Option<(u64, Term)>,
     /// The first release has founded the council in the record, although its cluster id and its generation look like
@@ -76,6 +79,7 @@ impl Past {
         releases: Releases::Unknown,
         constants: KnownConstants::NONE,
         promise: AnnouncedPromise::NONE,
+        reached: Term::ZERO,
         successor: None,
         has_old_origin: false,
     };
@@ -94,6 +98,7 @@ impl Council {
             releases: self.releases(),
             constants: self.known_constants(),
             promise: self.announced_promise(),
+            reached: self.reached_term(),
         }
     }
 
@@ -107,6 +112,7 @@ impl Council {
         }
         self.participation.has_old_origin |= past.has_old_origin && self.record.cluster != 0;
         self.restore_releases(now, past.releases);
+        self.restore_reached(past.reached);
         self.keep_constants(past.constants);
         self.keep_announced_promise(self.record.cluster, past.promise);
         if self.has_council() {

@@ -67,7 +67,7 @@ impl Council {
     pub fn recover(&mut self, now: &Now, lost: &LostCouncil, random: u32) -> bool {
         self.count_marks_as_announced();
         self.note_announced_version(self.known_constants().id);
-        let last_term = lost.id.term.max(self.record.term);
+        let last_term = lost.id.term.max(self.record.term).max(self.reached_term());
         let mut last = self.record.state.id.max(lost.id);
         if last.term == Term::ZERO {
             // A node whose version has term 0 counts as still founding its council. When it restarts, it forgets such a

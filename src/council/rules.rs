@@ -261,6 +261,8 @@ pub enum Rule {
     ExpireHeartbeats,
     /// If a node or its voters may have been restored, it takes the number of its term from the time.
     RiseAfterRestore,
+    /// A node keeps the latest generation that members have announced for its council.
+    RememberGeneration,
 }
 
 impl From<Rule> for u32 {

@@ -221,15 +221,16 @@ impl CouncilFile {
     /// write.
     pub(crate) fn set_notes(&mut self, now: Instant, notes: ClaimNotes) {
         let ClaimNotes { predecessor, first_founder, offer, past, .. } = self.notes;
-        let Past { releases, constants, promise, .. } = notes.past;
+        let Past { releases, constants, promise, reached, .. } = notes.past;
         // The next version alone is not worth a write on each member. A missed one may have had other constants.
         let (before, id) = (past.constants.id, constants.id);
         let has_missed = id.term == before.term && id.seq > before.seq.saturating_add(1);
         if (notes.predecessor, notes.offer, notes.past)
-            != (predecessor, offer, Past { releases, constants, promise, ..past })
+            != (predecessor, offer, Past { releases, constants, promise, reached, ..past })
             || ![0, first_founder].contains(&notes.first_founder)
             || has_missed
-            || before.seq > 0 && id.term.generation() > before.term.generation()
+            // Otherwise the node would take an overtaken council for a successor after a power cut.
+            || reached.generation() > past.reached.generation()
             // Otherwise a recovery after a power cut would wait for the longer promise.
             || constants.constants.promise_ms < past.constants.constants.promise_ms
             || notes.past != past && self.has_less_than(&notes.past)
@@ -248,8 +249,7 @@ impl CouncilFile {
     }
 
     /// Whether the last write has stored a shorter promise, a shorter lease or a lower drift limit than this `past`
-    /// has. A recovery with those values could lead too soon. The same goes for an earlier generation, with which a
-    /// node would take an overtaken council for a successor.
+    /// has. A recovery with those values could lead too soon.
     fn has_less_than(&self, past: &Past) -> bool {
         let Some(record) = slot::record(&self.last) else { return false };
         let stored = ClaimNotes::decode(&self.last).past;
@@ -259,15 +259,11 @@ impl CouncilFile {
         let [wanted, noted] =
             [past, &stored].map(|it| limits(it.constants.constants, it.promise.promise_ms));
         let recorded = limits(record.state.constants, 0);
-        let term = if record.state.id.seq > 0 { record.state.id.term } else { record.term };
-        let is_behind =
-            term.max(stored.constants.id.term).generation() < past.constants.id.term.generation();
-        is_behind
-            || wanted
-                .into_iter()
-                .zip(noted)
-                .zip(recorded)
-                .any(|((wanted, noted), recorded)| wanted > noted.max(recorded))
+        wanted
+            .into_iter()
+            .zip(noted)
+            .zip(recorded)
+            .any(|((wanted, noted), recorded)| wanted > noted.max(recorded))
     }
 
     /// Whether the last write has stored a time, and the Unix time has been set since.

@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 606 | 8 | the term that the council has [reached](Past::reached); or 0 |
 //! | 614 | 1 | 1 if the council has an [old origin](Past::has_old_origin); else 0 |
 //! | 615 | 16 | the cluster id and the term of the council's [successor](Past::successor); or zeroes |
 //! | 631 | 20 | the [announced promise](Past::promise): term, `seq`, and 4 bytes of milliseconds; or zeroes |
@@ -69,6 +70,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const REACHED_AT: usize = OLD_ORIGIN_AT - 8;
 const OLD_ORIGIN_AT: usize = SUCCESSOR_AT - 1;
 const SUCCESSOR_AT: usize = PROMISE_AT - 16;
 const PROMISE_AT: usize = VERSION_AT - 20;
@@ -170,7 +172,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..OLD_ORIGIN_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..REACHED_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -280,6 +282,7 @@ impl ClaimNotes {
             put(former_council_at(index) + 8, ended.term.token() | exit as u64);
         }
         let (cluster, term) = self.past.successor.unwrap_or_default();
+        put(REACHED_AT, self.past.reached.token());
         put(SUCCESSOR_AT, cluster);
         put(SUCCESSOR_AT + 8, term.token());
         put(OTHER_FOUNDER_AT, self.past.other_founder);
@@ -305,6 +308,7 @@ impl ClaimNotes {
                     id: decode_version(&slot[PROMISE_AT..]),
                     promise_ms: number(&slot[PROMISE_AT + 16..VERSION_AT]) as u32,
                 },
+                reached: term(REACHED_AT),
                 successor: council(SUCCESSOR_AT).map(|it| (it.cluster, it.term)),
                 has_old_origin: slot[OLD_ORIGIN_AT] == 1,
                 doubts_end: slot[DOUBT_AT] == 1,

@@ -201,6 +201,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
                 constants: largest().state.constants,
             },
             doubts_end: true,
+            reached: term(8_000 << 40 | 5),
             has_old_origin: true,
             news: 0x7654_3210,
             other_founder: u64::MAX - 2,
@@ -446,33 +447,16 @@ fn greater_limits_than_those_in_the_record_are_written_at_once() {
     }
 }
 
-/// A former voter keeps its last version, so only the constants show that its council has gone on.
+/// A former voter keeps its last version, so its record does not show that its council has gone on.
 #[test]
-fn later_generation_than_that_of_the_stored_version_is_written_at_once() {
-    let State { id, constants, .. } = record(4).state;
-    for (term, is_urgent) in [(id.term.next(), false), (id.term.next_generation().unwrap(), true)] {
+fn later_generation_is_written_at_once() {
+    let term = record(4).state.id.term;
+    let notes = |reached| ClaimNotes { past: Past { reached, ..Past::NONE }, ..ClaimNotes::NONE };
+    for (reached, is_urgent) in [(term.next(), false), (term.next_generation().unwrap(), true)] {
         let mut file = CouncilFile::new(OWNER);
-        file.last = slot(&OWNER, 1, &record(4));
-        let constants = KnownConstants { id: Version { term, ..id }, constants };
-        let past = Past { constants, ..Past::NONE };
-        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
-        assert_eq!(file.has_changed, is_urgent, "{term:?}");
-    }
-}
-
-/// After a power cut, only the constants of this voter can tell the members of that generation.
-#[test]
-fn constants_of_the_next_generation_are_written_at_once() {
-    let mut voter = record(4);
-    let State { id, constants, .. } = voter.state;
-    voter.term = id.term.next_generation().unwrap();
-    voter.state.id.term = voter.term;
-    let mut file = CouncilFile::new(OWNER);
-    file.last = slot(&OWNER, 1, &voter);
-    for (id, is_urgent) in [(id, false), (voter.state.id, true)] {
-        let past = Past { constants: KnownConstants { id, constants }, ..Past::NONE };
-        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
-        assert_eq!(file.has_changed, is_urgent, "{id:?}");
+        (file.last, file.notes) = (slot(&OWNER, 1, &record(4)), notes(term));
+        file.set_notes(Instant::ZERO, notes(reached));
+        assert_eq!(file.has_changed, is_urgent, "{reached:?}");
     }
 }
 

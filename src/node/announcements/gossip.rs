@@ -64,7 +64,7 @@ impl Announcements {
         // This node may have learned of a later generation since it has noted an announcement.
         let own = own_memory(protocols);
         let is_outdated = |it: &Announcement| {
-            it.id.term.generation() < council.known_term_of(it.cluster).generation()
+            it.id.term.generation() < council.reached_term_of(it.cluster).generation()
         };
         let announcement = if is_known && !is_former_leader && names_leader {
             Some(&self.latest)

@@ -214,7 +214,12 @@ impl Announcements {
         has_origin_of_claim(cluster, id.term)
     }
 
-    fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
+    /// Makes this node the member that remembers its council, if it has one.
+    pub(in crate::node) fn remember_own_record<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) {
         let council = &protocols.council;
         let announcement = own_memory(protocols);
         if announcement.is_some() {

@@ -166,6 +166,7 @@ impl Announcements {
         let Announcement { cluster, id, leader_id, .. } = announcement;
         if !announcement.is_intention() && !protocols.council.leaves_to_claim(cluster, id.term) {
             protocols.council.note_announced_version(id);
+            protocols.council.note_reached(cluster, id.term);
         }
         let is_leaderless = leader_id == NOBODY;
         // After a forced recovery, the lost voters may return when the recovered council has ended, and elect a leader.
@@ -356,7 +357,7 @@ impl Announcements {
             protocols.handle_announced_council(clocks, cluster, id.term)
         } else if self.latest.is_some() {
             // Members without a leader may have told of a later generation.
-            let told = protocols.council.known_term_of(self.latest.cluster);
+            let told = protocols.council.reached_term_of(self.latest.cluster);
             relation((self.latest.cluster, self.latest.id.term.max(told)), (cluster, id.term))
         } else {
             // A node that has restarted may remember its former council, but not the replicated state.

@@ -46,9 +46,11 @@ impl Announcements {
             if let Some(member) = member.filter(|member| member.is_live() && !member.own)
                 && self.has_taken_over_address(protocols)
             {
-                let record = protocols.council.record();
-                let mut announcement = Announcement::of_record(record, protocols.own_address());
-                announcement.id = Version { term: record.term, seq: 0 };
+                let mut announcement = protocols.council.memory(protocols.own_address());
+                // The term in the record may show that the announced leadership is over.
+                let (told, own) = (announcement.id.term, protocols.council.record().term);
+                let term = if own.generation() == told.generation() { own } else { told };
+                announcement.id = Version { term, seq: 0 };
                 return announcement.is_some().then_some((member.address, announcement));
             }
         }

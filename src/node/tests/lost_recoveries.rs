@@ -2,6 +2,7 @@
 //! must have greater fencing tokens.
 
 use super::*;
+use crate::council::Relation;
 
 /// Recovers the council on this host, and lets the host fail for good after 10 s. Returns the term of its leadership.
 fn recover_and_lose(cluster: &mut Cluster, host: u8) -> Term {
@@ -441,10 +442,7 @@ fn node_compares_the_generation_that_it_has_learned_without_a_leader() {
         let (mut cluster, _) = told_of_later_generation(host, is_off);
         let (own, node) = (cluster.cluster_id(), &mut cluster.hosts[0].node);
         let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000).next_generation().unwrap();
-        assert_eq!(
-            node.council().relation_to(own ^ 5, term),
-            crate::council::Relation::Predecessor
-        );
+        assert_eq!(node.council().relation_to(own ^ 5, term), Relation::Predecessor);
         let overtaken = Announcement { leader_id: 9, ..memory_of_host_9(own ^ 5, term) };
         node.handle_announcement(cluster.now, address(9), overtaken, None);
         assert_eq!(cluster.cluster_id(), own, "host {host}, {is_off}");
@@ -468,19 +466,80 @@ fn memory_of_host_9(cluster: u64, term: Term) -> Announcement {
     Announcement { cluster, id, promise_ms: 3_000, addresses, ..Announcement::NONE }
 }
 
+/// A node of the first release sends no constants with its announcement.
+#[test]
+fn generation_without_constants_outlasts_restarts_and_the_node_that_was_told() {
+    for (host, heir) in [(3, 3), (4, 4), (3, 4), (4, 3)] {
+        let mut cluster = Cluster::with_voters_in_2027();
+        cluster.start(4, None);
+        cluster.run(5_000);
+        let absent = cluster.remove(cluster.position(if host == 3 { 4 } else { 3 }));
+        cluster.hosts.retain(|it| it.address == address(host));
+        let overtaken = cluster.hosts[0].node.council().record().term.next_generation().unwrap();
+        let (own, last) = (cluster.cluster_id(), overtaken.next_generation().unwrap());
+        let told = memory_of_host_9(own, last);
+        cluster.hosts[0].node.handle_announcement(cluster.now, address(9), told, None);
+        cluster.restart_host(host);
+        if heir != host {
+            cluster.start_with_disk_of(&absent, heir);
+            cluster.run(8_000);
+            cluster.remove(0);
+            cluster.restart_host(heir);
+        }
+        cluster.run(6_000);
+        let node = &mut cluster.hosts[0].node;
+        assert_eq!(node.council().relation_to(own ^ 5, overtaken), Relation::Predecessor);
+        node.recover(cluster.now).unwrap();
+        cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(cluster.token(0) > last.next_generation().unwrap().token(), "{host}, {heir}");
+    }
+}
+
+#[test]
+fn mutant_that_forgets_an_announced_generation_is_found() {
+    assert_needed(
+        Rule::RememberGeneration,
+        generation_without_constants_outlasts_restarts_and_the_node_that_was_told,
+    );
+}
+
 /// A founder that has given up keeps its term, whose generation the council has never had.
 #[test]
 fn generation_in_the_record_of_a_member_does_not_spread() {
     let mut cluster = Cluster::with_voters_in_2027();
-    let [founder, other] = [4, 5].map(|host| cluster.start(host, None));
+    let [founder, _] = [4, 5].map(|host| cluster.start(host, None));
     cluster.run(3_000);
     let (own, protocols) = (cluster.cluster_id(), &mut cluster.hosts[founder].node.protocols);
     let term = protocols.council.record().term.next_generation().unwrap();
-    protocols.council.remember_council(&protocols.clocks(cluster.now), own, term, 0);
-    let told = Announcement { id: Version { term, seq: 0 }, ..memory_of_host_9(own, term) };
-    cluster.hosts[other].node.handle_announcement(cluster.now, address(9), told, None);
+    protocols.council.note_term_of_copy(&protocols.clocks(cluster.now), term);
     cluster.transfer_to(1);
     cluster.run(30_000);
-    assert!(cluster.hosts[other].node.council().record().term < term);
     assert!(cluster.hosts[..3].iter().all(|it| it.node.announcements.told_of(own).0 < term));
+    // While nobody leads, each member announces what it remembers.
+    cluster.hosts.drain(..2);
+    (3..=5).for_each(|host| _ = cluster.restart_host(host));
+    cluster.start(9, None);
+    cluster.run(10_000);
+    for Host { node, address: at, .. } in &cluster.hosts {
+        assert_eq!(node.council().record().term >= term, *at == address(4));
+        assert!(node.announcements.told_of(own).0 < term, "{at}");
+        assert_eq!(node.council().relation_to(own ^ 5, term), Relation::Successor, "{at}");
+    }
+}
+
+/// The disks of all voters are from a backup, but that of a member is not.
+#[test]
+fn leader_rises_into_a_later_generation_of_its_own_council() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let member = cluster.start(4, None);
+    cluster.run(3_000);
+    let last = cluster.hosts[0].node.council().record().term.next_generation().unwrap();
+    let told = memory_of_host_9(cluster.cluster_id(), last);
+    cluster.hosts[member].node.handle_announcement(cluster.now, address(9), told, None);
+    cluster.restart_host(4);
+    cluster.run(15_000);
+    let token = cluster.token(cluster.leader().unwrap());
+    assert!(token > last.token());
+    cluster.run(30_000);
+    assert!(cluster.hosts.iter().all(|it| it.node.announcement().id.term.token() == token));
 }

@@ -218,8 +218,8 @@ fn with_news(mut voter: Record, node: &Record) -> Option<Record> {
 
 /// The `past` of a voter, with what the `node` at another address knows of the constants and of a successor.
 pub(super) fn past_with_news<const N: usize>(past: Past, node: &Node<N>) -> Past {
-    let Past { constants, promise, successor, .. } = node.past();
-    Past { constants, promise, successor, ..past }
+    let Past { constants, promise, reached, successor, .. } = node.past();
+    Past { constants, promise, reached, successor, ..past }
 }
 
 /// Whether no leader can be elected without this voter. While the only voter adds others, this is still so.

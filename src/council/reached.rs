@@ -1,0 +1,60 @@
+//! The latest term that a node's council has reached. Its generation decides how councils are related.
+//!
+//! The record does not show that term. Its version may be old, and its own term may come from an election that nobody
+//! has won, from an ended council, or from a founding that the node has given up.
+
+use super::{Announcement, Council, Now, Rule, Term, Version};
+use crate::address::Address;
+
+impl Council {
+    /// The latest term that this node's council has reached, as far as the node knows; zero if it knows of none.
+    pub(crate) fn reached_term(&self) -> Term {
+        let (cluster, noted) = self.reached;
+        let noted = if cluster == self.record.cluster { noted } else { Term::ZERO };
+        noted.max(self.record.state.id.term).max(self.known_constants().id.term)
+    }
+
+    /// The same if this `cluster` is that of the node; otherwise zero.
+    pub(crate) fn reached_term_of(&self, cluster: u64) -> Term {
+        if cluster == self.record.cluster { self.reached_term() } else { Term::ZERO }
+    }
+
+    /// Notes that this `cluster` has reached the `term`. Only the node's own council counts.
+    pub(crate) fn note_reached(&mut self, cluster: u64, term: Term) {
+        let is_own = cluster == self.record.cluster && !self.is_founding();
+        if is_own && self.follows(Rule::RememberGeneration) {
+            self.reached = (cluster, self.reached_term().max(term));
+        }
+    }
+
+    /// Takes the term that was `stored` beside the record. The first release stores zero. Then a node without the
+    /// replicated state has only the term in its record.
+    pub(super) fn restore_reached(&mut self, stored: Term) {
+        let is_missing = stored == Term::ZERO && self.awaits_state();
+        self.reached = (self.record.cluster, if is_missing { self.record.term } else { stored });
+    }
+
+    /// If the disks of the voters are from a backup, their leader may hear of a later generation of its own council.
+    /// Then it [rises](Self::continue_rise), but only with a lease: until then, the founding claim may replace it.
+    pub(super) fn rise_above_reached(&mut self, now: &Now) {
+        let term = self.reached_term();
+        if term.generation() > self.record.term.generation() && self.claim(now).is_ok() {
+            // A member does not store each term of a generation.
+            let term = term.with_number_at_least(self.least_term);
+            self.rise_above(Version { term, seq: 0 });
+        }
+    }
+
+    /// The announcement of this node at the address `own` while it knows no leader. It always has the generation that
+    /// the council has reached, so that other nodes find the same [relation](Self::relation_to) as this one. If the
+    /// record has another generation, the node announces no version.
+    pub(crate) fn memory(&self, own: Address) -> Announcement {
+        let mut memory = Announcement::of_record(self.record(), own);
+        let term = self.reached_term();
+        if memory.is_some() && term > Term::ZERO && term.generation() != memory.id.term.generation()
+        {
+            memory.id = Version { term, seq: 0 };
+        }
+        memory
+    }
+}
