@@ -320,6 +320,7 @@ impl Council {
         council.attendance = Attendance::after_restart(now.mono);
         council.restore_reached(Term::ZERO);
         council.assume_longest_promise(now);
+        council.promises.note_restart();
         council.update_peers();
         council.restart_election_timeout(now);
         council

@@ -135,6 +135,11 @@ impl Promises {
         self.earlier = self.earlier.max(promise);
     }
 
+    /// The earlier leases count as part of the promise to the present leader, and `earlier` replaces them.
+    pub(super) fn assign_to_leader(&mut self, earlier: Promise) {
+        self.value = self.value.max(core::mem::replace(&mut self.earlier, earlier));
+    }
+
     /// The report to a candidate.
     #[must_use]
     pub fn report(&self, now: Instant) -> Report {

@@ -75,7 +75,7 @@ impl Council {
             self.committed = self.committed.max(append.committed);
             self.note_committed_constants();
         }
-        if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
+        if self.has_stopped_waiting(message, append) {
             // The leader no longer waits for earlier leases. These include the leases of a council that this one has
             // replaced by a forced recovery. So this node need not remember how long those could last.
             self.forget_other_promise();
@@ -84,7 +84,7 @@ impl Council {
             self.let_successor_go_first(now);
         }
         self.follow(now, message.from, append);
-        if self.committed.term == message.term && append.floor.hold == Duration::ZERO {
+        if self.has_stopped_waiting(message, append) {
             self.note_leading(now);
             if !had_vote {
                 // An earlier leader has handed this doubt on, and the present one has none.
@@ -110,6 +110,11 @@ impl Council {
         if append.stand && has_newest && self.has_release_of(message) && self.may_vote(now) {
             self.start_transferred_election(now);
         }
+    }
+
+    /// Whether the sender of this heartbeat has committed a version in its term, and waits for no earlier lease.
+    fn has_stopped_waiting(&self, message: &Message, append: &Append) -> bool {
+        self.committed.term == message.term && append.floor.hold == Duration::ZERO
     }
 
     /// Whether this is a heartbeat of the present term or a later one, which no leader can have sent.
@@ -165,6 +170,9 @@ impl Council {
         }
         let released = self.release_lookup(now);
         self.promises.record((message.from.id, message.term), promise, earlier, released);
+        if self.has_stopped_waiting(message, append) {
+            self.promises.note_holder(earlier);
+        }
         // A heartbeat with a new version is acknowledged when that version is on disk. An additional `early`
         // acknowledgement, with the old version, would gain little, because most disks are fast.
         let early = !is_new && self.would_assume_after_restart(&usable, append.promise, bounded);

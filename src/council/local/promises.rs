@@ -20,6 +20,8 @@ pub(crate) struct KeptPromises {
     /// The forgotten promises end in true time at this instant or earlier. [`NO_TRUE_TIME`] = no promise was forgotten.
     /// Ignored while `lacks_bound` is true.
     forgotten_until_ns: i64,
+    /// A restart alone has made the node forget its promises, and it has not learned yet which leader may rely on them.
+    lacks_holder: bool,
 }
 
 impl KeptPromises {
@@ -28,6 +30,7 @@ impl KeptPromises {
         client_lease: Promise::NONE,
         lacks_bound: false,
         forgotten_until_ns: NO_TRUE_TIME,
+        lacks_holder: false,
     };
 
     /// Rule 8: stores a promise to a leader. [`Promises::record`] explains the parameters.
@@ -65,7 +68,23 @@ impl KeptPromises {
     /// in true time.
     pub(crate) fn forget(&mut self, now: &Now, constants: &Constants) {
         self.assume(Promise { true_ns: NO_TRUE_TIME, ..now.longest_promise(constants) });
-        self.lacks_bound = true;
+        (self.lacks_bound, self.lacks_holder) = (true, false);
+    }
+
+    /// Call this after [`forget`](Self::forget) if the node has restarted. So it has made no promise in a later term
+    /// than the one on its disk. After a disruption, it may have.
+    pub(crate) const fn note_restart(&mut self) {
+        self.lacks_holder = true;
+    }
+
+    /// Rule 9: call this after [`record`](Self::record) if that leader no longer waits. Only that leader can still rely
+    /// on a promise from before the restart, so its release cancels the assumed one. `earlier` is from its heartbeat.
+    pub(crate) fn note_holder(&mut self, earlier: Promise) {
+        if core::mem::take(&mut self.lacks_holder) {
+            self.promises.assign_to_leader(earlier);
+            // That leader has waited for the clients of this node, too.
+            self.client_lease = self.client_lease.min(earlier);
+        }
     }
 
     /// Rule 9: after [`forget`](Self::forget), assumes the longest possible promise in true time, too, as soon as there

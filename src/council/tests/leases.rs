@@ -92,6 +92,54 @@ fn rule_9_restarted_voters_wait_for_the_longest_promise() {
     }
 }
 
+/// Nodes 2 and 3 have restarted 500 ms ago, and have heard node 1 since. `is_paused` = a disruption has followed.
+fn with_restarted_followers(width_ns: Option<i64>, is_paused: bool) -> Cluster {
+    let mut cluster = Cluster::with_three_voters(3);
+    cluster.clock_window_ns = width_ns;
+    cluster.run(4_000);
+    let now = cluster.now();
+    for id in 2..=3 {
+        let record = cluster.node(id).record().clone();
+        *cluster.node(id) = Council::restore(settings(id), record, id, &now);
+        if is_paused {
+            cluster.node(id).handle_disruption(&now);
+        }
+    }
+    cluster.run(500);
+    cluster
+}
+
+#[test]
+fn rule_9_release_cancels_the_promise_after_a_restart() {
+    for width_ns in [None, Some(2_000_000)] {
+        let mut cluster = with_restarted_followers(width_ns, false);
+        for (from, to) in [(1, 3), (3, 2)] {
+            let now = cluster.now();
+            cluster.node(from).transfer(&now, to).unwrap();
+            let after = cluster.run_until_led_by(&[to]);
+            assert!(after < 50, "{after} ms for node {to}");
+        }
+    }
+}
+
+#[test]
+fn rule_9_promise_after_a_disruption_stays_among_the_earlier_leases() {
+    let mut cluster = with_restarted_followers(None, true);
+    let now = cluster.now();
+    let report = cluster.node(3).promises.report(now.mono);
+    assert!(report.floor.hold >= Duration::from_millis(2_500), "{report:?}");
+}
+
+#[test]
+fn rule_9_promise_after_a_restart_lasts_without_a_release() {
+    for width_ns in [None, Some(2_000_000)] {
+        let mut cluster = with_restarted_followers(width_ns, false);
+        cluster.cut.push(1);
+        let after = cluster.run_until_led_by(&[2, 3]);
+        assert!(after >= 2_500, "{after} ms");
+    }
+}
+
 #[test]
 fn rule_9_leader_that_is_elected_again_still_waits_after_its_first_commit() {
     let mut cluster = Cluster::with_three_voters(3);

@@ -98,6 +98,14 @@ const SCENARIOS: &[Scenario] = &[
         needs: &[Rule::ReleaseEnds, Rule::WaitForClientLeases],
     },
     Scenario {
+        name: "a transfer and a restart",
+        bounds: Bounds {
+            terms: 2,
+            ..with_budget(Budget { transfers: 1, client_leases: 1, restarts: 1, ..QUIET_BUDGET })
+        },
+        needs: &[],
+    },
+    Scenario {
         name: "an old version of the replicated state arrives again after a newer one",
         bounds: Bounds {
             setting: Setting {
