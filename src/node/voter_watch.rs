@@ -154,6 +154,9 @@ impl VoterWatch {
             // There is room for all voters.
             let _ = self.seen.push(Seen { id, version, stored_at, in_time_at });
         }
+        if self.seen.len() == 1 && before.len() > 1 {
+            self.trials.note_only_voter();
+        }
     }
 
     /// Whether the disk of this voter has failed, or the voter is too distant.

@@ -27,6 +27,20 @@ fn only_vote_goes_to_the_member_with_a_disk() {
 }
 
 #[test]
+fn failed_trials_before_a_council_shrinks_do_not_delay_its_only_vote() {
+    let mut cluster = three_voters(&[1, 2]);
+    let spare = cluster.start(4, None);
+    cluster.hosts[spare].write_time = Duration::from_secs(4);
+    cluster.run(130_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+    for leaving in [spare, 1] {
+        cluster.hosts[leaving].node.leave(cluster.now);
+        cluster.run(4_000);
+    }
+    assert_eq!(cluster.voters(0), [3]);
+}
+
+#[test]
 fn mutant_that_keeps_the_only_vote_in_memory_is_found() {
     assert_needed(Rule::ImprovePlacement, only_vote_goes_to_the_member_with_a_disk);
 }

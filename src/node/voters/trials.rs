@@ -61,6 +61,11 @@ impl Trials {
         self.changes = self.changes.saturating_add(1);
     }
 
+    /// The council has shrunk to one voter. The former voters have had no trial.
+    pub(in crate::node) const fn note_only_voter(&mut self) {
+        self.count = 0;
+    }
+
     /// `is_urgent` = the first trial has to come soon.
     pub(super) fn is_due(&self, now: Instant, is_urgent: bool) -> bool {
         let interval = if is_urgent && self.count == 0 { URGENT_INTERVAL } else { INTERVAL };
