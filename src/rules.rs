@@ -10,7 +10,7 @@ use core::marker::PhantomData;
 pub struct RuleSet<R> {
     /// A bit for each rule that is turned off.
     #[cfg(any(test, feature = "mutants"))]
-    off: u128,
+    off: [u64; 4],
     rules: PhantomData<R>,
 }
 
@@ -18,7 +18,7 @@ impl<R> RuleSet<R> {
     /// All rules hold.
     pub const ALL: Self = Self {
         #[cfg(any(test, feature = "mutants"))]
-        off: 0,
+        off: [0; 4],
         rules: PhantomData,
     };
 }
@@ -38,12 +38,20 @@ impl<R: Into<u32>> RuleSet<R> {
 
     /// The same set of rules, but without `rule`.
     #[must_use]
-    pub fn and_without(self, rule: R) -> Self {
-        Self { off: self.off | 1 << rule.into(), ..self }
+    pub fn and_without(mut self, rule: R) -> Self {
+        let (word, bit) = Self::place(rule);
+        self.off[word] |= bit;
+        self
     }
 
     pub(crate) fn contains(self, rule: R) -> bool {
-        self.off & 1 << rule.into() == 0
+        let (word, bit) = Self::place(rule);
+        self.off[word] & bit == 0
+    }
+
+    fn place(rule: R) -> (usize, u64) {
+        let number = rule.into();
+        ((number / u64::BITS) as usize, 1 << (number % u64::BITS))
     }
 }
 

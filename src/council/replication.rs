@@ -170,7 +170,7 @@ impl Council {
         }
         let released = self.release_lookup(now);
         self.promises.record((message.from.id, message.term), promise, earlier, released);
-        if self.has_stopped_waiting(message, append) {
+        if self.has_stopped_waiting(message, append) && self.follows(Rule::ReleaseAfterRestart) {
             self.promises.note_holder(earlier);
         }
         // A heartbeat with a new version is acknowledged when that version is on disk. An additional `early`

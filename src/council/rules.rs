@@ -263,6 +263,10 @@ pub enum Rule {
     RiseAfterRestore,
     /// A node keeps the latest generation that members have announced for its council.
     RememberGeneration,
+    /// 9: a restarted voter learns which leader may rely on its forgotten promises, so that a release cancels them.
+    ReleaseAfterRestart,
+    /// A voter with a slow disk does not wait for the result of an election that nobody can win.
+    EndFutileWait,
 }
 
 impl From<Rule> for u32 {

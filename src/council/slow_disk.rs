@@ -43,7 +43,7 @@ impl Council {
             }
             id => self.peers.get(id).is_some_and(|it| it.gossip.seems_dead),
         };
-        if has_candidate_lost && !self.has_quorum(&is_live) {
+        if has_candidate_lost && !self.has_quorum(&is_live) && self.follows(Rule::EndFutileWait) {
             self.election.own_vote.end_patience(now.mono);
             self.restart_election_timeout(now);
         }

@@ -123,6 +123,14 @@ fn rule_9_release_cancels_the_promise_after_a_restart() {
 }
 
 #[test]
+fn mutant_that_keeps_the_promise_after_a_release_is_found() {
+    mutation::assert_needed(
+        Rule::ReleaseAfterRestart,
+        rule_9_release_cancels_the_promise_after_a_restart,
+    );
+}
+
+#[test]
 fn rule_9_promise_after_a_disruption_stays_among_the_earlier_leases() {
     let mut cluster = with_restarted_followers(None, true);
     let now = cluster.now();

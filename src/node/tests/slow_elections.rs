@@ -522,3 +522,8 @@ fn voter_does_not_wait_for_a_term_that_nobody_can_win() {
         cluster.assert_leader_within(5_000, |_, _| {});
     }
 }
+
+#[test]
+fn mutant_that_waits_for_a_term_that_nobody_can_win_is_found() {
+    assert_needed(Rule::EndFutileWait, voter_does_not_wait_for_a_term_that_nobody_can_win);
+}
