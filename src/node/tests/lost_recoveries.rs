@@ -517,7 +517,7 @@ fn generation_in_the_record_of_a_member_does_not_spread() {
     assert!(cluster.hosts[..3].iter().all(|it| it.node.announcements.told_of(own).0 < term));
     // While nobody leads, each member announces what it remembers.
     cluster.hosts.drain(..2);
-    (3..=5).for_each(|host| _ = cluster.restart_host(host));
+    (3..=5).for_each(|host| cluster.restart_host(host));
     cluster.start(9, None);
     cluster.run(10_000);
     for Host { node, address: at, .. } in &cluster.hosts {
