@@ -33,6 +33,7 @@ mod lead;
 mod lead_answers;
 mod lead_delays;
 mod lead_leftovers;
+mod lead_signals;
 mod lead_status;
 mod leader;
 mod leader_commands;

@@ -1,0 +1,303 @@
+//! Signals to `midge lead`, to its guard and to its command.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::Stdio;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::libc;
+use nix::pty::openpty;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::setsid;
+
+use crate::electing::Council;
+use crate::harness::{
+    Agent, Options, Running, binary, eventually, reset_signals, stderr, without_variables,
+};
+use crate::lead::child_of;
+use crate::lead_status::{council_of_one, lead, pid_of, running};
+
+#[test]
+fn signals_are_passed_on_and_the_command_decides_whether_to_end() {
+    let council = council_of_one();
+    let signals = ["HUP", "INT", "QUIT", "USR1", "USR2", "ALRM", "WINCH", "TERM"];
+    let traps: String = signals.iter().map(|name| format!("trap 'echo {name}' {name}; ")).collect();
+    let script = format!("{traps} echo ready; while :; do sleep 0.05; done");
+    let (mut lead, mut lines) = {
+        let mut lead = lead(&council.agents[0], &["--", "bash", "-c", &script]);
+        lead.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut lead = Running::start(&mut lead);
+        let lines = BufReader::new(lead.stdout.take().unwrap()).lines().map(Result::unwrap);
+        (lead, lines)
+    };
+    assert_eq!(lines.next().as_deref(), Some("ready"));
+    for name in signals {
+        let signal = format!("SIG{name}").parse::<Signal>().unwrap();
+        kill(pid_of(&lead), signal).unwrap();
+        assert_eq!(lines.next().as_deref(), Some(name));
+    }
+    assert!(lead.try_wait().unwrap().is_none(), "midge lead ended before its command");
+    // After midge is killed, the command gets SIGTERM, and later SIGKILL.
+    lead.kill().unwrap();
+    assert!(lines.all(|line| line == "TERM"));
+}
+
+#[test]
+fn sigterm_ends_the_command_and_midge_lead() {
+    let council = council_of_one();
+    let (mut lead, _lines) = running(&council.agents[0], "echo ready; exec sleep 1000");
+    kill(pid_of(&lead), Signal::SIGTERM).unwrap();
+    assert_eq!(lead.wait().unwrap().signal(), Some(15));
+    let script = "trap 'exit 3' TERM; echo ready; while :; do sleep 0.01; done";
+    let (mut lead, _lines) = running(&council.agents[0], script);
+    kill(pid_of(&lead), Signal::SIGTERM).unwrap();
+    assert_eq!(lead.wait().unwrap().code(), Some(3));
+}
+
+/// midge ends the processes that a command leaves behind. It prints a message about them only if the command has ended
+/// by itself. Here, the user ends the command with a signal.
+#[test]
+fn script_ended_by_a_signal_causes_no_message() {
+    let council = council_of_one();
+    for (script, signal) in [
+        ("echo ready; sleep 1000; :", Signal::SIGTERM),
+        ("echo ready; sleep 1000; :", Signal::SIGHUP),
+        ("trap 'exit 3' TERM; sleep 1000 & echo ready; wait", Signal::SIGTERM),
+    ] {
+        let (mut lead, _lines) = running(&council.agents[0], script);
+        kill(pid_of(&lead), signal).unwrap();
+        let mut error = String::new();
+        lead.stderr.take().unwrap().read_to_string(&mut error).unwrap();
+        assert_eq!(error, "", "{signal}: {script}");
+    }
+}
+
+/// The command handles SIGTERM and goes on. When the agent crashes, the lease is lost, and `midge lead` ends with its
+/// command. Without the SIGTERM, `midge lead` would wait until this node leads again, and start the command again.
+#[test]
+fn command_is_not_started_again_after_sigterm() {
+    let mut council = council_of_one();
+    let script = "trap 'echo told' TERM; echo ready; while :; do sleep 0.01; done";
+    let (mut lead, mut lines) = running(&council.agents[0], script);
+    kill(pid_of(&lead), Signal::SIGTERM).unwrap();
+    let mut line = String::new();
+    lines.read_line(&mut line).unwrap();
+    assert_eq!(line, "told\n");
+    council.agents[0].crash();
+    assert_eq!(lead.wait().unwrap().signal(), Some(15));
+}
+
+/// The script is in the same process group as `midge lead`. When the script ends, it sends SIGTERM to this group.
+/// `midge lead` ignores the signal, because it comes from the command and not from a user.
+#[test]
+fn command_that_signals_its_own_group_is_started_again() {
+    let council = council_of_one();
+    let script = "exec 2>/dev/null; trap exit TERM; trap 'kill 0' EXIT; echo ready; while :; do sleep 0.01; done";
+    let (mut lead, mut lines) = running(&council.agents[0], script);
+    council.agents[0].signal(Signal::SIGSTOP);
+    let mut line = String::new();
+    BufReader::new(lead.stderr.take().unwrap()).read_line(&mut line).unwrap();
+    assert!(line.contains("no longer leads"), "{line}");
+    council.agents[0].signal(Signal::SIGCONT);
+    line.clear();
+    lines.read_line(&mut line).unwrap();
+    assert_eq!(line, "ready\n");
+}
+
+/// While `midge lead` is paused, its command ends, and then a signal arrives. `midge lead` notices both when it
+/// continues.
+#[test]
+fn signal_that_comes_after_the_end_of_the_command_changes_nothing() {
+    let council = council_of_one();
+    let mut lead = lead(&council.agents[0], &["--", "sh", "-c", "echo ready; read line; exit 7"]);
+    let mut lead = Running::start(lead.stdin(Stdio::piped()).stdout(Stdio::piped()));
+    let mut lines = BufReader::new(lead.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(lines.next().as_deref(), Some("ready"));
+    // The guard is the child of `midge lead` that renews the lease and starts the command.
+    let guard = child_of(pid_of(&lead));
+    kill(pid_of(&lead), Signal::SIGSTOP).unwrap();
+    writeln!(lead.stdin.take().unwrap()).unwrap();
+    eventually("the guard ends after its command", || {
+        let stat = std::fs::read_to_string(format!("/proc/{guard}/stat")).unwrap();
+        if stat.contains(") Z ") { Ok(()) } else { Err(stat) }
+    });
+    kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
+    kill(pid_of(&lead), Signal::SIGCONT).unwrap();
+    let status = eventually("the end of midge lead", || {
+        lead.try_wait().unwrap().ok_or_else(|| "it still runs".to_owned())
+    });
+    assert_eq!(status.code(), Some(7));
+}
+
+/// The guard learns only with SIGTERM how long it will take to kill the command. So it has to continue before that, and
+/// then it can also renew the lease.
+#[test]
+fn paused_guard_continues_before_sigterm_is_due() {
+    let council = council_of_one();
+    let script = "trap 'echo ended; exit' TERM; trap 'echo runs' USR1; echo ready; while :; do sleep 0.01; done";
+    let (lead, lines) = running(&council.agents[0], script);
+    kill(child_of(pid_of(&lead)), Signal::SIGSTOP).unwrap();
+    let mut lines = lines.lines().map(Result::unwrap);
+    // Only the guard forwards signals. It may forward the first one before it has checked the lease.
+    for _ in 0..2 {
+        kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
+        assert_eq!(lines.next().as_deref(), Some("runs"));
+    }
+}
+
+/// Does the same as [`running`], but `midge lead` has a session of its own, like a service.
+fn service(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>>) {
+    let mut service = without_variables(binary());
+    service.args(["lead", "--api"]).arg(agent.api()).args(["--", "sh", "-c", script]);
+    // SAFETY: between fork and exec, the closure only makes system calls.
+    unsafe {
+        service.pre_exec(|| {
+            reset_signals()?;
+            setsid()?;
+            Ok(())
+        });
+    }
+    let mut service = Running::start(service.stdin(Stdio::null()).stdout(Stdio::piped()));
+    let mut lines = BufReader::new(service.stdout.take().unwrap());
+    let mut line = String::new();
+    lines.read_line(&mut line).unwrap();
+    assert_eq!(line, "ready\n");
+    (service, lines)
+}
+
+/// `midge lead` is paused when its command ends. The end of the command must not make the process group of `midge lead`
+/// an orphaned one (setpgid(2)). Otherwise, the kernel would send SIGHUP to the group, and `midge lead` would end.
+#[test]
+fn paused_service_survives_the_end_of_its_command() {
+    let council = council_of_one();
+    let script = "trap 'echo told; exit' TERM; echo ready; while :; do sleep 0.01; done";
+    let (service, lines) = service(&council.agents[0], script);
+    let mut lines = lines.lines().map(Result::unwrap);
+    kill(pid_of(&service), Signal::SIGSTOP).unwrap();
+    council.agents[0].signal(Signal::SIGSTOP);
+    assert_eq!(lines.next().as_deref(), Some("told"));
+    // The command ends right after it has printed `told`.
+    sleep(Duration::from_millis(500));
+    kill(pid_of(&service), Signal::SIGCONT).unwrap();
+    council.agents[0].signal(Signal::SIGCONT);
+    assert_eq!(lines.next().as_deref(), Some("ready"), "the command is started again");
+}
+
+/// The command continues while an operator changes the lease. With a longer lease, it has more time to end after a
+/// crash of the agent.
+#[test]
+fn longer_lease_gives_the_running_command_more_time_to_end() {
+    // On a busy machine, the shorter lease may end, and the command with it. Then the test starts again.
+    eventually("the command has more time to end", || {
+        let mut council = Council::found(1, &["--state-dir=STATE"]);
+        council.leader_after(0);
+        let agent = &council.agents[0];
+        let configure = |settings: &[&str]| {
+            let output = agent.client(&[&["config", "set"], settings].concat());
+            assert!(output.status.success(), "{}", stderr(&output));
+        };
+        configure(&["promise_ms=8000"]);
+        configure(&["lease_ms=8000"]);
+        let script = "trap '' TERM; echo ready; while :; do sleep 0.01; done";
+        let (mut lead, _lines) = running(agent, script);
+        configure(&["lease_ms=2000"]);
+        // After 8 s, the last long lease has ended, and the command has only a lease of 2 s.
+        sleep(Duration::from_secs(8));
+        configure(&["lease_ms=8000"]);
+        sleep(Duration::from_secs(4));
+        council.agents[0].crash();
+        let crash = Instant::now();
+        let mut line = String::new();
+        BufReader::new(lead.stderr.take().unwrap()).read_line(&mut line).unwrap();
+        let taken = crash.elapsed();
+        let expected =
+            "midge: this node no longer leads, because its agent has ended: ended `sh`\n";
+        let is_right = line == expected && taken > Duration::from_secs(3);
+        if is_right { Ok(()) } else { Err(format!("after {taken:?}: {line}")) }
+    });
+}
+
+#[test]
+fn waiting_ends_at_sigterm_but_not_at_sigusr1() {
+    let agent = Agent::start(&Options::default());
+    for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT] {
+        let mut lead = lead(&agent, &["--", "true"]);
+        let mut lead = Running::start(lead.stderr(Stdio::piped()));
+        // After some seconds, midge reports why no node leads.
+        let mut line = String::new();
+        BufReader::new(lead.stderr.take().unwrap()).read_line(&mut line).unwrap();
+        assert!(line.contains("no council"), "{line}");
+        kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
+        kill(pid_of(&lead), signal).unwrap();
+        assert_eq!(lead.wait().unwrap().signal(), Some(signal as i32));
+    }
+}
+
+/// A terminal sends SIGINT and SIGTSTP to the whole process group. The command must get each of them once, and a
+/// stopped job must continue after `fg`.
+#[test]
+fn ctrl_c_and_ctrl_z_in_a_terminal_work_as_with_any_program() {
+    let council = council_of_one();
+    let api = council.agents[0].api().to_str().unwrap();
+    let midge = binary();
+    let job = "trap \"echo int\" INT; trap \"echo cont\" CONT; echo ready; \
+               while :; do sleep 0.05; done";
+    let inner = format!("'{}' lead --api {api} -- sh -c '{job}'", midge.display());
+    let terminal = openpty(None, None).unwrap();
+    // The shell must not keep the master of the terminal open after this test.
+    fcntl(&terminal.master, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC)).unwrap();
+    let mut shell = without_variables("bash");
+    shell.args(["--norc", "-i"]).env("PS1", "$ ");
+    shell.stdin(terminal.slave.try_clone().unwrap()).stdout(terminal.slave.try_clone().unwrap());
+    shell.stderr(terminal.slave);
+    // SAFETY: between fork and exec, the closure only makes system calls.
+    unsafe {
+        shell.pre_exec(|| {
+            reset_signals()?;
+            setsid()?;
+            // Makes standard input the controlling terminal of the new session.
+            Errno::result(libc::ioctl(0, libc::TIOCSCTTY, 0))?;
+            Ok(())
+        });
+    }
+    let _shell = Running::start(&mut shell);
+    // The variable `shell` keeps the terminal open, too. Without this `drop`, `until` would not notice the end of the
+    // shell.
+    drop(shell);
+    let mut screen = File::from(terminal.master);
+    let mut keys = screen.try_clone().unwrap();
+    let mut seen = String::new();
+    let mut until = |what: &str| {
+        let mut space = [0; 4_096];
+        while !seen.contains(what) {
+            let len = screen.read(&mut space).unwrap();
+            assert!(len > 0, "no {what}: {seen}");
+            seen += &String::from_utf8_lossy(&space[..len]);
+        }
+        core::mem::take(&mut seen)
+    };
+    writeln!(keys, "{inner}").unwrap();
+    until("ready\r\n");
+    keys.write_all(b"\x03").unwrap();
+    until("int\r\n");
+    keys.write_all(b"\x1a").unwrap();
+    until("Stopped");
+    // The screen also shows the typed line. Because of the quotes, only the output has the word `something`.
+    writeln!(keys, "echo so'met'hing; fg").unwrap();
+    let screen = until("cont\r\n");
+    assert!(screen.contains("something") && !screen.contains("ready\r\n"), "{screen}");
+    assert!(!screen.contains("int\r\n"), "the command got SIGINT twice: {screen}");
+    keys.write_all(b"\x1c").unwrap();
+    until("Quit");
+    // setsid(1) takes the command out of the process group, so midge has to pass the signals of the terminal on.
+    writeln!(keys, "{}", inner.replace("-- sh", "-- setsid sh")).unwrap();
+    until("ready\r\n");
+    keys.write_all(b"\x03").unwrap();
+    until("int\r\n");
+    keys.write_all(b"\x1c").unwrap();
+    until("Quit");
+}
