@@ -20,7 +20,9 @@ pub(crate) struct KeptPromises {
     /// The forgotten promises end in true time at this instant or earlier. [`NO_TRUE_TIME`] = no promise was forgotten.
     /// Ignored while `lacks_bound` is true.
     forgotten_until_ns: i64,
-    /// A restart alone has made the node forget its promises, and it has not learned yet which leader may rely on them.
+    /// A restart alone has made the node forget its promises.
+    is_from_restart: bool,
+    /// The node has assumed a promise, and has not learned yet which leader may rely on it.
     lacks_holder: bool,
 }
 
@@ -30,6 +32,7 @@ impl KeptPromises {
         client_lease: Promise::NONE,
         lacks_bound: false,
         forgotten_until_ns: NO_TRUE_TIME,
+        is_from_restart: false,
         lacks_holder: false,
     };
 
@@ -68,19 +71,19 @@ impl KeptPromises {
     /// in true time.
     pub(crate) fn forget(&mut self, now: &Now, constants: &Constants) {
         self.assume(Promise { true_ns: NO_TRUE_TIME, ..now.longest_promise(constants) });
-        (self.lacks_bound, self.lacks_holder) = (true, false);
+        (self.lacks_bound, self.is_from_restart) = (true, false);
     }
 
     /// Call this after [`forget`](Self::forget) if the node has restarted. So it has made no promise in a later term
     /// than the one on its disk. After a disruption, it may have.
     pub(crate) const fn note_restart(&mut self) {
-        self.lacks_holder = true;
+        self.is_from_restart = true;
     }
 
     /// Rule 9: call this after [`record`](Self::record) if that leader no longer waits. Only that leader can still rely
     /// on a promise from before the restart, so its release cancels the assumed one. `earlier` is from its heartbeat.
     pub(crate) fn note_holder(&mut self, earlier: Promise) {
-        if core::mem::take(&mut self.lacks_holder) {
+        if core::mem::take(&mut self.lacks_holder) && self.is_from_restart {
             self.promises.assign_to_leader(earlier);
             // That leader has waited for the clients of this node, too.
             self.client_lease = self.client_lease.min(earlier);
@@ -99,6 +102,7 @@ impl KeptPromises {
     }
 
     fn assume(&mut self, promise: Promise) {
+        self.lacks_holder = true;
         self.promises.add_earlier(promise);
         self.client_lease = self.client_lease.max(promise);
     }

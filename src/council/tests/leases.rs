@@ -111,8 +111,12 @@ fn with_restarted_followers(width_ns: Option<i64>, is_paused: bool) -> Cluster {
 
 #[test]
 fn rule_9_release_cancels_the_promise_after_a_restart() {
-    for width_ns in [None, Some(2_000_000)] {
+    // ClockBound may start later than the agent.
+    let bounded = Some(2_000_000);
+    for (width_ns, later_ns) in [(None, None), (bounded, bounded), (None, bounded)] {
         let mut cluster = with_restarted_followers(width_ns, false);
+        cluster.clock_window_ns = later_ns;
+        cluster.run(500);
         for (from, to) in [(1, 3), (3, 2)] {
             let now = cluster.now();
             cluster.node(from).transfer(&now, to).unwrap();
