@@ -156,9 +156,9 @@ impl Council {
         }
         // This node may have a later generation from an ended council. Only the number shows then that this council
         // has begun after that end.
-        let raised = term.max(self.record.term.with_number_at_least(term));
-        if raised > self.record.term {
-            self.enter_term(now, raised);
+        let term = term.max(self.record.term.with_number_at_least(term));
+        if term > self.record.term {
+            self.enter_term(now, term);
         }
         if !is_known {
             self.record.change(|record| {
@@ -166,7 +166,6 @@ impl Council {
                 record.state.constants.promise_ms = longest_ms.max(promise_ms);
             });
         }
-        self.note_reached(cluster, term);
     }
 
     /// A member without a vote stores an announced term whose number is ahead of `present`, the term of the present

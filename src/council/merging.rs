@@ -43,6 +43,11 @@ impl Council {
             && !self.shows_claim()
     }
 
+    /// Whether this council has a founding claim, as far as this node knows.
+    pub(super) fn has_claim(&self) -> bool {
+        self.shows_claim() || self.has_hidden_claim()
+    }
+
     /// A member has said that a founding claim binds a voter of this council.
     pub(crate) const fn note_bound_voter(&mut self) {
         self.participation.has_bound_voter = true;
@@ -129,7 +134,7 @@ impl Council {
     /// keeping, unless only this leader can abandon a change of voters.
     pub(crate) fn continue_rise(&mut self, now: &Now) {
         self.raise_drift(now);
-        self.rise_above_reached(now);
+        self.rise_above_reached();
         let least = Version { term: self.leadership.rises_above, seq: 0 };
         let cannot_wait = self.leadership.has_low_token
             && self.role == Role::Leader

@@ -3,7 +3,7 @@
 //! The record does not show that term. Its version may be old, and its own term may come from an election that nobody
 //! has won, from an ended council, or from a founding that the node has given up.
 
-use super::{Announcement, Council, Now, Rule, Term, Version};
+use super::{Announcement, Council, Rule, Term, Version};
 use crate::address::Address;
 
 impl Council {
@@ -27,27 +27,24 @@ impl Council {
         }
     }
 
-    /// Takes the term that was `stored` beside the record. The first release stores zero. Then a node without the
-    /// replicated state has only the term in its record.
-    pub(super) fn restore_reached(&mut self, stored: Term) {
-        let is_missing = stored == Term::ZERO && self.awaits_state();
-        self.reached = (self.record.cluster, if is_missing { self.record.term } else { stored });
-    }
-
     /// If the disks of the voters are from a backup, their leader may hear of a later generation of its own council.
-    /// Then it [rises](Self::continue_rise), but only with a lease: until then, the founding claim may replace it.
-    pub(super) fn rise_above_reached(&mut self, now: &Now) {
+    /// Then it [rises](Self::continue_rise). With a founding claim it does not, or the mark could no longer replace it.
+    pub(super) fn rise_above_reached(&mut self) {
         let term = self.reached_term();
-        if term.generation() > self.record.term.generation() && self.claim(now).is_ok() {
+        let is_behind = term.generation() > self.record.term.generation();
+        if is_behind && !self.has_claim() && self.announcement().is_some() {
+            // A node that has led already may only be cut off, so it checks its quorum first.
+            self.leadership.has_low_token |= self.is_before_first_lease();
             // A member does not store each term of a generation.
             let term = term.with_number_at_least(self.least_term);
             self.rise_above(Version { term, seq: 0 });
         }
     }
 
-    /// The announcement of this node at the address `own` while it knows no leader. It always has the generation that
+    /// The announcement of this node at the address `own` while it knows no leader. It has the generation that
     /// the council has reached, so that other nodes find the same [relation](Self::relation_to) as this one. If the
-    /// record has another generation, the node announces no version.
+    /// record has another generation, the node announces no version. A node that knows no reached term has to take the
+    /// one in its record.
     pub(crate) fn memory(&self, own: Address) -> Announcement {
         let mut memory = Announcement::of_record(self.record(), own);
         let term = self.reached_term();

@@ -78,7 +78,6 @@ impl<const N: usize> Node<N> {
     /// of their ends. Further calls before the next restart change nothing.
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
-            self.announcements.remember_own_record(&self.protocols, now);
             self.claim_checks.inherit_reading(past.other_founder, past.other_read_at.min(now));
             if let Some(successor) = past.successor {
                 self.announcements.restore_successor(&mut self.protocols.council, now, successor);

@@ -61,10 +61,14 @@ impl Announcements {
         let names_leader = is_to_voter || !self.is_leadership_over;
         // The remembered council may be another one than that in `latest`.
         let is_of_council = |it: &&Announcement| !is_known || it.cluster == self.latest.cluster;
-        // This node may have learned of a later generation since it has noted an announcement.
+        // This node may have learned the generation of its council only after it has noted an announcement.
         let own = own_memory(protocols);
         let is_outdated = |it: &Announcement| {
-            it.id.term.generation() < council.reached_term_of(it.cluster).generation()
+            let is_own_guess =
+                it.id.seq == 0 && (it.cluster, &it.addresses) == (own.cluster, &own.addresses);
+            let generation = it.id.term.generation();
+            generation < council.reached_term_of(it.cluster).generation()
+                || is_own_guess && generation != own.id.term.generation()
         };
         let announcement = if is_known && !is_former_leader && names_leader {
             Some(&self.latest)

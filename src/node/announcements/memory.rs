@@ -204,6 +204,9 @@ impl Announcements {
         }
         let clocks = protocols.clocks(now);
         protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
+        if id.seq > 0 {
+            protocols.council.note_reached(cluster, id.term);
+        }
         self.remember_own_record(protocols, now);
         protocols.council.awaits_state()
     }
@@ -214,12 +217,7 @@ impl Announcements {
         has_origin_of_claim(cluster, id.term)
     }
 
-    /// Makes this node the member that remembers its council, if it has one.
-    pub(in crate::node) fn remember_own_record<const N: usize>(
-        &mut self,
-        protocols: &Protocols<N>,
-        now: Instant,
-    ) {
+    fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
         let council = &protocols.council;
         let announcement = own_memory(protocols);
         if announcement.is_some() {

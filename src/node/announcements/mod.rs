@@ -166,7 +166,12 @@ impl Announcements {
         let Announcement { cluster, id, leader_id, .. } = announcement;
         if !announcement.is_intention() && !protocols.council.leaves_to_claim(cluster, id.term) {
             protocols.council.note_announced_version(id);
-            protocols.council.note_reached(cluster, id.term);
+            // A member that knows no version at all announces its own term, which the council may never have had.
+            let knows_version = announcement.addresses.first() == Some(&from)
+                && added.is_some_and(|it| it.id.seq > 0);
+            if id.seq > 0 || knows_version {
+                protocols.council.note_reached(cluster, id.term);
+            }
         }
         let is_leaderless = leader_id == NOBODY;
         // After a forced recovery, the lost voters may return when the recovered council has ended, and elect a leader.
@@ -288,6 +293,7 @@ impl Announcements {
                 // An old announcement may have a longer promise than this node's newer version.
                 if id >= protocols.council.record().state.id {
                     protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
+                    protocols.council.note_reached(cluster, id.term);
                     let present = Term::at_unix_secs(protocols.unix_secs(now));
                     protocols.council.remember_early_term(&clocks, id.term, present);
                 }

@@ -525,6 +525,14 @@ fn generation_in_the_record_of_a_member_does_not_spread() {
         assert!(node.announcements.told_of(own).0 < term, "{at}");
         assert_eq!(node.council().relation_to(own ^ 5, term), Relation::Successor, "{at}");
     }
+    // The first release keeps only the record, so the founder has to guess after a downgrade and an upgrade.
+    let record = cluster.remove(cluster.position(4)).disk;
+    let founder = cluster.start(4, record.as_ref());
+    assert_eq!(cluster.hosts[founder].node.past().reached, Term::ZERO);
+    cluster.run(10_000);
+    for Host { node, address: at, .. } in &cluster.hosts {
+        assert_eq!(node.council().relation_to(own ^ 5, term), Relation::Successor, "{at}");
+    }
 }
 
 /// The disks of all voters are from a backup, but that of a member is not.
@@ -542,4 +550,30 @@ fn leader_rises_into_a_later_generation_of_its_own_council() {
     assert!(token > last.token());
     cluster.run(30_000);
     assert!(cluster.hosts.iter().all(|it| it.node.announcement().id.term.token() == token));
+}
+
+#[test]
+fn elected_node_does_not_lead_below_a_generation_that_it_knows() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let last = cluster.hosts[0].node.council().record().term.next_generation().unwrap();
+    let told = memory_of_host_9(cluster.cluster_id(), last);
+    (1..=3).for_each(|host| cluster.restart_host(host));
+    for host in &mut cluster.hosts {
+        host.write_time = Duration::from_secs(1);
+        host.node.handle_announcement(cluster.now, address(9), told.clone(), None);
+    }
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.token(cluster.leader().unwrap()) > last.token());
+}
+
+/// Otherwise the mark would not replace these voters, and they could lead beside the later ones for good.
+#[test]
+fn council_with_a_claim_does_not_rise_into_its_own_later_generation() {
+    let mut cluster = Cluster::with_voters_in_2027();
+    let last = cluster.hosts[0].node.council().record().term.next_generation().unwrap();
+    let told = memory_of_host_9(cluster.cluster_id(), last);
+    cluster.hosts[0].node.protocols.council.note_bound_voter();
+    cluster.hosts[0].node.handle_announcement(cluster.now, address(9), told, None);
+    cluster.run(15_000);
+    assert!(cluster.hosts.iter().all(|it| it.node.council().record().term < last));
 }
