@@ -83,6 +83,13 @@ impl Council {
         if is_new && !append.stand && self.has_release_of(message) {
             self.let_successor_go_first(now);
         }
+        if is_new {
+            let is_handover = append.stand
+                && self.has_release_of(message)
+                && self.has_stopped_waiting(message, append)
+                && self.follows(Rule::HandoverShowsLeader);
+            self.attendance.note_version(now.mono, is_handover, &self.record.state.constants);
+        }
         self.follow(now, message.from, append);
         if self.has_stopped_waiting(message, append) {
             self.note_leading(now);

@@ -267,6 +267,8 @@ pub enum Rule {
     ReleaseAfterRestart,
     /// A voter with a slow disk does not wait for the result of an election that nobody can win.
     EndFutileWait,
+    /// A transfer to a node ends its absence, so it does not wait for the clients of a predecessor.
+    HandoverShowsLeader,
 }
 
 impl From<Rule> for u32 {

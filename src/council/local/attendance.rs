@@ -48,6 +48,8 @@ pub(crate) struct Attendance {
     disrupted_at: Option<Instant>,
     /// This node does not lead before this instant, because news of a recovery may be on its way.
     news_until: Instant,
+    /// When this node has received its newest version; `None` = before the last restart or disruption.
+    version_at: Option<Instant>,
     /// When the disk last finished a write.
     written_at: Instant,
     /// When a voter of the first release has first asked for a pre-vote, after this node has last known a leader.
@@ -60,6 +62,7 @@ impl Attendance {
         has_known_leader: false,
         disrupted_at: None,
         news_until: Instant::ZERO,
+        version_at: None,
         written_at: Instant::ZERO,
         asked_at: None,
     };
@@ -82,6 +85,15 @@ impl Attendance {
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
             (self.present_at, self.has_known_leader, self.asked_at) = (Some(now), true, None);
+        }
+    }
+
+    /// This node receives a new version. `is_handover` = a leader that no longer waits makes it the successor. A leader
+    /// does so only after the successor has stored the version before, so it has still led when that one arrived.
+    pub(crate) fn note_version(&mut self, now: Instant, is_handover: bool, constants: &Constants) {
+        let led_at = self.version_at.replace(now);
+        if let Some(at) = led_at.filter(|_| is_handover && led_at >= self.present_at) {
+            self.note_leader(at, constants);
         }
     }
 

@@ -118,3 +118,40 @@ fn rule_12_transfer_by_a_follower_or_without_a_ready_successor_is_refused() {
     assert_eq!(cluster.node(1).transfer(&now, NOBODY), Err(ChangeError::NotReady));
     assert_eq!(cluster.leaders(), [1], "a refused transfer does not end the leadership");
 }
+
+/// Node 3 has heard no leader for longer than the longest promise of 10 s, and has just returned. Returns how many
+/// milliseconds a transfer to it takes. `is_checked` = it first stores another version, as in a check of the disks.
+fn transfer_after_absence(is_checked: bool) -> u64 {
+    let mut cluster = Cluster::with_three_voters(3);
+    let (now, raised) = (cluster.now(), Constants { promise_ms: 10_000, ..Constants::DEFAULT });
+    cluster.node(1).change_constants(&now, raised).unwrap();
+    cluster.run(100);
+    cluster.cut.push(3);
+    cluster.run(15_000);
+    cluster.cut.clear();
+    cluster.run(600);
+    let now = cluster.now();
+    if is_checked {
+        cluster.node(1).renew_version(&now).unwrap();
+        cluster.deliver_all();
+    }
+    cluster.node(1).transfer(&now, 3).unwrap();
+    cluster.run_until_led_by(&[3])
+}
+
+#[test]
+fn successor_that_was_away_waits_only_for_news() {
+    let after = transfer_after_absence(true);
+    assert!(after <= 1_500, "{after} ms");
+}
+
+#[test]
+fn mutant_whose_successor_stays_absent_is_found() {
+    mutation::assert_needed(Rule::HandoverShowsLeader, successor_that_was_away_waits_only_for_news);
+}
+
+#[test]
+fn successor_waits_for_the_longest_promise_if_the_transfer_may_be_old() {
+    let after = transfer_after_absence(false);
+    assert!(after >= 10_000, "{after} ms");
+}
