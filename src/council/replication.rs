@@ -178,7 +178,7 @@ impl Council {
         let released = self.release_lookup(now);
         self.promises.record((message.from.id, message.term), promise, earlier, released);
         if self.has_stopped_waiting(message, append) && self.follows(Rule::ReleaseAfterRestart) {
-            self.promises.note_holder(earlier);
+            self.promises.note_holder(now.mono, earlier);
         }
         // A heartbeat with a new version is acknowledged when that version is on disk. An additional `early`
         // acknowledgement, with the old version, would gain little, because most disks are fast.

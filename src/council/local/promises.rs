@@ -22,8 +22,8 @@ pub(crate) struct KeptPromises {
     forgotten_until_ns: i64,
     /// A restart alone has made the node forget its promises.
     is_from_restart: bool,
-    /// The node has assumed a promise, and has not learned yet which leader may rely on it.
-    lacks_holder: bool,
+    /// When the last assumed promise ends.
+    assumed_until: Instant,
 }
 
 impl KeptPromises {
@@ -33,7 +33,7 @@ impl KeptPromises {
         lacks_bound: false,
         forgotten_until_ns: NO_TRUE_TIME,
         is_from_restart: false,
-        lacks_holder: false,
+        assumed_until: Instant::ZERO,
     };
 
     /// Rule 8: stores a promise to a leader. [`Promises::record`] explains the parameters.
@@ -70,7 +70,9 @@ impl KeptPromises {
     /// possible promise, but only in monotonic time. [`assume_in_true_time`](Self::assume_in_true_time) does the same
     /// in true time.
     pub(crate) fn forget(&mut self, now: &Now, constants: &Constants) {
-        self.assume(Promise { true_ns: NO_TRUE_TIME, ..now.longest_promise(constants) });
+        let longest = now.longest_promise(constants);
+        self.assumed_until = longest.until;
+        self.assume(Promise { true_ns: NO_TRUE_TIME, ..longest });
         (self.lacks_bound, self.is_from_restart) = (true, false);
     }
 
@@ -82,8 +84,8 @@ impl KeptPromises {
 
     /// Rule 9: call this after [`record`](Self::record) if that leader no longer waits. Only that leader can still rely
     /// on a promise from before the restart, so its release cancels the assumed one. `earlier` is from its heartbeat.
-    pub(crate) fn note_holder(&mut self, earlier: Promise) {
-        if core::mem::take(&mut self.lacks_holder) && self.is_from_restart {
+    pub(crate) fn note_holder(&mut self, now: Instant, earlier: Promise) {
+        if self.is_from_restart && now < self.assumed_until {
             self.promises.assign_to_leader(earlier);
             // That leader has waited for the clients of this node, too.
             self.client_lease = self.client_lease.min(earlier);
@@ -94,15 +96,14 @@ impl KeptPromises {
     /// is a bounded clock.
     pub(crate) fn assume_in_true_time(&mut self, now: &Now, constants: &Constants) {
         if self.lacks_bound && now.window.is_some() {
-            let longest = Promise { until: Instant::ZERO, ..now.longest_promise(constants) };
+            let longest = now.longest_promise(constants);
             self.lacks_bound = false;
-            self.forgotten_until_ns = longest.true_ns;
-            self.assume(longest);
+            (self.forgotten_until_ns, self.assumed_until) = (longest.true_ns, longest.until);
+            self.assume(Promise { until: Instant::ZERO, ..longest });
         }
     }
 
     fn assume(&mut self, promise: Promise) {
-        self.lacks_holder = true;
         self.promises.add_earlier(promise);
         self.client_lease = self.client_lease.max(promise);
     }

@@ -135,6 +135,34 @@ fn mutant_that_keeps_the_promise_after_a_release_is_found() {
 }
 
 #[test]
+fn rule_9_promise_after_a_restart_passes_to_each_leader_that_no_longer_waits() {
+    for (floor_ms, expected) in [(0, 0..1), (100, 2_500..2_600)] {
+        let mut cluster = with_restarted_followers(None, false);
+        let mut state = cluster.node(3).record().state.clone();
+        state.id.term = state.id.term.next();
+        let (id, promise) = (state.id, RemainingPromise::NONE);
+        let floor = RemainingPromise { hold: Duration::from_millis(floor_ms), ..promise };
+        let append = Append {
+            number: 1,
+            id,
+            committed: id,
+            promise,
+            floor,
+            stand: false,
+            state: Some(state),
+        };
+        let message = Message { term: id.term, ..cluster.message(2, 3, 0, Body::Append(append)) };
+        cluster.deliver(3, &message).unwrap();
+        let now = cluster.now();
+        let report = cluster.node(3).promises.report(now.mono);
+        assert!(
+            report.holder == 2 && expected.contains(&report.floor.hold.as_millis()),
+            "{report:?}"
+        );
+    }
+}
+
+#[test]
 fn rule_9_promise_after_a_disruption_stays_among_the_earlier_leases() {
     let mut cluster = with_restarted_followers(None, true);
     let now = cluster.now();
