@@ -87,10 +87,13 @@ impl Council {
     }
 
     /// What this node tells the members. The first release keeps only the record, whose constants then lack a version.
+    /// A node that [guesses](Self::guesses_generation) names no version either, so that nobody stores its guess.
     pub(crate) fn constants_to_tell(&self) -> KnownConstants {
         let (known, stored) = (self.known_constants(), self.record.state.constants);
         if known.is_valid() {
-            KnownConstants { constants: raised_within_promise(known.constants, stored), ..known }
+            let id =
+                if self.guesses_generation() { Version { seq: 0, ..known.id } } else { known.id };
+            KnownConstants { id, constants: raised_within_promise(known.constants, stored) }
         } else {
             KnownConstants { id: Version { term: self.record.term, seq: 0 }, constants: stored }
         }

@@ -168,6 +168,22 @@ impl Council {
         }
     }
 
+    /// The same for an announced version. If this node is new in that council, its own term says nothing of the
+    /// generation there.
+    pub(crate) fn remember_version(
+        &mut self,
+        now: &Now,
+        cluster: u64,
+        id: Version,
+        promise_ms: u32,
+    ) {
+        let is_new = cluster != self.record.cluster;
+        self.remember_council(now, cluster, id.term, promise_ms);
+        if is_new && id.seq > 0 {
+            self.note_reached(cluster, id.term);
+        }
+    }
+
     /// A member without a vote stores an announced term whose number is ahead of `present`, the term of the present
     /// time. After a restart, the clock would not tell it that fencing tokens have been so great.
     pub(crate) fn remember_early_term(&mut self, now: &Now, term: Term, present: Term) {

@@ -9,9 +9,23 @@ use crate::address::Address;
 impl Council {
     /// The latest term that this node's council has reached, as far as the node knows; zero if it knows of none.
     pub(crate) fn reached_term(&self) -> Term {
+        if self.guesses_generation() {
+            return Term::ZERO;
+        }
+        self.noted_term().max(self.record.state.id.term).max(self.known_constants().id.term)
+    }
+
+    fn noted_term(&self) -> Term {
         let (cluster, noted) = self.reached;
-        let noted = if cluster == self.record.cluster { noted } else { Term::ZERO };
-        noted.max(self.record.state.id.term).max(self.known_constants().id.term)
+        if cluster == self.record.cluster { noted } else { Term::ZERO }
+    }
+
+    /// Whether nothing has confirmed or refuted the generation in this node's record, as after a run of the first
+    /// release. An earlier version refutes nothing, unless it is that of a live leader.
+    pub(super) fn guesses_generation(&self) -> bool {
+        self.awaits_state()
+            && self.noted_term() == Term::ZERO
+            && self.record.term.generation() > self.known_constants().id.term.generation()
     }
 
     /// The same if this `cluster` is that of the node; otherwise zero.
@@ -24,6 +38,13 @@ impl Council {
         let is_own = cluster == self.record.cluster && !self.is_founding();
         if is_own && self.follows(Rule::RememberGeneration) {
             self.reached = (cluster, self.reached_term().max(term));
+        }
+    }
+
+    /// The same for a `term` that may be long past. It does not end a [guess](Self::guesses_generation) that is later.
+    pub(crate) fn note_past_term(&mut self, cluster: u64, term: Term) {
+        if !self.guesses_generation() || term.generation() >= self.record.term.generation() {
+            self.note_reached(cluster, term);
         }
     }
 

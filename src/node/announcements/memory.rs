@@ -203,10 +203,7 @@ impl Announcements {
             return false;
         }
         let clocks = protocols.clocks(now);
-        protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
-        if id.seq > 0 {
-            protocols.council.note_reached(cluster, id.term);
-        }
+        protocols.council.remember_version(&clocks, cluster, id, promise_ms);
         self.remember_own_record(protocols, now);
         protocols.council.awaits_state()
     }

@@ -166,11 +166,13 @@ impl Announcements {
         let Announcement { cluster, id, leader_id, .. } = announcement;
         if !announcement.is_intention() && !protocols.council.leaves_to_claim(cluster, id.term) {
             protocols.council.note_announced_version(id);
-            // A member that knows no version at all announces its own term, which the council may never have had.
+            // A member that names no version at all announces its own term, which the council may never have had.
             let knows_version = announcement.addresses.first() == Some(&from)
                 && added.is_some_and(|it| it.id.seq > 0);
-            if id.seq > 0 || knows_version {
+            if announcement.leader() == Some(from) {
                 protocols.council.note_reached(cluster, id.term);
+            } else if id.seq > 0 || knows_version {
+                protocols.council.note_past_term(cluster, id.term);
             }
         }
         let is_leaderless = leader_id == NOBODY;
@@ -292,8 +294,7 @@ impl Announcements {
                 protocols.council.handle_announced_voters(&clocks, id, is_listed || is_of_copy);
                 // An old announcement may have a longer promise than this node's newer version.
                 if id >= protocols.council.record().state.id {
-                    protocols.council.remember_council(&clocks, cluster, id.term, promise_ms);
-                    protocols.council.note_reached(cluster, id.term);
+                    protocols.council.remember_version(&clocks, cluster, id, promise_ms);
                     let present = Term::at_unix_secs(protocols.unix_secs(now));
                     protocols.council.remember_early_term(&clocks, id.term, present);
                 }

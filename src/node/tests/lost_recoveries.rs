@@ -516,7 +516,8 @@ fn generation_in_the_record_of_a_member_does_not_spread() {
     cluster.run(30_000);
     assert!(cluster.hosts[..3].iter().all(|it| it.node.announcements.told_of(own).0 < term));
     // While nobody leads, each member announces what it remembers.
-    cluster.hosts.drain(..2);
+    let voter = cluster.remove(0);
+    cluster.remove(0);
     (3..=5).for_each(|host| cluster.restart_host(host));
     cluster.start(9, None);
     cluster.run(10_000);
@@ -530,9 +531,17 @@ fn generation_in_the_record_of_a_member_does_not_spread() {
     let founder = cluster.start(4, record.as_ref());
     assert_eq!(cluster.hosts[founder].node.past().reached, Term::ZERO);
     cluster.run(10_000);
-    for Host { node, address: at, .. } in &cluster.hosts {
-        assert_eq!(node.council().relation_to(own ^ 5, term), Relation::Successor, "{at}");
-    }
+    let guessers = |cluster: &Cluster| -> std::vec::Vec<Address> {
+        let guesses =
+            |it: &&Host| it.node.council().relation_to(own ^ 5, term) != Relation::Successor;
+        cluster.hosts.iter().filter(guesses).map(|it| it.address).collect()
+    };
+    // The guess may be right, and the others may be behind. Only a leader refutes it.
+    assert_eq!(guessers(&cluster), [address(4)]);
+    assert_eq!(cluster.hosts[0].node.announcements.told_of(own).0.generation(), term.generation());
+    cluster.start_with_disk_of(&voter, 1);
+    cluster.run(10_000);
+    assert_eq!(guessers(&cluster), []);
 }
 
 /// The disks of all voters are from a backup, but that of a member is not.
