@@ -77,7 +77,10 @@ impl<const M: usize> Holder<M> {
             false => request.name == name && request.state == State::Waiting,
         };
         let Some(request) = self.requests.iter_mut().find(is_granted) else {
-            self.give_back(now.mono, name, token);
+            // An earlier life may have got the same grant, and a client may still rely on it.
+            if is_own {
+                self.give_back(now.mono, name, token);
+            }
             return;
         };
         request.check_lease(now, rules);

@@ -152,6 +152,8 @@ impl<const N: usize> Leader<N> {
     fn renew(&mut self, now: &Now, lease: &Lease<'_>) -> Option<Answer> {
         let known = self.find(lease.name, lease.address, lease.life, lease.number);
         match known.filter(|id| self.table.row(*id).token == lease.token) {
+            // The row stays until it expires, because a client may still rely on the last renewal.
+            Some(id) if self.is_surplus(id) => Some(Answer::Gone),
             Some(id) => {
                 let end = lease_end_for_leader(now, self.rules);
                 self.table.extend(id, end);
@@ -164,6 +166,19 @@ impl<const N: usize> Leader<N> {
             }
             None => Some(Answer::Gone),
         }
+    }
+
+    /// Rule 6: whether leases with greater tokens take all slots. This leader may have accepted the lease of a paused
+    /// machine after its end. With one slot, a greater token shows that end. With more, the other lease may be the one
+    /// that is over, so it counts only after the wait, and only if its holder still renews it.
+    fn is_surplus(&self, id: RowId) -> bool {
+        let own = self.table.row(id);
+        let is_renewed =
+            |row: &Row| !self.leadership.is_waiting() && row.end.until >= own.end.until;
+        let later = self.table.rows_of(&own.name).filter(|(_, row)| {
+            row.is_held() && row.token > own.token && (own.slots == 1 || is_renewed(row))
+        });
+        later.count() >= own.slots.into()
     }
 
     /// Stores a lease that an earlier leader has granted. Returns `false` if the table has no room.

@@ -95,3 +95,22 @@ fn nodes_restored_from_one_snapshot_send_different_requests() {
         "the same entropy gives the same request"
     );
 }
+
+/// A client may work until the end of the lease that it was told, although its node has forgotten that lease.
+#[test]
+fn repeated_grant_to_an_earlier_life_is_not_given_back() {
+    let mut cluster = Cluster::led(3);
+    let first = cluster.acquire(1, "x", 1);
+    cluster.step();
+    assert!(cluster.token(1, first).is_some());
+    let (grant, now) = (cluster.sent[0].clone(), cluster.now());
+    let second = cluster.acquire(2, "x", 1);
+    cluster.nodes[1].1.handle_disruption(7);
+    let mut reader = Reader::new(&grant);
+    let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+    assert!(cluster.nodes[1].1.handle_section(&now, &section));
+    cluster.run(LEASE_MS - 100);
+    assert_eq!(cluster.token(2, second), None);
+    cluster.run(200);
+    assert!(cluster.token(2, second).is_some());
+}
