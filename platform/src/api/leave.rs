@@ -38,7 +38,7 @@ impl fmt::Display for KeptVote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
             "no other node has taken over the vote of this one. If nobody leads now, start this node again with its \
-             state directory",
+             state directory, if it has one",
         )?;
         f.write_str(if self.doubts_end {
             ""

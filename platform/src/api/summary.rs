@@ -354,6 +354,16 @@ impl<const N: usize> Summary<'_, N> {
             write!(f, "; this node is not a voter: {why}")?;
         }
         let is_hopeless = !has_majority(&counts) || self.node.check_recovery(self.now.mono).is_ok();
+        // That voter may have other voters, of which too few are left.
+        let (council, newest) = (self.node.council(), voters.iter().max_by_key(|it| it.accepted));
+        if let Some(newer) =
+            newest.filter(|it| it.answers && it.accepted > council.record().state.id)
+            && !is_hopeless
+        {
+            f.write_str("; ")?;
+            self.write_names(f, &mut [newer.address].into_iter())?;
+            return f.write_str(" has a newer version. If this lasts, see midge status there");
+        }
         f.write_str(if is_hopeless {
             ". See: midge recover --plan"
         } else if self.voting.disk.is_some() {

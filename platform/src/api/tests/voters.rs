@@ -384,6 +384,24 @@ pub(super) fn restart(cluster: &mut Cluster, at: usize, record: &Record, seed: u
     cluster.nodes[at] = node;
 }
 
+#[test]
+fn voter_with_an_old_version_names_the_one_that_knows_more() {
+    let mut cluster = started(2);
+    cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
+    cluster.run(Duration::from_secs(12));
+    let mut record = cluster.nodes[0].council().record().clone();
+    for (at, voters) in [(0, [0, 1, 8]), (1, [1, 8, 9])] {
+        let voters = voters.map(|at| Voter { id: id(at), address: address(at) });
+        record.state.configuration = Configuration::of(voters.into_iter().collect());
+        (record.node, record.state.id.seq) = (id(at), record.state.id.seq + 2);
+        restart(&mut cluster, at, &record, 1 - at);
+    }
+    cluster.run(Duration::from_secs(30));
+    let trouble = world(cluster).request_json("GET /v1/leader").1["trouble"].take();
+    let advice = "; node-1 has a newer version. If this lasts, see midge status there";
+    assert!(trouble.as_str().unwrap().ends_with(advice), "{trouble}");
+}
+
 /// Node 0 is the only voter. It restarts with an old record, which lists three voters. Node 1 tells node 0
 /// about the newer configuration.
 #[test]
