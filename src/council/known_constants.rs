@@ -87,7 +87,7 @@ impl Council {
     }
 
     /// What this node tells the members. The first release keeps only the record, whose constants then lack a version.
-    /// A node that [guesses](Self::guesses_generation) names no version either, so that nobody stores its guess.
+    /// A node that [guesses](Self::guesses_generation) names no version either, so that its council ignores the guess.
     pub(crate) fn constants_to_tell(&self) -> KnownConstants {
         let (known, stored) = (self.known_constants(), self.record.state.constants);
         if known.is_valid() {

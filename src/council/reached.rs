@@ -15,6 +15,11 @@ impl Council {
         self.noted_term().max(self.record.state.id.term).max(self.known_constants().id.term)
     }
 
+    /// The same if this `cluster` is that of the node; otherwise zero.
+    pub(crate) fn reached_term_of(&self, cluster: u64) -> Term {
+        if cluster == self.record.cluster { self.reached_term() } else { Term::ZERO }
+    }
+
     fn noted_term(&self) -> Term {
         let (cluster, noted) = self.reached;
         if cluster == self.record.cluster { noted } else { Term::ZERO }
@@ -26,11 +31,6 @@ impl Council {
         self.awaits_state()
             && self.noted_term() == Term::ZERO
             && self.record.term.generation() > self.known_constants().id.term.generation()
-    }
-
-    /// The same if this `cluster` is that of the node; otherwise zero.
-    pub(crate) fn reached_term_of(&self, cluster: u64) -> Term {
-        if cluster == self.record.cluster { self.reached_term() } else { Term::ZERO }
     }
 
     /// Notes that this `cluster` has reached the `term`. Only the node's own council counts.
