@@ -77,8 +77,8 @@ impl<const M: usize> Holder<M> {
             false => request.name == name && request.state == State::Waiting,
         };
         let Some(request) = self.requests.iter_mut().find(is_granted) else {
-            // An earlier life may have got the same grant, and a client may still rely on it.
-            if is_own {
+            // An earlier life or a lost request may have got the same grant, and a client may still rely on it.
+            if is_own && number > self.last_lost {
                 self.give_back(now.mono, name, token);
             }
             return;
@@ -93,6 +93,7 @@ impl<const M: usize> Holder<M> {
             // request or the release again at once.
             State::Waiting | State::Releasing { .. } => request.due = now.mono,
             State::Held(held) if held.token == token => request.extend(held, end, stamp.sent),
+            State::Over if request.event == Some(LockEvent::Lost) => {}
             State::Held(_) | State::Over => self.give_back(now.mono, name, token),
         }
     }

@@ -86,6 +86,8 @@ pub struct Holder<const M: usize> {
     /// counts only if it contains this number.
     life: u32,
     last_number: u32,
+    /// The greatest number of a removed request that has lost its lock.
+    last_lost: u32,
     /// The last leader that this node knew.
     leader: Address,
     /// When this node learned of that leader.
@@ -101,6 +103,7 @@ impl<const M: usize> Holder<M> {
         rules: Rules::ALL,
         life: 0,
         last_number: 0,
+        last_lost: 0,
         leader: Address::NONE,
         leader_since: Instant::ZERO,
         has_leader: false,
@@ -110,7 +113,7 @@ impl<const M: usize> Holder<M> {
     /// Starts anew, without locks. `life` has to be random.
     pub fn init(&mut self, life: u32, rules: Rules) {
         // `*self = Self::EMPTY` would write to the memory of all `M` requests, even if the node never uses a lock.
-        (self.rules, self.life, self.last_number) = (rules, life, 0);
+        (self.rules, self.life, self.last_number, self.last_lost) = (rules, life, 0, 0);
         (self.leader, self.has_leader) = (Address::NONE, false);
         self.requests.clear();
     }
@@ -257,6 +260,9 @@ impl<const M: usize> Holder<M> {
         let request = self.requests.get_mut(index)?;
         let event = request.event.take()?;
         let id = LockId(request.number);
+        if event == LockEvent::Lost {
+            self.last_lost = self.last_lost.max(id.0);
+        }
         if request.state == State::Over {
             self.requests.remove(index);
         }

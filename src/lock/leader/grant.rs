@@ -168,17 +168,18 @@ impl<const N: usize> Leader<N> {
         }
     }
 
-    /// Rule 6: whether leases with greater tokens take all slots. This leader may have accepted the lease of a paused
-    /// machine after its end. With one slot, a greater token shows that end. With more, the other lease may be the one
-    /// that is over, so it counts only after the wait, and only if its holder still renews it.
+    /// Rule 6: whether leases with greater tokens leave no room for this one. This leader may have accepted the lease
+    /// of a paused machine after its end.
     fn is_surplus(&self, id: RowId) -> bool {
         let own = self.table.row(id);
-        let is_renewed =
-            |row: &Row| !self.leadership.is_waiting() && row.end.until >= own.end.until;
-        let later = self.table.rows_of(&own.name).filter(|(_, row)| {
-            row.is_held() && row.token > own.token && (own.slots == 1 || is_renewed(row))
-        });
-        later.count() >= own.slots.into()
+        let rows = self.table.rows_of(&own.name).map(|(_, row)| row);
+        let later = rows.filter(|row| row.is_held() && row.token > own.token);
+        // Such a grant has needed a free lock.
+        let has_ended =
+            later.clone().any(|row| own.slots == 1 || !self.may_share(row.slots, own.slots));
+        // Otherwise a later lease may be the one that is over. It counts only if its holder still renews it.
+        let renewed = later.filter(|row| row.end.until >= own.end.until);
+        has_ended || !self.leadership.is_waiting() && renewed.count() >= own.slots.into()
     }
 
     /// Stores a lease that an earlier leader has granted. Returns `false` if the table has no room.

@@ -114,3 +114,23 @@ fn repeated_grant_to_an_earlier_life_is_not_given_back() {
     cluster.run(200);
     assert!(cluster.token(2, second).is_some());
 }
+
+/// A step of the node's clock ends the lease there, but not for its client.
+#[test]
+fn repeated_grant_of_a_lost_lock_is_not_given_back() {
+    for is_polled in [false, true] {
+        let mut cluster = Cluster::led(2);
+        let id = cluster.acquire(1, "x", 1);
+        cluster.step();
+        let later = Now { mono: cluster.now + LEASE, window: None };
+        let holder = &mut cluster.nodes[1].1;
+        holder.handle_timeout(&later);
+        if is_polled {
+            assert_eq!(holder.poll_event(), Some((id, LockEvent::Lost)));
+        }
+        let mut reader = Reader::new(&cluster.sent[0]);
+        let grant = PartSection::new(reader.byte(), reader.bytes_with_length());
+        assert!(holder.handle_section(&later, &grant));
+        assert_eq!(holder.destination(later.mono), None);
+    }
+}

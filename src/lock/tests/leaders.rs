@@ -251,20 +251,23 @@ fn leader_whose_claim_never_began_hands_on_no_table() {
 /// The clocks of node 1 stand still while its lock passes on. It resumes while a new leader accepts all leases.
 #[test]
 fn new_leader_ends_the_lease_of_a_paused_holder_beside_later_ones() {
-    for (slots, limit_ms) in [(1, LEASE_MS / 2), (2, LEASE_MS * 3 / 2)] {
+    for (own_slots, slots, limit_ms) in
+        [(1, 1, LEASE_MS / 2), (2, 1, LEASE_MS / 2), (2, 2, LEASE_MS * 3 / 2)]
+    {
         let mut cluster = Cluster::led(4);
-        let paused = cluster.acquire(1, "x", slots);
+        let paused = cluster.acquire(1, "x", own_slots);
         cluster.run(10);
         let paused_at = cluster.now;
         let holder = core::mem::replace(&mut cluster.nodes[1].1, Holder::EMPTY);
-        let later: Vec<_> = (0..slots).map(|_| cluster.acquire(2, "x", slots)).collect();
         cluster.run(LEASE_MS + 100);
+        let later: Vec<_> = (0..slots).map(|_| cluster.acquire(2, "x", slots)).collect();
+        cluster.step();
         // The nodes share one clock, so the test winds it back. Node 2 renews at once, because the leader is new.
         (cluster.now, cluster.nodes[1].1) = (paused_at, holder);
         assert!(cluster.token(1, paused).is_some());
         cluster.elect(3, 9, Address::NONE);
         cluster.run(limit_ms);
-        assert_eq!(cluster.token(1, paused), None, "{slots} slots");
+        assert_eq!(cluster.token(1, paused), None, "{own_slots} and {slots} slots");
         cluster.run(2 * LEASE_MS);
         assert!(later.iter().all(|id| cluster.token(2, *id).is_some()));
     }
