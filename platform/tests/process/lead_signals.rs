@@ -19,7 +19,7 @@ use crate::harness::{
     Agent, Options, Running, binary, eventually, reset_signals, stderr, without_variables,
 };
 use crate::lead::child_of;
-use crate::lead_status::{council_of_one, lead, pid_of, running};
+use crate::lead_status::{council_of_one, lead, pid_of, running, start_until_ready};
 
 #[test]
 fn signals_are_passed_on_and_the_command_decides_whether_to_end() {
@@ -161,12 +161,7 @@ fn service(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>
             Ok(())
         });
     }
-    let mut service = Running::start(service.stdin(Stdio::null()).stdout(Stdio::piped()));
-    let mut lines = BufReader::new(service.stdout.take().unwrap());
-    let mut line = String::new();
-    lines.read_line(&mut line).unwrap();
-    assert_eq!(line, "ready\n");
-    (service, lines)
+    start_until_ready(service.stdin(Stdio::null()))
 }
 
 /// `midge lead` is paused when its command ends. The end of the command must not make the process group of `midge lead`

@@ -43,8 +43,12 @@ pub(crate) fn shell(agent: &Agent, script: &str) -> Command {
 
 /// Starts a script with `midge lead`, and waits until the script prints `ready`.
 pub(crate) fn running(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>>) {
-    let mut lead = lead(agent, &["--", "sh", "-c", script]);
-    let mut lead = Running::start(lead.stdout(Stdio::piped()).stderr(Stdio::piped()));
+    start_until_ready(lead(agent, &["--", "sh", "-c", script]).stderr(Stdio::piped()))
+}
+
+/// Starts this command, and waits until it prints `ready`. Also returns the rest of its output.
+pub(crate) fn start_until_ready(lead: &mut Command) -> (Running, BufReader<impl Read + use<>>) {
+    let mut lead = Running::start(lead.stdout(Stdio::piped()));
     let mut lines = BufReader::new(lead.stdout.take().unwrap());
     let mut line = String::new();
     lines.read_line(&mut line).unwrap();
