@@ -9,7 +9,10 @@
 //!   clocks by up to 10% (adjtimex(2)), but both alike, so the difference stays the same. Linux changes the difference
 //!   only when the machine resumes (`__timekeeping_inject_sleeptime` in `kernel/time/timekeeping.c`).
 //!
-//! All three clocks are in the vDSO (`lib/vdso/gettimeofday.c`), so a reading normally makes no system call.
+//! The same function adds the sleep to `CLOCK_REALTIME_COARSE`, which is much cheaper to read. So the reader measures
+//! the sleep only if that clock has changed, which it also does at each tick of the kernel.
+//!
+//! All these clocks are in the vDSO (`lib/vdso/gettimeofday.c`), so a reading normally makes no system call.
 //! `docs/council.md` says more, under "The clock of the agent".
 
 use std::os::fd::{AsFd, BorrowedFd};
@@ -34,11 +37,11 @@ const ERROR_NS: i64 = 32_000;
 /// reading may take longer than [`APART_NS`].
 const READINGS: u32 = 8;
 
-/// The value of [`SLEPT_NS`] before the first reading.
+/// The value of the fields of [`Sleep`] before the first reading.
 const UNKNOWN: i64 = i64::MIN;
 
-/// For how long the machine has slept. All threads use this value.
-static SLEPT_NS: AtomicI64 = AtomicI64::new(UNKNOWN);
+/// All threads use this measurement.
+static SLEEP: Sleep = Sleep::new();
 
 /// The value of [`now`] when the machine started, in microseconds: about 36 years. In a container, the sum of the
 /// clocks may be negative, if the uptime of the container began at 0 (time_namespaces(7)) and a time service has slewed
@@ -58,7 +61,7 @@ pub fn now() -> Instant {
 /// Linux may measure a sleep with an error of about a second. So no lease may depend on a span that contains a sleep.
 #[must_use]
 pub fn now_and_slept() -> (Instant, i64) {
-    let (slept, raw) = read_shared(&SLEPT_NS);
+    let (slept, raw) = SLEEP.read(clock_ns);
     (instant(raw + slept), slept)
 }
 
@@ -72,18 +75,43 @@ pub const fn uptime_us(at: Instant) -> u64 {
     at.as_micros().saturating_sub(START_US as u64)
 }
 
-/// Returns for how long the machine has slept, and `CLOCK_MONOTONIC_RAW`. Two threads may measure the same sleep a
-/// little differently. So both use the value that was stored first.
-fn read_shared(slept_ns: &AtomicI64) -> (i64, i64) {
-    let mut noted = slept_ns.load(Ordering::Relaxed);
-    loop {
-        let (slept, raw) = read(noted, &mut Reading::take);
-        if slept == noted {
-            return (slept, raw);
+/// The last measurement of how long the machine has slept.
+#[derive(Debug)]
+struct Sleep {
+    slept_ns: AtomicI64,
+    /// `CLOCK_REALTIME_COARSE` before that measurement.
+    tick_ns: AtomicI64,
+}
+
+impl Sleep {
+    const fn new() -> Self {
+        Self { slept_ns: AtomicI64::new(UNKNOWN), tick_ns: AtomicI64::new(UNKNOWN) }
+    }
+
+    /// Returns for how long the machine has slept, and `CLOCK_MONOTONIC_RAW`.
+    fn read(&self, clock_ns: impl Fn(libc::clockid_t) -> i64) -> (i64, i64) {
+        let tick = clock_ns(libc::CLOCK_REALTIME_COARSE);
+        if tick == self.tick_ns.load(Ordering::Acquire) {
+            return (self.slept_ns.load(Ordering::Relaxed), clock_ns(libc::CLOCK_MONOTONIC_RAW));
         }
-        match slept_ns.compare_exchange(noted, slept, Ordering::Relaxed, Ordering::Relaxed) {
-            Ok(_) => return (slept, raw),
-            Err(other) => noted = other,
+        let measured = self.measure(&mut || Reading::take(&clock_ns));
+        self.tick_ns.store(tick, Ordering::Release);
+        measured
+    }
+
+    /// Two threads may measure the same sleep a little differently. So both use the value that was stored first.
+    fn measure(&self, take: &mut impl FnMut() -> Reading) -> (i64, i64) {
+        let mut noted = self.slept_ns.load(Ordering::Relaxed);
+        loop {
+            let (slept, raw) = read(noted, take);
+            if slept == noted {
+                return (slept, raw);
+            }
+            match self.slept_ns.compare_exchange(noted, slept, Ordering::Relaxed, Ordering::Relaxed)
+            {
+                Ok(_) => return (slept, raw),
+                Err(other) => noted = other,
+            }
         }
     }
 }
@@ -99,7 +127,7 @@ struct Reading {
 
 impl Reading {
     #[inline]
-    fn take() -> Self {
+    fn take(clock_ns: impl Fn(libc::clockid_t) -> i64) -> Self {
         let boot = clock_ns(libc::CLOCK_BOOTTIME);
         let monotonic = clock_ns(libc::CLOCK_MONOTONIC);
         Self { boot, monotonic, raw: clock_ns(libc::CLOCK_MONOTONIC_RAW) }
@@ -242,9 +270,9 @@ const fn time_to_ring(left: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
     use std::os::fd::AsFd;
     use std::sync::Barrier;
-    use std::sync::atomic::AtomicI64;
     use std::thread;
 
     use midge::Duration;
@@ -252,8 +280,8 @@ mod tests {
     use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
     use super::{
-        APART_NS, Alarm, ERROR_NS, READINGS, Reading, UNKNOWN, clock_ns, instant, long_clock_ns,
-        now, read, read_shared, time_to_ring, uptime_us,
+        APART_NS, Alarm, ERROR_NS, READINGS, Reading, Sleep, UNKNOWN, clock_ns, instant,
+        long_clock_ns, now, read, time_to_ring, uptime_us,
     };
 
     const HOUR_NS: i64 = 3_600_000_000_000;
@@ -319,6 +347,26 @@ mod tests {
         let (slept, _) = machine.read(before);
         assert!((HOUR_NS - APART_NS..=HOUR_NS).contains(&(slept - before)), "{slept}");
         assert_eq!(machine.read(slept).0, slept);
+    }
+
+    /// The kernel does not tick in this test, so only the sleep changes the coarse clock.
+    #[test]
+    fn sleep_between_any_two_calls_shows_in_the_next_reading() {
+        for last_awake in 0..20 {
+            let (sleep, calls) = (Sleep::new(), Cell::new(0));
+            let clocks = |clock| {
+                let has_slept = calls.replace(calls.get() + 1) > last_awake;
+                let counts_sleep =
+                    matches!(clock, libc::CLOCK_BOOTTIME | libc::CLOCK_REALTIME_COARSE);
+                if has_slept && counts_sleep { HOUR_NS } else { 0 }
+            };
+            while calls.get() <= last_awake {
+                sleep.read(clocks);
+            }
+            assert_eq!(sleep.read(clocks).0, HOUR_NS, "after call {last_awake}");
+            let before = calls.get();
+            assert_eq!((sleep.read(clocks).0, calls.get()), (HOUR_NS, before + 2));
+        }
     }
 
     #[test]
@@ -416,10 +464,10 @@ mod tests {
     #[test]
     fn threads_that_read_at_the_same_time_agree_how_long_the_machine_has_slept() {
         for _ in 0..200 {
-            let (slept_ns, start) = (AtomicI64::new(UNKNOWN), Barrier::new(4));
+            let (sleep, start) = (Sleep::new(), Barrier::new(4));
             let read_twice = || {
                 start.wait();
-                [read_shared(&slept_ns).0, read_shared(&slept_ns).0]
+                [sleep.read(clock_ns).0, sleep.read(clock_ns).0]
             };
             let readings = thread::scope(|scope| {
                 let threads = [(); 4].map(|()| scope.spawn(read_twice));

@@ -5,8 +5,8 @@
  * PAUSE_AFTER=N after a request that contains "pause", the process stops itself (SIGSTOP) as soon as it has
  *               read the clock with this id.
  *
- * SLEEP_MS=N    after a request that contains "sleep", CLOCK_BOOTTIME gains N ms, or else 50 ms, as if the machine had
- *               slept. */
+ * SLEEP_MS=N    after a request that contains "sleep", CLOCK_BOOTTIME and CLOCK_REALTIME_COARSE gain N ms, or else
+ *               50 ms, as if the machine had slept. */
 #define _GNU_SOURCE
 #include <signal.h>
 #include <stdlib.h>
@@ -35,7 +35,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = syscall(SYS_clock_gettime, clock, time);
     if (result) return result;
     long long ns = slewed(clock, time->tv_sec * 1000000000LL + time->tv_nsec);
-    if (clock == CLOCK_BOOTTIME) ns += slept;
+    if (clock == CLOCK_BOOTTIME || clock == CLOCK_REALTIME_COARSE) ns += slept;
     time->tv_sec = ns / 1000000000;
     time->tv_nsec = ns % 1000000000;
     if (armed && clock == number("PAUSE_AFTER")) {
