@@ -62,3 +62,30 @@ impl<R> RuleSet<R> {
         true
     }
 }
+
+/// Lets a unit test run another one while the nodes ignore a rule.
+#[cfg(test)]
+pub(crate) mod mutation {
+    use core::any::Any;
+    use core::cell::RefCell;
+    use core::fmt::Debug;
+    use std::boxed::Box;
+
+    use super::RuleSet;
+
+    std::thread_local!(static IGNORED: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) });
+
+    /// The rules for the nodes that the present test starts.
+    pub(crate) fn rules<R: Any + Copy + Into<u32>>() -> RuleSet<R> {
+        let ignored = IGNORED.with_borrow(|it| it.as_ref()?.downcast_ref().copied());
+        ignored.map_or(RuleSet::ALL, RuleSet::without)
+    }
+
+    /// Panics unless `test` fails without this rule. With all rules, `test` has to pass as a test of its own.
+    pub(crate) fn assert_needed(rule: impl Any + Copy + Debug, test: fn()) {
+        IGNORED.set(Some(Box::new(rule)));
+        let result = std::panic::catch_unwind(test);
+        IGNORED.set(None);
+        assert!(result.is_err(), "the test passes without {rule:?}");
+    }
+}

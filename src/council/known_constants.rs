@@ -4,7 +4,7 @@
 //! values count. A longer promise delays a recovery, so the newest committed version decides on that.
 
 use super::replicated::PROMISE_MS_MAX;
-use super::{Constants, Council, LostCouncil, Rule, Term, Version};
+use super::{Constants, Council, LostCouncil, OfCouncil, Rule, Term, Version};
 
 /// The constants of a council in a committed version. The lease and the drift limit may be those of another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -45,9 +45,8 @@ impl AnnouncedPromise {
 impl Council {
     /// The announced promise of this node's council, unless its version is no later than the known constants.
     pub(crate) fn announced_promise(&self) -> AnnouncedPromise {
-        let (cluster, announced) = self.announced_promise;
-        let counts = cluster == self.record.cluster && announced.id > self.known_constants().id;
-        if counts { announced } else { AnnouncedPromise::NONE }
+        let announced = self.announced_promise.of(self.record.cluster);
+        announced.filter(|it| it.id > self.known_constants().id).unwrap_or(AnnouncedPromise::NONE)
     }
 
     /// Keeps the promise of a version of this `cluster`, unless a newer one is known.
@@ -61,9 +60,11 @@ impl Council {
             return;
         }
         if told.id > kept.id {
-            self.announced_promise = (cluster, told);
+            self.announced_promise = OfCouncil::new(cluster, told);
         } else if kept.id.seq == UNDATED {
-            self.announced_promise.1.promise_ms = kept.promise_ms.max(told.promise_ms);
+            let promise_ms = kept.promise_ms.max(told.promise_ms);
+            self.announced_promise =
+                OfCouncil::new(cluster, AnnouncedPromise { promise_ms, ..kept });
         }
     }
 
@@ -82,8 +83,7 @@ impl Council {
 
     /// The newest constants of this node's council.
     pub(crate) fn known_constants(&self) -> KnownConstants {
-        let (cluster, known) = self.known_constants;
-        if cluster == self.record.cluster { known } else { KnownConstants::NONE }
+        self.known_constants.of(self.record.cluster).unwrap_or(KnownConstants::NONE)
     }
 
     /// What this node tells the members. The first release keeps only the record, whose constants then lack a version.
@@ -114,7 +114,7 @@ impl Council {
             && told.is_valid()
             && self.record.cluster != 0
         {
-            self.known_constants = (self.record.cluster, told);
+            self.known_constants = OfCouncil::new(self.record.cluster, told);
         }
     }
 
@@ -132,7 +132,7 @@ impl Council {
         }
         self.keep_constants(known);
         if is_current {
-            self.announced_promise.1 = AnnouncedPromise::NONE;
+            self.announced_promise = OfCouncil::new(self.record.cluster, AnnouncedPromise::NONE);
         }
         if self.has_vote() || known.id <= self.record.state.id {
             return;

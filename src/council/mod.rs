@@ -62,6 +62,7 @@ mod leader;
 mod mark;
 mod membership;
 mod merging;
+mod of_council;
 mod old_election;
 mod old_race;
 mod optional_change;
@@ -112,8 +113,6 @@ pub use record::Record;
 pub use relation::{LostCouncil, Relation, is_recovered, relation};
 pub use replicated::{Constants, PROMISE_MS_MAX, Release, State};
 pub use request::{Answered, ChangeError, Changes, LeaderRequest, Outcome};
-#[cfg(test)]
-pub(crate) use rules::mutation;
 pub use rules::{Rule, Rules};
 pub use slewed_clocks::Releases;
 pub use term::{NOBODY, Term, Version};
@@ -135,6 +134,7 @@ use local::{
     Attendance, DurableRecord, Election, FailedLearners, KeptPromises, Leadership, OpenInquiry,
     Participation, Peers, Removal, Replies, SlowMembers, VoterChange,
 };
+use of_council::OfCouncil;
 use old_race::OldRace;
 use recovery::OtherPromise;
 use slewed_clocks::{LongPromise, MissedVersions};
@@ -216,12 +216,12 @@ pub struct Council {
     change: VoterChange,
     failed_learners: FailedLearners,
     slow_members: SlowMembers,
-    /// The cluster id of a council, and its newest constants.
-    known_constants: (u64, KnownConstants),
-    /// With the cluster id of its council.
-    announced_promise: (u64, AnnouncedPromise),
-    /// The cluster id of a council, and the latest term that members have announced for it.
-    reached: (u64, Term),
+    known_constants: OfCouncil<KnownConstants>,
+    announced_promise: OfCouncil<AnnouncedPromise>,
+    /// The latest term that members have announced.
+    reached: OfCouncil<Term>,
+    /// The generation in the record at the start, if the node has stored no reached term.
+    unconfirmed_generation: OfCouncil<u16>,
     /// Until when this leader remembers that a learner has been slow.
     expects_slow_learners_until: Instant,
     /// When this leader last proposed a joint configuration.
@@ -269,9 +269,10 @@ impl Council {
         change: VoterChange::NONE,
         failed_learners: FailedLearners::NONE,
         slow_members: SlowMembers::NONE,
-        known_constants: (0, KnownConstants::NONE),
-        reached: (0, Term::ZERO),
-        announced_promise: (0, AnnouncedPromise::NONE),
+        known_constants: OfCouncil::new(0, KnownConstants::NONE),
+        unconfirmed_generation: OfCouncil::new(0, 0),
+        reached: OfCouncil::new(0, Term::ZERO),
+        announced_promise: OfCouncil::new(0, AnnouncedPromise::NONE),
         expects_slow_learners_until: Instant::ZERO,
         joint_since: Instant::ZERO,
         has_other_successor: false,

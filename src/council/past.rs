@@ -112,7 +112,7 @@ impl Council {
         }
         self.participation.has_old_origin |= past.has_old_origin && self.record.cluster != 0;
         self.restore_releases(now, past.releases);
-        self.note_reached(self.record.cluster, past.reached);
+        self.restore_reached(past.reached);
         self.keep_constants(past.constants);
         self.keep_announced_promise(self.record.cluster, past.promise);
         if self.has_council() {

@@ -3,7 +3,7 @@
 //! The record does not show that term. Its version may be old, and its own term may come from an election that nobody
 //! has won, from an ended council, or from a founding that the node has given up.
 
-use super::{Announcement, Council, Rule, Term, Version};
+use super::{Announcement, Council, OfCouncil, Rule, Term, Version};
 use crate::address::Address;
 
 impl Council {
@@ -21,23 +21,35 @@ impl Council {
     }
 
     fn noted_term(&self) -> Term {
-        let (cluster, noted) = self.reached;
-        if cluster == self.record.cluster { noted } else { Term::ZERO }
+        self.reached.of(self.record.cluster).unwrap_or(Term::ZERO)
     }
 
     /// Whether nothing has confirmed or refuted the generation in this node's record, as after a run of the first
     /// release. An earlier version refutes nothing, unless it is that of a live leader.
     pub(super) fn guesses_generation(&self) -> bool {
-        self.awaits_state()
-            && self.noted_term() == Term::ZERO
-            && self.record.term.generation() > self.known_constants().id.term.generation()
+        let guess = if self.awaits_state() {
+            self.record.term.generation()
+        } else {
+            self.unconfirmed_generation.of(self.record.cluster).unwrap_or(0)
+        };
+        let known = self.record.state.id.max(self.known_constants().id);
+        self.noted_term() == Term::ZERO && guess > known.term.generation()
+    }
+
+    /// Call this after a restart, with the stored [`reached_term`](Self::reached_term).
+    pub(super) fn restore_reached(&mut self, term: Term) {
+        let cluster = self.record.cluster;
+        if term == Term::ZERO && !self.can_give_up_recovery() {
+            self.unconfirmed_generation = OfCouncil::new(cluster, self.record.term.generation());
+        }
+        self.note_reached(cluster, term);
     }
 
     /// Notes that this `cluster` has reached the `term`. Only the node's own council counts.
     pub(crate) fn note_reached(&mut self, cluster: u64, term: Term) {
         let is_own = cluster == self.record.cluster && !self.is_founding();
         if is_own && self.follows(Rule::RememberGeneration) {
-            self.reached = (cluster, self.reached_term().max(term));
+            self.reached = OfCouncil::new(cluster, self.reached_term().max(term));
         }
     }
 
@@ -68,7 +80,7 @@ impl Council {
     /// one in its record.
     pub(crate) fn memory(&self, own: Address) -> Announcement {
         let mut memory = Announcement::of_record(self.record(), own);
-        let term = self.reached_term();
+        let term = if self.guesses_generation() { self.record.term } else { self.reached_term() };
         if memory.is_some() && term > Term::ZERO && term.generation() != memory.id.term.generation()
         {
             memory.id = Version { term, seq: 0 };

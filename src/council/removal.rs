@@ -102,7 +102,10 @@ impl Council {
     /// Takes a term of the present time if this elected node has to, and would otherwise lead. Until then, it may hear
     /// of a recovered council that lives. It has to join that council, and must not become its successor.
     pub(super) fn rise_after_removal(&mut self, now: &Now) {
-        let waits = self.awaits_news(now.mono)
+        // The mark would no longer replace a council that has risen into its generation.
+        let is_replaced = self.told_claim().is_some_and(|it| self.is_replaced_in(it.founder));
+        let waits = is_replaced && self.follows(Rule::JudgeMarkBeforeRise)
+            || self.awaits_news(now.mono)
             || self.is_checking_end() && !self.has_reading()
             || now.mono < self.awaits_clocks_until();
         if !waits && let Some(first) = self.take_term_after_removal(now) {

@@ -101,6 +101,8 @@ pub enum Rule {
     RiseAboveMark,
     /// Voters that return to a removed claim take a term of the present time.
     RiseAfterRemoval,
+    /// They do not if the mark in that claim replaces their council.
+    JudgeMarkBeforeRise,
     /// They also do so if only another member can read the claim.
     ShareRemoval,
     /// A voter reads the claim before it believes an end that another node has inferred.
@@ -279,26 +281,3 @@ impl From<Rule> for u32 {
 
 /// Which of these rules hold. Only tests break some, to show that they are needed.
 pub type Rules = RuleSet<Rule>;
-
-/// Lets a unit test run another one while the nodes ignore a rule.
-#[cfg(test)]
-pub(crate) mod mutation {
-    use core::cell::Cell;
-
-    use super::{Rule, Rules};
-
-    std::thread_local!(static RULES: Cell<Rules> = const { Cell::new(Rules::ALL) });
-
-    /// The rules for the nodes that the present test starts.
-    pub(crate) fn rules() -> Rules {
-        RULES.get()
-    }
-
-    /// Panics unless `test` fails without this rule. With all rules, `test` has to pass as a test of its own.
-    pub(crate) fn assert_needed(rule: Rule, test: fn()) {
-        RULES.set(Rules::without(rule));
-        let result = std::panic::catch_unwind(test);
-        RULES.set(Rules::ALL);
-        assert!(result.is_err(), "the test passes without {rule:?}");
-    }
-}

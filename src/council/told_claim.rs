@@ -193,7 +193,11 @@ impl Council {
     pub(crate) fn told_claim(&self) -> Option<ToldClaim> {
         let told = self.inquiry.told_claim;
         let decides = self.role == Role::Leader || self.inquires_for_old_candidate();
-        let is_refuted = || self.is_confirmed_since(told.read_at) || !self.counts(told);
+        // A reading also names this council if the mark only has a later generation, so it does not refute that mark.
+        let is_refuted = || {
+            self.is_confirmed_since(told.read_at) && !self.holds_claim(told.founder)
+                || !self.counts(told)
+        };
         (decides && told.founder != NOBODY && !is_refuted()).then_some(told)
     }
 

@@ -22,10 +22,14 @@ pub enum Rule {
     LoseForGood,
     /// 5: an answer is valid only for the open request that it names.
     MatchRequest,
+    /// 5: a node does not give back a grant on which a client may still rely.
+    LetGrantExpire,
     /// 6: a new leader grants nothing until all earlier leases are over.
     WaitForLeases,
     /// 6: a new leader accepts every lease that a holder renews, even if there are more holders than slots.
     EvictNobody,
+    /// 6: the leader refuses a renewal if leases with greater tokens take all slots.
+    RefuseSurplus,
     /// 7: a new leader uses the table of the previous leader only when it has the whole table.
     InheritWhole,
     /// 7: a new leader uses the table of another leader only if that leader led in the previous term.

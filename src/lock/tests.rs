@@ -9,6 +9,7 @@ use crate::address::Address;
 use crate::council::{Constants, Now, Term, Version};
 use crate::limits::MTU_BYTES;
 use crate::rng::Rng;
+use crate::rules::mutation::{assert_needed, rules};
 use crate::time::Instant;
 use crate::wire::codec::Reader;
 use crate::wire::{Builder, PartSection};
@@ -21,6 +22,11 @@ const LEASE_MS: u64 = LEASE.as_millis();
 
 fn address(at: usize) -> Address {
     Address::v4([10, 0, 0, at as u8 + 1], 6434)
+}
+
+fn decode(section: &[u8]) -> PartSection<'_> {
+    let mut reader = Reader::new(section);
+    PartSection::new(reader.byte(), reader.bytes_with_length())
 }
 
 struct Cluster {
@@ -42,8 +48,8 @@ impl Cluster {
     fn led(count: usize) -> Self {
         let node = |at| {
             let mut node = (Box::new(Leader::EMPTY), Holder::EMPTY);
-            node.0.init((1, 2), Rules::ALL);
-            node.1.init(at as u32 + 1, Rules::ALL);
+            node.0.init((1, 2), rules());
+            node.1.init(at as u32 + 1, rules());
             node
         };
         let nodes = (0..count).map(node).collect();
@@ -131,8 +137,7 @@ impl Cluster {
             if self.disconnected.contains(&to) || self.disconnected.contains(&from) {
                 continue;
             }
-            let mut reader = Reader::new(builder.bytes());
-            let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+            let section = decode(builder.bytes());
             let claim = self.claim(to);
             let (leader, holder) = &mut self.nodes[to];
             let is_known = leader.handle_section(now, claim.as_ref(), address(from), &section)

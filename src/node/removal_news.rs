@@ -2,6 +2,7 @@
 //! leader then tells the voters, which answer with their clocks. Section 2.16 of `docs/wire.md` has the rules.
 
 use super::announcements::Announcements;
+use super::claim_checks::ClaimChecks;
 use super::protocols::Protocols;
 use crate::council::Role;
 use crate::time::{Duration, Instant};
@@ -36,6 +37,7 @@ impl RemovalNews {
         protocols: &mut Protocols<N>,
         announcements: &Announcements,
         now: Instant,
+        claim_checks: &ClaimChecks,
         out: &mut Outgoing<'_>,
     ) -> bool {
         if now < self.poll_timeout() {
@@ -56,7 +58,8 @@ impl RemovalNews {
             return false;
         };
         self.sent += 1;
-        protocols.swim.start_datagram(&to, out)
-            && leader::encode_inquiry(&protocols.council.removal_news(now), &mut out.builder)
+        // The mark may replace the council of the receiver, which then must not rise.
+        let news = claim_checks.reading_of_removal(council).told_in(now, council.removal_news(now));
+        protocols.swim.start_datagram(&to, out) && leader::encode_inquiry(&news, &mut out.builder)
     }
 }

@@ -39,7 +39,7 @@ impl<const N: usize> Node<N> {
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, &self.claim_checks, out)
             || self.claim_checks.encode_warning(&mut self.protocols, &self.announcements, now, out)
             || self.encode_kept_reading(now, out)
-            || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, out)
+            || self.removal_news.encode_next(&mut self.protocols, &self.announcements, now, &self.claim_checks, out)
             || self.predecessor_news.encode_next(&mut self.protocols, self.announcements.latest(), now, out)
             || self.protocols.links.encode_next(&self.protocols.council, &mut self.protocols.swim, now, out)
     }

@@ -5,13 +5,13 @@ use std::vec::Vec as List;
 
 use super::requests::Reply;
 use super::*;
-use crate::council::mutation::{self, assert_needed};
 use crate::council::{
     Answered, Configuration, Constants, Record, Role, Rule, State, Term, Version, Voter,
 };
 use crate::member::ForgetError;
 use crate::node::Announcement;
 use crate::node::requests::{LeaderRequest, Outcome};
+use crate::rules::mutation::{self, assert_needed};
 use crate::wire::{self, Token, kind};
 
 mod address_families;
@@ -45,6 +45,7 @@ mod old_elections;
 mod old_voters;
 mod placement;
 mod predecessor_news;
+mod reached_generations;
 mod recovered_constants;
 mod recovered_councils;
 mod recovery;

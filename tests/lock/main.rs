@@ -44,6 +44,7 @@ fn random_walks_find_no_violation() {
     assert!(sum.is_whole() || seeds < 2_000, "some situation never occurred");
 }
 
+/// The other rules concern clients and paused machines, which the walks do not judge. Unit tests break those.
 const RULES: [Rule; 15] = [
     Rule::ClaimFirst,
     Rule::KeepWholeLease,

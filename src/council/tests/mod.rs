@@ -17,6 +17,7 @@ use std::vec::Vec as List;
 
 use super::*;
 use crate::address::Address;
+use crate::rules::mutation;
 use crate::time::{Duration, TimeWindow};
 
 const MS: u64 = 1_000;

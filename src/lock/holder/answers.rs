@@ -78,7 +78,7 @@ impl<const M: usize> Holder<M> {
         };
         let Some(request) = self.requests.iter_mut().find(is_granted) else {
             // An earlier life or a lost request may have got the same grant, and a client may still rely on it.
-            if is_own && number > self.last_lost {
+            if is_own && number > self.last_lost || !rules.contains(Rule::LetGrantExpire) {
                 self.give_back(now.mono, name, token);
             }
             return;

@@ -162,7 +162,8 @@ impl<const N: usize> Leader<N> {
             // If the table is full, the leader does not answer. This is safe, because the lease of the node ends before
             // this leader grants any lock.
             None if self.leadership.is_waiting() => {
-                self.adopt_lease(now, lease).then_some(Answer::Renewed)
+                let id = self.adopt_lease(now, lease)?;
+                Some(if self.is_surplus(id) { Answer::Gone } else { Answer::Renewed })
             }
             None => Some(Answer::Gone),
         }
@@ -171,19 +172,24 @@ impl<const N: usize> Leader<N> {
     /// Rule 6: whether leases with greater tokens leave no room for this one. This leader may have accepted the lease
     /// of a paused machine after its end.
     fn is_surplus(&self, id: RowId) -> bool {
+        if !self.rules.contains(Rule::RefuseSurplus) {
+            return false;
+        }
         let own = self.table.row(id);
-        let rows = self.table.rows_of(&own.name).map(|(_, row)| row);
-        let later = rows.filter(|row| row.is_held() && row.token > own.token);
-        // Such a grant has needed a free lock.
-        let has_ended =
-            later.clone().any(|row| own.slots == 1 || !self.may_share(row.slots, own.slots));
-        // Otherwise a later lease may be the one that is over. It counts only if its holder still renews it.
-        let renewed = later.filter(|row| row.end.until >= own.end.until);
-        has_ended || !self.leadership.is_waiting() && renewed.count() >= own.slots.into()
+        let mut renewed = 0;
+        for (_, later) in self.table.rows_of(&own.name).filter(|(_, row)| row.token > own.token) {
+            if own.slots == 1 || !self.may_share(later.slots, own.slots) {
+                // That grant has needed a free lock.
+                return true;
+            }
+            // The later lease may be the one that is over. It counts only if its holder still renews it.
+            renewed += u16::from(later.end.until >= own.end.until);
+        }
+        !self.leadership.is_waiting() && renewed >= own.slots
     }
 
-    /// Stores a lease that an earlier leader has granted. Returns `false` if the table has no room.
-    pub(super) fn adopt_lease(&mut self, now: &Now, lease: &Lease<'_>) -> bool {
+    /// Stores a lease that an earlier leader has granted. Returns `None` if the table has no room.
+    pub(super) fn adopt_lease(&mut self, now: &Now, lease: &Lease<'_>) -> Option<RowId> {
         if !self.rules.contains(Rule::EvictNobody) {
             self.evict_oldest(lease);
         }
@@ -195,14 +201,14 @@ impl<const N: usize> Leader<N> {
             self.evict_waiting();
             id = self.table.insert(lease.name, lease.slots, since, end);
         }
-        let Some(id) = id else { return false };
+        let id = id?;
         let row = self.table.row_mut(id);
         (row.address, row.number, row.slots) = (lease.address, lease.number, lease.slots);
         row.stamp.life = lease.life;
         row.since = Since::ago(now.mono, lease.held_ms);
         self.table.grant(id, lease.token);
         self.table.extend(id, end);
-        true
+        Some(id)
     }
 
     /// Removes a waiting request, to make room for a lease. The node repeats its request later.

@@ -103,7 +103,7 @@ impl<const N: usize> Leader<N> {
             return;
         }
         for lease in page.leases {
-            if !self.adopt_lease(now, &lease) {
+            if self.adopt_lease(now, &lease).is_none() {
                 self.inheritance = Inheritance::NONE;
                 return;
             }

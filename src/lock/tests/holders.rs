@@ -106,8 +106,7 @@ fn repeated_grant_to_an_earlier_life_is_not_given_back() {
     let (grant, now) = (cluster.sent[0].clone(), cluster.now());
     let second = cluster.acquire(2, "x", 1);
     cluster.nodes[1].1.handle_disruption(7);
-    let mut reader = Reader::new(&grant);
-    let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+    let section = decode(&grant);
     assert!(cluster.nodes[1].1.handle_section(&now, &section));
     cluster.run(LEASE_MS - 100);
     assert_eq!(cluster.token(2, second), None);
@@ -128,9 +127,14 @@ fn repeated_grant_of_a_lost_lock_is_not_given_back() {
         if is_polled {
             assert_eq!(holder.poll_event(), Some((id, LockEvent::Lost)));
         }
-        let mut reader = Reader::new(&cluster.sent[0]);
-        let grant = PartSection::new(reader.byte(), reader.bytes_with_length());
+        let grant = decode(&cluster.sent[0]);
         assert!(holder.handle_section(&later, &grant));
         assert_eq!(holder.destination(later.mono), None);
     }
+}
+
+#[test]
+fn mutant_that_gives_back_repeated_grants_is_found() {
+    assert_needed(Rule::LetGrantExpire, repeated_grant_to_an_earlier_life_is_not_given_back);
+    assert_needed(Rule::LetGrantExpire, repeated_grant_of_a_lost_lock_is_not_given_back);
 }

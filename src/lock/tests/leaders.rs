@@ -194,8 +194,7 @@ fn leader_that_booted_after_requests_began_to_wait_keeps_their_order() {
         let item = codec::Item { number: 1, name: "a", operation };
         let stamp = lease::Stamp::new(from as u32, &now);
         assert!(codec::encode_request(&stamp, &mut builder, |b| item.encode(b)));
-        let mut reader = Reader::new(builder.bytes());
-        let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+        let section = decode(builder.bytes());
         assert!(leader.handle_section(&now, Some(&claim), address(from), &section));
         leader.entries().find(|entry| entry.token.is_some()).map(|entry| entry.address)
     };
@@ -271,4 +270,27 @@ fn new_leader_ends_the_lease_of_a_paused_holder_beside_later_ones() {
         cluster.run(2 * LEASE_MS);
         assert!(later.iter().all(|id| cluster.token(2, *id).is_some()));
     }
+}
+
+#[test]
+fn mutant_that_renews_surplus_leases_is_found() {
+    assert_needed(
+        Rule::RefuseSurplus,
+        new_leader_ends_the_lease_of_a_paused_holder_beside_later_ones,
+    );
+}
+
+#[test]
+fn new_leader_that_knows_the_later_holder_refuses_the_first_renewal() {
+    let mut cluster = Cluster::led(4);
+    let paused = cluster.acquire(2, "x", 1);
+    cluster.run(10);
+    let before = (cluster.now, core::mem::replace(&mut cluster.nodes[2].1, Holder::EMPTY));
+    cluster.run(LEASE_MS + 100);
+    let later = cluster.acquire(1, "x", 1);
+    cluster.step();
+    (cluster.now, cluster.nodes[2].1) = before;
+    cluster.elect(3, 9, Address::NONE);
+    cluster.step();
+    assert!(cluster.token(2, paused).is_none() && cluster.token(1, later).is_some());
 }

@@ -92,8 +92,7 @@ fn damaged_sections_cause_no_panic() {
         }
         let at = rng.below(3) as usize;
         let (now, claim) = (cluster.now(), cluster.claim(at));
-        let mut reader = Reader::new(&bytes);
-        let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+        let section = decode(&bytes);
         let (leader, holder) = &mut cluster.nodes[at];
         let from = address(rng.below(3) as usize);
         accepted += u32::from(leader.handle_section(&now, claim.as_ref(), from, &section));

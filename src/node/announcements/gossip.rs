@@ -64,11 +64,11 @@ impl Announcements {
         // This node may have learned the generation of its council only after it has noted an announcement.
         let own = own_memory(protocols);
         let is_outdated = |it: &Announcement| {
-            let is_own_guess =
-                it.id.seq == 0 && (it.cluster, &it.addresses) == (own.cluster, &own.addresses);
+            let is_own = it.leader().is_none()
+                && (it.cluster, &it.addresses) == (own.cluster, &own.addresses);
             let generation = it.id.term.generation();
             generation < council.reached_term_of(it.cluster).generation()
-                || is_own_guess && generation != own.id.term.generation()
+                || is_own && generation != own.id.term.generation()
         };
         let announcement = if is_known && !is_former_leader && names_leader {
             Some(&self.latest)

@@ -2,7 +2,7 @@
 
 use super::ClaimChecks;
 use crate::address::Address;
-use crate::council::{ClaimCheck, Council, Inquiry, NOBODY, Role, ToldClaim};
+use crate::council::{ClaimCheck, ClaimMark, Council, Inquiry, NOBODY, Role, ToldClaim};
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::inquiry::encode_inquiry;
@@ -39,6 +39,12 @@ impl ClaimChecks {
             || council.claimant().is_none()
             || council.may_be_ended_by(self.founder);
         self.last_reading(council).filter(|_| counts).unwrap_or(ToldClaim::NONE)
+    }
+
+    /// The last reading, if it has shown a removal.
+    pub(in crate::node) fn reading_of_removal(&self, council: &Council) -> ToldClaim {
+        let shows_removal = |it: &ToldClaim| ClaimMark::shows_removal(it.founder);
+        self.last_reading(council).filter(shows_removal).unwrap_or(ToldClaim::NONE)
     }
 
     /// Whether this member still has to tell of a founder without a mark that does not fit the cluster id. The first
@@ -124,6 +130,14 @@ impl<const N: usize> Node<N> {
             // If the list is full, the member warns again.
             let _ = self.claim_checks.answers.push((slot as u16, held));
         }
+    }
+
+    /// Whether the mark in the last reading replaces the council of the known leader.
+    pub(in crate::node) fn has_read_of_replaced_leader(&self, now: Instant) -> bool {
+        let known = self.announcements.known_leader(&self.protocols, now);
+        known.is_some_and(|(_, term)| {
+            self.protocols.council.warns_leader_of(self.claim_checks.founder, term)
+        })
     }
 
     /// Tells the voters of a reading that has named the council, if that is due.

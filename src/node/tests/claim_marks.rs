@@ -297,8 +297,33 @@ fn leader_rises_once_and_reads_the_claim_if_a_member_finds_zeros() {
     }
 }
 
+/// The disk of the only voter is from a backup. It has begun to lead while the store was down.
+#[test]
+fn leader_does_not_rise_into_a_later_mark_that_shows_a_removal() {
+    for wait_ms in (20_000..21_000).step_by(100) {
+        let mut cluster = told_claims::returning_beside_a_new_machine();
+        cluster.run(wait_ms);
+        assert_eq!(cluster.leader(), Some(0));
+        let Record { cluster: id, term, .. } = *cluster.hosts[0].node.council().record();
+        let secs = term.number() + 30 * 86_400;
+        cluster.hosts[0].node.handle_unix_time(cluster.now, secs * 1_000);
+        let founder = ClaimMark::of(id, Term::at_unix_secs(secs)).written_after_removal(id);
+        let member = &mut cluster.hosts[1].node;
+        member.note_claim_read_at(cluster.now);
+        member.handle_own_claim(cluster.now, founder);
+        member.dismiss_told_end(cluster.now);
+        member.pass_end_check(cluster.now);
+        cluster.run(10_000);
+        assert!(!cluster.hosts[0].node.council().has_council(), "{wait_ms}");
+    }
+}
+
 #[test]
 fn rules_of_the_mark_are_needed() {
+    assert_needed(
+        Rule::JudgeMarkBeforeRise,
+        leader_does_not_rise_into_a_later_mark_that_shows_a_removal,
+    );
     assert_needed(
         Rule::GiveWayToMark,
         mark_of_a_later_generation_or_a_rival_ends_the_council_in_an_inquiry,

@@ -1,8 +1,8 @@
 //! Voters of the first release beside a long lease.
 
 use super::*;
-use crate::council::mutation::assert_needed;
 use crate::council::{Now, Rule};
+use crate::rules::mutation::assert_needed;
 
 /// Three voters, of which host 1 leads. The longest promise equals the lease.
 fn with_long_lease(first_release: &[u8]) -> Cluster {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::council::Rule;
-use crate::council::mutation::assert_needed;
+use crate::rules::mutation::assert_needed;
 
 impl Cluster {
     /// Stops this host, and removes it. Returns how many milliseconds the stop has taken.

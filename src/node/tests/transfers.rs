@@ -1,8 +1,8 @@
 //! Transfers of the leadership after which the successor could not be elected.
 
 use super::*;
-use crate::council::mutation::assert_needed;
 use crate::council::{NOBODY, Outcome, Rule};
+use crate::rules::mutation::assert_needed;
 
 fn with_voters(voters: u8) -> Cluster {
     let constants = Constants { voters, ..Constants::of_lease(1_000) };
