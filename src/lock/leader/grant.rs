@@ -87,6 +87,9 @@ impl<const N: usize> Leader<N> {
     ) -> Option<Answer> {
         let Item { number, name, .. } = *item;
         let known = self.find(name, from, stamp.life, number);
+        if known.is_none() {
+            self.forget_other_lives(name, from, stamp.life);
+        }
         let is_held = known.is_some_and(|id| self.table.row(id).is_held());
         let end = lease_end_for_leader(now, self.rules);
         let mut users = if is_held { Users::NONE } else { self.users(name, slots) };
@@ -127,6 +130,18 @@ impl<const N: usize> Leader<N> {
             return Some(Answer::Delayed);
         }
         Some(Answer::Queued(users.oldest.map_or(Address::NONE, |(_, address)| address)))
+    }
+
+    /// Rule 5: removes the waiting requests from other lives of this node, because it would let their grants expire.
+    fn forget_other_lives(&mut self, name: &str, from: Address, life: u32) {
+        let mut next = self.table.first_of(name);
+        while let Some(id) = next {
+            next = self.table.next_of(id);
+            let row = self.table.row(id);
+            if !row.is_held() && row.address == from && row.stamp.life != life {
+                self.table.remove(id);
+            }
+        }
     }
 
     /// Looks up who holds a lock or waits for it. `slots` is the number of slots in the request that the leader is

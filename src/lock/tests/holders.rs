@@ -63,6 +63,20 @@ fn restarted_node_waits_until_the_lease_of_its_old_request_ends() {
 }
 
 #[test]
+fn restarted_node_does_not_wait_behind_its_old_request() {
+    let mut cluster = Cluster::led(3);
+    let first = cluster.acquire(1, "a", 1);
+    cluster.acquire(2, "a", 1);
+    cluster.run(10);
+    cluster.nodes[2].1.init(99, Rules::ALL);
+    let again = cluster.acquire(2, "a", 1);
+    cluster.run(10);
+    cluster.release(1, first);
+    cluster.run(10);
+    assert!(cluster.token(2, again).is_some());
+}
+
+#[test]
 fn holder_paused_for_a_whole_lease_has_lost_its_lock_for_good() {
     let mut cluster = Cluster::led(2);
     let id = cluster.acquire(1, "a", 1);
