@@ -98,7 +98,7 @@ impl Council {
         let is_bounded = |id| self.peers.get(id).is_some_and(|peer| peer.records_true_time);
         let mut voters = self.record.state.configuration.voters();
         self.remembers_true_time(now)
-            && !self.has_costly_window(self.lease_end())
+            && !self.ignores_window()
             && self.leadership.lease.are_earlier_over(&self.usable(now))
             && voters.all(|v| v.id == me || is_bounded(v.id))
     }

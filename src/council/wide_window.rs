@@ -32,8 +32,14 @@ impl Council {
         })
     }
 
+    /// Whether this node leads, and does without true time because that would leave too little of its lease.
+    #[must_use]
+    pub fn ignores_window(&self) -> bool {
+        self.role == Role::Leader && self.has_costly_window(self.lease_end())
+    }
+
     /// Whether this leader ignores its window, because this `end` of its lease depends on such a voter.
-    pub(super) fn has_costly_window(&self, end: LeaseEnd) -> bool {
+    fn has_costly_window(&self, end: LeaseEnd) -> bool {
         let is_enough =
             |id| !self.is_window_costly_for(id) && self.acknowledged_by(id).mono >= end.mono;
         self.peers.iter().any(|it| self.is_window_costly_for(it.voter.id))

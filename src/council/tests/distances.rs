@@ -172,6 +172,7 @@ fn distant_leader_keeps_true_time_if_its_window_is_narrow_or_required() {
         let now = cluster.now();
         assert_eq!(cluster.node(1).claim(&now).unwrap().true_ns != NO_TRUE_TIME, keeps);
         assert_eq!(cluster.node(1).is_safe_on_either(&now), keeps);
+        assert_eq!(cluster.node(1).ignores_window(), !keeps);
         // The machine is paused for a lease, and only true time passes.
         let paused = Now { mono: now.mono, ..now.after_client_lease(2_000, &Constants::DEFAULT) };
         assert!(cluster.node(1).claim(&paused).is_err());

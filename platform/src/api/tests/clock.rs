@@ -18,6 +18,7 @@ use super::*;
 use crate::clock::disruptions::Disruption;
 use crate::clock::tests::writer::{self, Folder, Now, Writer, fresh};
 use crate::clock::{Cause, Trouble};
+use crate::http::TextBuffer;
 use crate::os;
 
 /// When the agent starts, the machine's clock is a year behind. The clock is corrected before the node founds a
@@ -161,6 +162,22 @@ fn clock_shows_a_window_around_the_present() {
     let (read_at, stored) = world.app.nodes[0].clock().unwrap();
     assert_eq!(stored, window);
     assert!(asked <= read_at && read_at <= os::now(), "{read_at:?}");
+}
+
+#[test]
+fn clock_says_that_a_distant_leader_does_without_true_time() {
+    let source = Source::new("distant");
+    source.write(&source.fresh());
+    let mut time = source.time();
+    assert!(time.read());
+    time.is_ignored = true;
+    for (in_json, expected) in [(true, r#""leases":"monotonic""#), (false, "too far away")] {
+        let mut space = [0; 1_024];
+        let mut page = TextBuffer::new(&mut space);
+        time.write_all(&mut page, in_json);
+        let text = String::from_utf8_lossy(page.written());
+        assert!(text.contains(expected), "{text}");
+    }
 }
 
 /// Leases use true time only if the bound of the clock is at most a quarter of a lease.
