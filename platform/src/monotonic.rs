@@ -91,7 +91,8 @@ impl Sleep {
     /// Returns for how long the machine has slept, and `CLOCK_MONOTONIC_RAW`.
     fn read(&self, clock_ns: impl Fn(libc::clockid_t) -> i64) -> (i64, i64) {
         let tick = clock_ns(libc::CLOCK_REALTIME_COARSE);
-        if tick == self.tick_ns.load(Ordering::Acquire) {
+        // The tick is 0 if the system cannot tell the time.
+        if tick != 0 && tick == self.tick_ns.load(Ordering::Acquire) {
             return (self.slept_ns.load(Ordering::Relaxed), clock_ns(libc::CLOCK_MONOTONIC_RAW));
         }
         let measured = self.measure(&mut || Reading::take(&clock_ns));
@@ -358,7 +359,7 @@ mod tests {
                 let has_slept = calls.replace(calls.get() + 1) > last_awake;
                 let counts_sleep =
                     matches!(clock, libc::CLOCK_BOOTTIME | libc::CLOCK_REALTIME_COARSE);
-                if has_slept && counts_sleep { HOUR_NS } else { 0 }
+                if has_slept && counts_sleep { 1 + HOUR_NS } else { 1 }
             };
             while calls.get() <= last_awake {
                 sleep.read(clocks);
