@@ -80,6 +80,8 @@ pub enum ClaimStep {
     Held {
         /// The sender leads, and knows of no such reading since the last inquiry began.
         is_unchecked: bool,
+        /// The generation in the mark of that reading; 0 = it had none.
+        generation: u16,
     },
     /// The sender votes in a council whose cluster id does not show that it has a claim.
     FirstFounder {

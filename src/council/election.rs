@@ -289,7 +289,7 @@ impl Council {
     }
 
     /// Becomes a follower, and can no longer be elected in this term.
-    pub(super) fn step_down(&mut self, now: &Now) {
+    pub(crate) fn step_down(&mut self, now: &Now) {
         self.election.give_up();
         if self.role != Role::Follower {
             self.role = Role::Follower;

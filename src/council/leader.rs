@@ -273,7 +273,7 @@ impl Council {
             if self.may_block_first_release() {
                 self.leaderless_terms.note_given_way();
             }
-            return self.step_down(now);
+            return self.abandon_and_step_down(now);
         }
         if self.leadership.end_check().is_some_and(|check| now.mono >= check.until) {
             self.stop_waiting_for_claim(now);

@@ -324,7 +324,12 @@ impl Council {
                 term: first,
             });
         }
-        self.start_election_from(now, first);
+        if self.may_abandon_change() {
+            self.rise_above(Version { term: first, seq: 0 });
+            self.leadership.has_low_token = true;
+        } else {
+            self.start_election_from(now, first);
+        }
         MarkOutcome::None
     }
 

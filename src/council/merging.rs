@@ -129,30 +129,37 @@ impl Council {
         if self.record.term > least { own.max(least.number()) } else { own }
     }
 
-    /// Starts the election for greater tokens as soon as a new version has shown that a quorum can write. Without that
-    /// check, this leader could give up its term for an election that nobody wins. A token that is too low is not worth
-    /// keeping, unless only this leader can abandon a change of voters.
+    /// Takes the next step to the tokens that [`rise_above`](Self::rise_above) has asked for.
     pub(crate) fn continue_rise(&mut self, now: &Now) {
         self.raise_drift(now);
         self.rise_above_reached();
         let least = Version { term: self.leadership.rises_above, seq: 0 };
-        let cannot_wait = self.leadership.has_low_token
-            && self.role == Role::Leader
-            && self.leadership.transfer().is_none()
-            && !self.may_abandon_change();
-        if self.record.state.id.is_above(least)
-            || !cannot_wait && self.check_may_propose(now).is_err()
-        {
+        if self.record.state.id.is_above(least) {
             return;
+        }
+        if self.record.term > least.term {
+            // Only the tokens of locks are too low. If this fails, the next call tries again.
+            let _ = self.renew_version(now);
+        } else if self.prepare_rise(now, self.leadership.has_low_token) {
+            self.enter_term(now, self.record.term.greatest_parts(least.term));
+            self.start_election(now);
+        }
+    }
+
+    /// Returns whether this leader may start an election for greater tokens now. First a new version has to show that a
+    /// quorum can write, or the leader could give up its term for an election that nobody wins. A token that is too low
+    /// is not worth keeping, unless only this leader can abandon a change of voters.
+    pub(super) fn prepare_rise(&mut self, now: &Now, has_low_token: bool) -> bool {
+        let leads = self.role == Role::Leader && self.leadership.transfer().is_none();
+        if has_low_token && leads && !self.may_abandon_change() {
+            return true;
         }
         let have_disks_worked = self.leadership.check_for_rise == self.record.state.id
             || now.mono.since(self.leadership.first_commit_at()) < FRESH_COMMIT
-            || !self.follows(Rule::CheckDisksForMerge);
-        if (cannot_wait || have_disks_worked) && self.record.term <= least.term {
-            self.enter_term(now, self.record.term.greatest_parts(least.term));
-            self.start_election(now);
-        } else if self.renew_version(now).is_ok() {
+            || !self.follows(Rule::CheckDisksForRise);
+        if !have_disks_worked && self.renew_version(now).is_ok() {
             self.leadership.check_for_rise = self.record.state.id;
         }
+        have_disks_worked && self.check_may_propose(now).is_ok()
     }
 }

@@ -443,7 +443,7 @@ impl Council {
     /// The machine slept, or was paused, cloned or restored, so its clocks may be wrong. The node stops leading, and
     /// assumes the longest promise that it can have made.
     pub fn handle_disruption(&mut self, now: &Now) {
-        self.step_down(now);
+        self.abandon_and_step_down(now);
         self.attendance = Attendance::after_disruption(now.mono);
         self.inquiry.close();
         self.assume_longest_promise(now);

@@ -307,6 +307,16 @@ impl Council {
         }
     }
 
+    /// Rule 7: steps down. The only old voter first abandons its change, which no later leader could do. Otherwise it
+    /// would depend on new voters that may be lost.
+    pub(super) fn abandon_and_step_down(&mut self, now: &Now) {
+        let is_alone = self.record.state.configuration.old_set().len() == 1;
+        if is_alone && self.may_abandon_change() && self.follows(Rule::AbandonBeforeStepDown) {
+            self.abandon_change(now);
+        }
+        self.step_down(now);
+    }
+
     /// Whether this leader can still abandon a change of voters: it has proposed the joint configuration itself, in
     /// this term, and the joint configuration is not committed.
     pub(crate) fn may_abandon_change(&self) -> bool {

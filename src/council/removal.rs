@@ -108,18 +108,34 @@ impl Council {
             || self.awaits_news(now.mono)
             || self.is_checking_end() && !self.has_reading()
             || now.mono < self.awaits_clocks_until();
-        if !waits && let Some(first) = self.take_term_after_removal(now) {
+        // A council that has led with the claim has hardly missed greater tokens.
+        let has_low_token = self.is_before_first_lease()
+            || self.inquiry.is_open()
+            || self.inquiry.unchecked_since().is_some();
+        if waits || self.term_after_removal(now).is_some() && !self.prepare_rise(now, has_low_token)
+        {
+            return;
+        }
+        if let Some(first) = self.take_term_after_removal(now) {
             self.start_election_from(now, first);
             self.removal.risen_in = self.record.term;
         }
     }
 
-    /// The term that this node has to enter now because of a removal, if any. It returns that once.
+    /// Returns the [term after a removal](Self::term_after_removal) once. The caller has to enter it.
     pub(super) fn take_term_after_removal(&mut self, now: &Now) -> Option<Term> {
+        let first = self.term_after_removal(now);
+        if self.removal.stage == RemovalStage::Known {
+            (self.removal.stage, self.removal.risen_in) = (RemovalStage::Risen, self.record.term);
+        }
+        first
+    }
+
+    /// The term that this node has to enter because of a removal, if any.
+    fn term_after_removal(&self, now: &Now) -> Option<Term> {
         if self.removal.stage != RemovalStage::Known {
             return None;
         }
-        (self.removal.stage, self.removal.risen_in) = (RemovalStage::Risen, self.record.term);
         // The generation of this council may be ahead of the clocks, and a founder may have taken it from the mark.
         let present = self.removal.median_term(now.mono, self.least_term);
         let first = present.max(self.record.term.with_number_at_least(present));

@@ -21,6 +21,8 @@ pub enum Rule {
     JointFirst,
     /// 7: a leader abandons only a change that it has proposed in this term.
     AbandonOwn,
+    /// 7: the only old voter abandons its change before it steps down.
+    AbandonBeforeStepDown,
     /// 8 (a): a heartbeat carries the greatest promise that its leader has requested so far.
     CarryPromise,
     /// 8 (b): a heartbeat also says when the leases of earlier leaders end.
@@ -103,6 +105,8 @@ pub enum Rule {
     RiseAfterRemoval,
     /// They do not if the mark in that claim replaces their council.
     JudgeMarkBeforeRise,
+    /// A reading does not confirm the council of a voter if its mark has a later generation.
+    CompareHeldGeneration,
     /// They also do so if only another member can read the claim.
     ShareRemoval,
     /// A voter reads the claim before it believes an end that another node has inferred.
@@ -241,8 +245,8 @@ pub enum Rule {
     MeetVotersBeforeMerge,
     /// The members of the remaining council stay in it during the election for these tokens.
     AwaitOwnElection,
-    /// The leader checks the disks before it starts that election.
-    CheckDisksForMerge,
+    /// The leader checks the disks before it starts an election for greater tokens.
+    CheckDisksForRise,
     /// An elected node that knows of the other leader rises before it begins to lead.
     RiseBeforeLeading,
     /// A council that a founding claim binds has a higher rank than any council without one.

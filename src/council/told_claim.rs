@@ -67,11 +67,29 @@ impl Council {
         self.is_of_other_council(founder) || self.is_replaced_in(founder)
     }
 
-    /// A reading that began at this instant has named this council.
-    pub(crate) fn note_held_claim(&mut self, read_at: Instant) {
-        self.participation.held_at = self.participation.held_at.max(read_at);
-        self.inquiry.note_check(read_at);
+    /// A reading that began at this instant has named this council, with a mark of this `generation`.
+    pub(crate) fn note_held_claim(&mut self, read_at: Instant, generation: u16) {
+        if read_at >= self.participation.held_at {
+            (self.participation.held_at, self.participation.held_generation) =
+                (read_at, generation);
+        }
+        // The voters of a checked council would ignore the warning of that mark.
+        if !self.has_vote() || !self.is_behind_generation(generation) {
+            self.inquiry.note_check(read_at);
+        }
         self.refute_doubt_from_before(read_at);
+    }
+
+    fn is_behind_generation(&self, marked: u16) -> bool {
+        marked > self.mark().generation() && self.follows(Rule::CompareHeldGeneration)
+    }
+
+    /// Whether a later reading has refuted the `told` one. A reading also names this council if the mark only has a
+    /// later generation, so it refutes that mark only by another generation.
+    fn is_refuted(&self, told: ToldClaim) -> bool {
+        let is_mark_gone = told.read_at < self.participation.held_at
+            && !self.is_behind_generation(self.participation.held_generation);
+        self.is_confirmed_since(told.read_at) && (is_mark_gone || !self.holds_claim(told.founder))
     }
 
     /// Whether a later reading has named this council. Only ages say so: Unix times from a wrong clock would let a
@@ -98,13 +116,15 @@ impl Council {
 
     /// The news that this node leads an unchecked council, if it does.
     pub(crate) fn unchecked_news(&self) -> Option<ClaimCheck> {
-        self.held_claim(u32::MAX).filter(|it| it.step == ClaimStep::Held { is_unchecked: true })
+        self.held_claim(u32::MAX)
+            .filter(|it| matches!(it.step, ClaimStep::Held { is_unchecked: true, .. }))
     }
 
     fn held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
         let leads = self.role == Role::Leader && !self.inquiry.is_open();
         let is_unchecked = leads && self.inquiry.unchecked_since().is_some();
-        let (cluster, step) = (self.record.cluster, ClaimStep::Held { is_unchecked });
+        let generation = self.participation.held_generation;
+        let (cluster, step) = (self.record.cluster, ClaimStep::Held { is_unchecked, generation });
         (cluster != 0 && self.follows(Rule::ShareHeldClaim)).then_some(ClaimCheck {
             cluster,
             age_ms,
@@ -139,11 +159,12 @@ impl Council {
         &mut self,
         now: &Now,
         read_at: Option<Instant>,
+        generation: u16,
         is_unchecked: bool,
     ) {
         if let Some(at) = read_at {
             self.await_news_of_removal(now);
-            self.note_held_claim(at);
+            self.note_held_claim(at, generation);
         }
         if is_unchecked {
             self.inquiry.note_unchecked(now.mono);
@@ -193,12 +214,8 @@ impl Council {
     pub(crate) fn told_claim(&self) -> Option<ToldClaim> {
         let told = self.inquiry.told_claim;
         let decides = self.role == Role::Leader || self.inquires_for_old_candidate();
-        // A reading also names this council if the mark only has a later generation, so it does not refute that mark.
-        let is_refuted = || {
-            self.is_confirmed_since(told.read_at) && !self.holds_claim(told.founder)
-                || !self.counts(told)
-        };
-        (decides && told.founder != NOBODY && !is_refuted()).then_some(told)
+        (decides && told.founder != NOBODY && !self.is_refuted(told) && self.counts(told))
+            .then_some(told)
     }
 
     /// The same outside an inquiry, once. This voter passes it on to its leader, which the member may not reach.

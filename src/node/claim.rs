@@ -78,6 +78,7 @@ impl<const N: usize> Node<N> {
     /// of their ends. Further calls before the next restart change nothing.
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
+            self.protocols.council.note_mark(past.other_founder);
             self.claim_checks.inherit_reading(past.other_founder, past.other_read_at.min(now));
             if let Some(successor) = past.successor {
                 self.announcements.restore_successor(&mut self.protocols.council, now, successor);
@@ -214,7 +215,7 @@ impl<const N: usize> Node<N> {
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.
-            council.note_held_claim(self.claim_checks.read_at(now));
+            council.note_held_claim(self.claim_checks.read_at(now), 0);
         }
     }
 

@@ -317,8 +317,8 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.majority_until = now + QUESTION_TIME;
                 None
             }
-            ClaimStep::Held { is_unchecked } => {
-                council.handle_held_claim(&clocks, read_at, is_unchecked);
+            ClaimStep::Held { is_unchecked, generation } => {
+                council.handle_held_claim(&clocks, read_at, generation, is_unchecked);
                 None
             }
             ClaimStep::HeldQuestion => self.first_founder_news().map(|it| (it.age_ms, it.step)),

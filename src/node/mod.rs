@@ -388,6 +388,11 @@ impl<const N: usize> Node<N> {
     /// corrected within an hour. Otherwise, a node that follows a leader again ignores the restore until such a
     /// correction.
     pub fn handle_restore(&mut self, now: Instant, is_certain: bool) {
+        if is_certain {
+            // A change of voters may have been committed after the snapshot, so this node must not abandon it.
+            let clocks = self.protocols.clocks(now);
+            self.protocols.council.step_down(&clocks);
+        }
         self.handle_disruption(now, None);
         self.protocols.council.note_restore(now, is_certain);
         self.protocols.update_least_term(now);

@@ -43,6 +43,7 @@ mod new_part;
 mod node_ids;
 mod old_elections;
 mod old_voters;
+mod own_elections;
 mod placement;
 mod predecessor_news;
 mod reached_generations;

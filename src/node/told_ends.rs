@@ -15,17 +15,13 @@ impl<const N: usize> Node<N> {
     /// have inferred its end from an earlier claim. If this node [needs the claim](Self::end_check_since), an earlier
     /// reading only refutes news from before it began.
     pub fn dismiss_told_end(&mut self, now: Instant) {
-        let is_leader_replaced = self.has_read_of_replaced_leader(now);
         let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
         if council.end_check_since().is_none_or(|since| read_at >= since) {
             council.refute_doubt(read_at);
         }
         council.note_confirmed_claim(read_at);
-        // That leader would take its council for checked, and ignore the warning of this node.
-        if !is_leader_replaced {
-            council.note_held_claim(read_at);
-            self.claim_checks.note_confirmed(now, council.record().cluster);
-        }
+        council.note_held_claim(read_at, self.claim_checks.marked_generation());
+        self.claim_checks.note_confirmed(now, council.record().cluster);
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot

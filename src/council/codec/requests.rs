@@ -254,7 +254,9 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
-        step @ (HELD | HELD_UNCHECKED) => ClaimStep::Held { is_unchecked: step == HELD_UNCHECKED },
+        step @ (HELD | HELD_UNCHECKED) => {
+            ClaimStep::Held { is_unchecked: step == HELD_UNCHECKED, generation: r.u16() }
+        }
         step => {
             r.check(step == REFUTATION);
             ClaimStep::Refutation { news: r.varint() }
@@ -410,8 +412,9 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),
-            ClaimStep::Held { is_unchecked } => {
+            ClaimStep::Held { is_unchecked, generation } => {
                 b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
+                b.put(&generation.to_le_bytes());
             }
             ClaimStep::FirstFounder { founder } => {
                 b.put(&[FIRST_FOUNDER]);

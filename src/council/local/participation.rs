@@ -59,6 +59,8 @@ pub(crate) struct Participation {
 
     /// When the last reading began that is known to have named this council; zero = none is known.
     pub(crate) held_at: Instant,
+    /// The generation in the mark of that reading; 0 = it had none.
+    pub(crate) held_generation: u16,
     /// Since its start, this node has led, or has had a sign that an elected node no longer waits.
     pub(crate) has_seen_lease: bool,
     /// Until when it [waits](crate::council::Council::awaits_lease) for that even if it has no vote.
@@ -91,6 +93,7 @@ impl Participation {
         has_old_origin: false,
         has_bound_voter: false,
         held_at: Instant::ZERO,
+        held_generation: 0,
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,
     };

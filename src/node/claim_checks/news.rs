@@ -41,6 +41,11 @@ impl ClaimChecks {
         self.last_reading(council).filter(|_| counts).unwrap_or(ToldClaim::NONE)
     }
 
+    /// The generation in the mark of the last reading; 0 = it had none.
+    pub(in crate::node) fn marked_generation(&self) -> u16 {
+        ClaimMark::in_claim(self.founder).map_or(0, ClaimMark::generation)
+    }
+
     /// The last reading, if it has shown a removal.
     pub(in crate::node) fn reading_of_removal(&self, council: &Council) -> ToldClaim {
         let shows_removal = |it: &ToldClaim| ClaimMark::shows_removal(it.founder);
@@ -132,11 +137,14 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Whether the mark in the last reading replaces the council of the known leader.
-    pub(in crate::node) fn has_read_of_replaced_leader(&self, now: Instant) -> bool {
+    /// Whether the mark in the last reading of the founding claim replaces the council of the known leader. Then the
+    /// driver should go on reading the claim: if that mark is gone, the leader has to take greater fencing tokens.
+    #[must_use]
+    pub fn has_read_of_replaced_leader(&self, now: Instant) -> bool {
         let known = self.announcements.known_leader(&self.protocols, now);
         known.is_some_and(|(_, term)| {
-            self.protocols.council.warns_leader_of(self.claim_checks.founder, term)
+            let (council, founder) = (&self.protocols.council, self.claim_checks.founder);
+            council.has_claimant(founder) && council.warns_leader_of(founder, term)
         })
     }
 

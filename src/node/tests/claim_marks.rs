@@ -1,7 +1,7 @@
 //! The mark in the founding claim shows that a council was replaced, or that the claim was removed.
 
 use super::*;
-use crate::council::{ClaimMark, Inquiry, LostCouncil};
+use crate::council::{ClaimMark, Inquiry, LostCouncil, ToldClaim};
 
 /// The founder in the claim of this node's council, if that was `later` by some generations, and made by this
 /// `recovery`.
@@ -149,7 +149,7 @@ impl Cluster {
     }
 
     /// The term of a council that was founded a second ago.
-    fn term_of_the_clock(&self) -> Term {
+    pub(super) fn term_of_the_clock(&self) -> Term {
         Term::at_unix_secs(self.now.as_micros() / 1_000_000 - 1)
     }
 }
@@ -318,8 +318,65 @@ fn leader_does_not_rise_into_a_later_mark_that_shows_a_removal() {
     }
 }
 
+/// The news that a reading has named the council may arrive before the warning of its mark.
+#[test]
+fn later_generation_in_a_reading_leaves_the_council_unchecked() {
+    let mut cluster = told_claims::returning_beside_a_new_machine();
+    cluster.run(20_000);
+    let Record { cluster: id, term, .. } = *cluster.hosts[0].node.council().record();
+    let later = ClaimMark::of(id, term.next_generation().unwrap());
+    cluster.hosts[1].node.protocols.council.note_held_claim(cluster.now, later.generation());
+    cluster.run(3_000);
+    let member = &mut cluster.hosts[1].node;
+    assert!(!member.has_read_of_replaced_leader(cluster.now));
+    member.handle_own_claim(cluster.now, later.written_into(id));
+    assert!(member.has_read_of_replaced_leader(cluster.now));
+    cluster.run(3_000);
+    assert!(!cluster.hosts[0].node.council().has_council());
+}
+
+#[test]
+fn told_mark_counts_until_a_later_reading_has_an_earlier_generation() {
+    for is_gone in [false, true] {
+        let mut cluster = told_claims::returning_beside_a_new_machine();
+        cluster.run(3_000);
+        let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
+        let Record { cluster: id, term, .. } = *node.council().record();
+        let [own, later] = [term, term.next_generation().unwrap()]
+            .map(|it| ClaimMark::of(id, it).written_into(id));
+        node.note_claim_read_at(now);
+        node.note_founder_in_claim(if is_gone { own } else { later });
+        node.dismiss_told_end(now);
+        let read_at = now - Duration::from_secs(1);
+        node.protocols
+            .council
+            .note_told_claim(now, ToldClaim { founder: later, read_at, span_ms: 0 });
+        assert_eq!(node.council().told_claim().is_none(), is_gone);
+    }
+}
+
+#[test]
+fn restarted_member_lets_the_leader_rise_above_a_mark_that_is_gone() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.start(4, None);
+    cluster.run(10_000);
+    let Record { cluster: id, term, .. } = *cluster.hosts[0].node.council().record();
+    let later = ClaimMark::of(id, term.next_generation().unwrap());
+    cluster.hosts[3].node.handle_own_claim(cluster.now, later.written_into(id));
+    cluster.restart_host(4);
+    cluster.run(3_000);
+    cluster.hosts[3].node.handle_own_claim(cluster.now, ClaimMark::of(id, term).written_into(id));
+    cluster.run(10_000);
+    let leader = cluster.leader().unwrap();
+    assert!(cluster.hosts[leader].node.council().mark().generation() > later.generation());
+}
+
 #[test]
 fn rules_of_the_mark_are_needed() {
+    assert_needed(
+        Rule::CompareHeldGeneration,
+        later_generation_in_a_reading_leaves_the_council_unchecked,
+    );
     assert_needed(
         Rule::JudgeMarkBeforeRise,
         leader_does_not_rise_into_a_later_mark_that_shows_a_removal,

@@ -428,7 +428,7 @@ fn new_member_tells_the_voters_of_a_founder_that_it_cannot_judge() {
         cluster.run(10_000);
         for host in &mut cluster.hosts[..member] {
             let council = &mut host.node.protocols.council;
-            council.handle_held_claim(&Now { mono: cluster.now, window: None }, None, true);
+            council.handle_held_claim(&Now { mono: cluster.now, window: None }, None, 0, true);
         }
         cluster.hosts[member].node.note_founder_in_claim(77 << 32 | 5);
         cluster.run(3_000);

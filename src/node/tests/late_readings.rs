@@ -180,7 +180,7 @@ fn member_no_longer_tells_of_a_reading_when_a_later_one_has_named_the_council() 
 /// The news may have waited in the socket, and the claim may have changed meanwhile.
 #[test]
 fn reading_of_which_a_voter_hears_right_after_a_pause_refutes_no_doubt() {
-    for step in [ClaimStep::Answer, ClaimStep::Held { is_unchecked: false }] {
+    for step in [ClaimStep::Answer, ClaimStep::Held { is_unchecked: false, generation: 0 }] {
         for (pause_ms, is_refuted) in [(0, true), (20_000, false)] {
             let mut cluster = doubting_beside_a_spare();
             let (id, now) = (cluster.cluster_id(), cluster.now + Duration::from_millis(pause_ms));
@@ -247,7 +247,7 @@ fn second_reading_counts_only_if_it_has_begun_during_the_doubt() {
 fn member_that_knows_of_a_later_reading_refutes_a_doubt() {
     let mut cluster = doubting_beside_a_spare();
     cluster.hosts[1].node.set_checks_end(false);
-    cluster.hosts[1].node.protocols.council.note_held_claim(cluster.now);
+    cluster.hosts[1].node.protocols.council.note_held_claim(cluster.now, 0);
     cluster.run(20_000);
     assert_eq!(cluster.leader(), Some(0));
 }

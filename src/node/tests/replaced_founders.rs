@@ -77,7 +77,7 @@ fn leader_starts_no_election_for_the_founder_while_most_disks_hang() {
 #[test]
 fn mutant_that_risks_the_leadership_for_the_founder_is_found() {
     assert_needed(
-        Rule::CheckDisksForMerge,
+        Rule::CheckDisksForRise,
         leader_starts_no_election_for_the_founder_while_most_disks_hang,
     );
 }

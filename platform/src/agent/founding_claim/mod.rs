@@ -479,8 +479,9 @@ impl FoundingClaim {
             None => self.known.standing == Standing::Foreign && self.known.entry.ended.is_some(),
         };
         // An operator may have removed a claim that another council had. And this node may lead by now.
-        let may_have_changed =
-            self.known.loss(node).is_some() && now.since(self.read_at) >= patience(node);
+        let may_have_changed = (self.known.loss(node).is_some()
+            || node.has_read_of_replaced_leader(now))
+            && now.since(self.read_at) >= patience(node);
         // The founder may still found a council, and mark the claim then. Mostly it is that of this council, and gone.
         let age = self.read_at.since(council_since);
         let may_get_mark = node.council().role() == Role::Leader

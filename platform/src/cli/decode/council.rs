@@ -84,8 +84,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             ClaimStep::Denial => ("denial", None),
             ClaimStep::Majority => ("majority", None),
             ClaimStep::HeldQuestion => ("held_question", None),
-            ClaimStep::Held { is_unchecked } => {
+            ClaimStep::Held { is_unchecked, generation } => {
                 output.flag("unchecked", is_unchecked);
+                output.number("generation", generation.into());
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),

@@ -1,0 +1,88 @@
+//! A leader must not give up its term for an election that nobody can win.
+
+use super::*;
+use crate::council::ClaimMark;
+
+/// The only voter has proposed two more voters, and these are lost.
+fn with_lost_new_voters() -> Cluster {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() };
+    cluster.start(1, None);
+    cluster.found_at_once(0);
+    cluster.run(20_000);
+    for host in [2, 3] {
+        cluster.start(host, None);
+        cluster.hosts.last_mut().unwrap().write_time = Duration::from_secs(1);
+    }
+    cluster.run_until("a change", |it| it.hosts[0].node.council().may_abandon_change());
+    cluster.hosts.truncate(1);
+    cluster
+}
+
+fn find_removal(cluster: &mut Cluster, at: usize) {
+    let node = &mut cluster.hosts[at].node;
+    node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+}
+
+#[test]
+fn leader_rises_after_a_removal_only_when_a_quorum_can_write() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    cluster.run(10_000);
+    let (leader, lost) = (cluster.leader().unwrap(), cluster.term_of_the_clock());
+    (0..3).for_each(|at| cluster.hosts[at].disk_hangs = at != leader);
+    find_removal(&mut cluster, leader);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(leader));
+    assert!(!cluster.hosts[leader].node.council().may_clear_removal());
+    cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
+    cluster.run(5_000);
+    assert!(cluster.token(leader) > lost.token());
+}
+
+#[test]
+fn leader_abandons_its_change_before_it_rises_after_a_removal() {
+    let mut cluster = with_lost_new_voters();
+    let lost = cluster.term_of_the_clock();
+    find_removal(&mut cluster, 0);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(0));
+    assert!(cluster.token(0) > lost.token());
+}
+
+#[test]
+fn leader_abandons_its_change_before_it_rises_above_a_mark_that_is_gone() {
+    let mut cluster = with_lost_new_voters();
+    let node = &mut cluster.hosts[0].node;
+    let Record { cluster: id, term, .. } = *node.council().record();
+    let later = term.next_generation().unwrap();
+    for marked in [later, term] {
+        node.handle_own_claim(cluster.now, ClaimMark::of(id, marked).written_into(id));
+    }
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(0));
+    assert!(cluster.hosts[0].node.council().mark().generation() > later.generation());
+}
+
+#[test]
+fn only_voter_abandons_its_change_after_a_pause_but_not_after_a_restore() {
+    for (case, leader) in [("pause", Some(0)), ("sleep", Some(0)), ("restore", None)] {
+        let mut cluster = with_lost_new_voters();
+        match case {
+            "pause" => cluster.now += Duration::from_secs(4),
+            _ => cluster.hosts[0].node.handle_restore(cluster.now, case == "restore"),
+        }
+        cluster.run(30_000);
+        assert_eq!(cluster.leader(), leader, "{case}");
+    }
+}
+
+#[test]
+fn mutants_that_give_up_a_term_too_early_are_found() {
+    assert_needed(
+        Rule::CheckDisksForRise,
+        leader_rises_after_a_removal_only_when_a_quorum_can_write,
+    );
+    assert_needed(
+        Rule::AbandonBeforeStepDown,
+        only_voter_abandons_its_change_after_a_pause_but_not_after_a_restore,
+    );
+}
