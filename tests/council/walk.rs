@@ -299,13 +299,16 @@ impl Walk {
     }
 
     fn change(&mut self, which: usize, act: impl FnOnce(&mut Node)) -> Verdict {
-        let before = self.state_of(which);
+        let leads = |node: &Node| node.council.as_ref().is_some_and(|c| c.role() == Role::Leader);
+        let (before, has_led) = (self.state_of(which), leads(&self.nodes[which]));
         act(&mut self.nodes[which]);
         // A leader proposes at most one version during `act`. Before the next one, it has to commit or abandon this
         // one, which only a later `act` can do. So the states before and after `act` show every proposed version.
         let after = self.state_of(which);
+        // A leader may abandon a change of voters and step down in one step.
         if let (Some(before), Some(after)) = (before, after)
-            && self.nodes[which].council.as_ref().is_some_and(|c| c.role() == Role::Leader)
+            && (leads(&self.nodes[which])
+                || has_led && after.id.term == before.id.term && after.id > before.id)
         {
             self.judge.proposed(&before, &after);
         }

@@ -195,7 +195,7 @@ impl Machine {
         let handled = message.map(|message| machine.council.handle_message(&now, message));
         machine.change(event, setting, &now);
         let mut proposed = Vec::new();
-        machine.note_proposal(self.council.record().state.id, &mut proposed);
+        machine.note_proposal(self.council.role(), self.council.record().state.id, &mut proposed);
         machine.write(&now, &mut proposed);
         let sent: Vec<Message> = iter::from_fn(|| machine.council.poll_message(&now)).collect();
         let violation = if handled == Some(Err(Refused::Impossible)) {
@@ -255,16 +255,19 @@ impl Machine {
         while !self.is_disk_stuck
             && let Some((change, record)) = self.council.poll_persist()
         {
-            let before = record.state.id;
+            let (role, before) = (self.council.role(), record.state.id);
             self.disk = Some(record.clone());
             self.council.handle_persisted(now, change);
-            self.note_proposal(before, proposed);
+            self.note_proposal(role, before, proposed);
         }
     }
 
-    fn note_proposal(&self, before: Version, proposed: &mut Vec<(Version, State)>) {
+    /// The node had this `role` and the version `before` when the step began.
+    fn note_proposal(&self, role: Role, before: Version, proposed: &mut Vec<(Version, State)>) {
         let state = &self.council.record().state;
-        if self.council.role() == Role::Leader && state.id != before {
+        // A leader may abandon a change of voters and step down in one step.
+        let is_last = role == Role::Leader && state.id.term == before.term && state.id > before;
+        if is_last || self.council.role() == Role::Leader && state.id != before {
             proposed.push((before, state.clone()));
         }
     }
