@@ -2,7 +2,7 @@
 //! finds no claim writes one that [shows the removal](super::ClaimMark::shows_removal). Only an elected node changes
 //! that, in a term of the present time. The section "Ending" of `docs/council.md` has the rules.
 
-use super::local::{NEWS_TIME, Removal, RemovalStage};
+use super::local::{NEWS_TIME, RemovalStage};
 use super::{Council, Inquiry, Now, Role, Rule, Term};
 use crate::time::{Duration, Instant};
 
@@ -18,11 +18,26 @@ impl Council {
     /// This node or another one has found the removal in a reading that began at `read_at`. Returns whether that is
     /// news.
     pub(crate) fn note_removed_claim(&mut self, now: Instant, read_at: Instant) -> bool {
+        if self.removal.stage == RemovalStage::Settled && self.removal.risen_in != self.record.term
+        {
+            // Another leader may have cleared the last removal.
+            self.removal.forget();
+        }
         let is_news = self.removal.learn(now, read_at);
         if is_news {
             self.expect_outdated_end(read_at);
         }
         is_news
+    }
+
+    /// A reading that began at `read_at` has named this council, and shown no removal. The next one needs another rise.
+    pub(crate) fn note_cleared_removal(&mut self, now: Instant, read_at: Instant) {
+        if self.may_clear_removal()
+            && read_at >= self.removal.known_at
+            && self.follows(Rule::RiseAfterEachRemoval)
+        {
+            self.removal.clear(now);
+        }
     }
 
     /// Handles the removal of which a member has `told`, if any. Returns whether this node has to send its own
@@ -111,7 +126,7 @@ impl Council {
         // A council that has led with the claim has hardly missed greater tokens.
         let has_low_token = self.is_before_first_lease()
             || self.inquiry.is_open()
-            || self.inquiry.unchecked_since().is_some();
+            || self.inquiry.was_unchecked_after(self.removal.read_at - NEWS_TIME);
         if waits || self.term_after_removal(now).is_some() && !self.prepare_rise(now, has_low_token)
         {
             return;
@@ -145,7 +160,7 @@ impl Council {
     /// This node leads.
     pub(super) fn settle_removal(&mut self) {
         if self.removal.stage == RemovalStage::Risen {
-            self.removal.stage = RemovalStage::Settled;
+            (self.removal.stage, self.removal.risen_in) = (RemovalStage::Settled, self.record.term);
         }
     }
 
@@ -153,7 +168,7 @@ impl Council {
     /// term to which it has risen, a slow disk has made the last inquiry lapse. The node must not rise again and again.
     pub(super) fn forget_removal(&mut self) {
         if self.removal.stage != RemovalStage::Risen || self.removal.risen_in != self.record.term {
-            self.removal = Removal::NONE;
+            self.removal.forget();
         }
     }
 }

@@ -103,6 +103,8 @@ pub enum Rule {
     RiseAboveMark,
     /// Voters that return to a removed claim take a term of the present time.
     RiseAfterRemoval,
+    /// A leader does so again after the next removal.
+    RiseAfterEachRemoval,
     /// They do not if the mark in that claim replaces their council.
     JudgeMarkBeforeRise,
     /// A reading does not confirm the council of a voter if its mark has a later generation.
@@ -259,6 +261,8 @@ pub enum Rule {
     LoseLocksOfFormerCouncil,
     /// A founder with a longer period waits longer for the members of an existing cluster.
     AwaitProbes,
+    /// So does one with a silent seed, or with an introduction that is not complete.
+    AwaitHellos,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.

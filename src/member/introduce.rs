@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::limits::HELLOS_PER_PERIOD;
 use crate::reject::Reject;
 use crate::seal::{Seal, Sealing};
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 use crate::wire::{
     Challenge, Details, Form, Header, Hello, LONG_DETAILS_PROTOCOL, LongDetails, Refusal, Refused,
     Token,
@@ -46,6 +46,9 @@ impl Sender<'_> {
         if self.seal.is_some() { Form::Sealed } else { Form::Plain }
     }
 }
+
+/// A node that looks for this one sends several hellos in this time.
+const NEXT_HELLO_TIME: Duration = Duration::from_secs(10);
 
 impl<const N: usize> Swim<N> {
     /// Returns the index of the seed to which this node has sent the token. The token alone does not verify the node
@@ -125,6 +128,12 @@ impl<const N: usize> Swim<N> {
         encode(details, if has_long { &long } else { &LongDetails::NONE })
     }
 
+    /// A node that has lately sent a hello, and is still unknown. The rest of its introduction may have been lost.
+    pub(crate) fn awaited_node(&self, now: Instant) -> Option<Address> {
+        let (address, until) = self.introductions.challenged;
+        (now < until && self.find(&address).is_none()).then_some(address)
+    }
+
     /// Returns the sender's row; `None` if the sender is not verified, or is unknown and leaving.
     ///
     /// # Errors
@@ -143,6 +152,9 @@ impl<const N: usize> Swim<N> {
             return Err(self.refuse(sender, Refusal::Conflict));
         }
         if !is_proven {
+            if self.awaited_node(self.now).is_none_or(|it| it == *sender.address) {
+                self.introductions.challenged = (*sender.address, self.now + NEXT_HELLO_TIME);
+            }
             let observed = (sender.source != sender.address).then_some(*sender.source);
             let reply = Reply::Challenge { echo: Some(hello.token), observed };
             self.queue_reply(sender.address, sender.bytes, Some(sender.form()), reply);

@@ -112,7 +112,7 @@ impl<const N: usize> Swim<N> {
     /// Sends a hello to the first three seeds that are not live members. Such a seed may have been replaced by a new
     /// machine that knows no seeds itself. If the new machine gets no hello within 5 s, it founds a second council. It
     /// cannot wait for its turn in `reconnect`, which may come only after minutes. Further seeds get their hellos in
-    /// rounds, which are less frequent.
+    /// rounds, which are less frequent if there are many.
     ///
     /// `except` is the node to which `reconnect` has just sent a hello. It gets no second one, and neither do seeds
     /// that `contact_seeds` asks anyway. If `except` is `None`, all three seeds get a hello.
@@ -138,6 +138,11 @@ impl<const N: usize> Swim<N> {
             }
         }
         self.joining.start_round(self.now, further);
+    }
+
+    /// See [`Joining::lacks_leader`](super::state::joining::Joining::lacks_leader).
+    pub(crate) const fn set_lacks_leader(&mut self, lacks_leader: bool) {
+        self.joining.lacks_leader = lacks_leader;
     }
 
     /// See [`Node::contact`](crate::Node::contact).

@@ -238,6 +238,8 @@ impl<const N: usize> Node<N> {
                 self.removal_news.begin(now);
             }
             self.follow_council(now);
+        } else {
+            self.protocols.council.note_cleared_removal(now, read_at);
         }
         let announced = self.announcement().id.term.generation();
         let Self { protocols, announcements, .. } = self;

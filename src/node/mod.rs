@@ -258,6 +258,8 @@ impl<const N: usize> Node<N> {
         }
         self.judge_told_claim(now);
         self.inquiry_rounds.handle_timeout(&mut self.protocols, now);
+        let lacks_leader = self.knows_council() && !self.may_have_leader(now);
+        self.protocols.swim.set_lacks_leader(lacks_leader);
         // Membership is last, because a task may have told it to leave.
         self.protocols.swim.handle_timeout(now);
         self.announcements.handle_timeout(&self.protocols, now);

@@ -49,6 +49,8 @@ pub(crate) struct OpenInquiry {
     /// When this node has learned that the voters have returned; zero = a reading has named the council since. This
     /// outlasts the inquiry.
     unchecked_since: Instant,
+    /// When the reading began that has last ended this state.
+    checked_at: Instant,
     /// When this node first saw its council lead after the inquiry, or after its start; zero = it has not yet.
     led_since: Instant,
     pub(crate) told_claim: ToldClaim,
@@ -70,6 +72,7 @@ impl OpenInquiry {
         is_uncompared: false,
         has_reading: false,
         unchecked_since: Instant::ZERO,
+        checked_at: Instant::ZERO,
         led_since: Instant::ZERO,
         told_claim: ToldClaim::NONE,
         old_candidate: NOBODY,
@@ -112,14 +115,19 @@ impl OpenInquiry {
         (self.unchecked_since != Instant::ZERO).then_some(self.unchecked_since)
     }
 
+    /// Whether the council is unchecked, or was so until a reading that began after this instant.
+    pub(crate) fn was_unchecked_after(&self, at: Instant) -> bool {
+        self.unchecked_since().is_some() || self.checked_at > at
+    }
+
     pub(crate) fn note_unchecked(&mut self, now: Instant) {
         self.unchecked_since = self.unchecked_since().unwrap_or(now);
     }
 
     /// A reading that began at this instant has named the council.
     pub(crate) fn note_check(&mut self, at: Instant) {
-        if at >= self.joined_at {
-            self.unchecked_since = Instant::ZERO;
+        if at >= self.joined_at && self.unchecked_since().is_some() {
+            (self.unchecked_since, self.checked_at) = (Instant::ZERO, at);
         }
     }
 

@@ -24,8 +24,10 @@ pub(crate) struct Removal {
     pub(crate) known_at: Instant,
     /// When the reading began that has shown the removal, on this node or another one.
     pub(crate) read_at: Instant,
-    /// The term of this node at the start of the stage [`RemovalStage::Risen`].
+    /// The term of this node at the start of the stage [`RemovalStage::Risen`] or [`RemovalStage::Settled`].
     pub(crate) risen_in: Term,
+    /// When this node has found that the claim no longer shows an earlier removal.
+    cleared_at: Instant,
     /// The ids of other voters, and by how many seconds their clocks are ahead of this node's monotonic clock. A time
     /// service may step its own Unix time meanwhile.
     clocks: Vec<(u64, i64), VOTERS>,
@@ -37,16 +39,27 @@ impl Removal {
         known_at: Instant::ZERO,
         read_at: Instant::ZERO,
         risen_in: Term::ZERO,
+        cleared_at: Instant::ZERO,
         clocks: Vec::new(),
     };
 
-    /// Returns `false`, and changes nothing, if this node already knows of the removal.
+    /// Returns `false`, and changes nothing, if this node already knows of the removal, or has seen it cleared.
     pub(crate) fn learn(&mut self, now: Instant, read_at: Instant) -> bool {
-        let is_news = self.stage == RemovalStage::Unknown;
+        let is_news = self.stage == RemovalStage::Unknown && read_at >= self.cleared_at;
         if is_news {
             *self = Self { stage: RemovalStage::Known, known_at: now, read_at, ..Self::NONE };
         }
         is_news
+    }
+
+    /// Lets a removal count as news again.
+    pub(crate) fn forget(&mut self) {
+        *self = Self { cleared_at: self.cleared_at, ..Self::NONE };
+    }
+
+    /// The same, but only for readings that begin from `now` on.
+    pub(crate) fn clear(&mut self, now: Instant) {
+        *self = Self { cleared_at: now, ..Self::NONE };
     }
 
     /// The clock of the voter `id` shows the term `told`.

@@ -17,6 +17,8 @@ pub(crate) struct Introductions {
     /// Whether each datagram of this node contains its advertised address. Receivers need this if the source address is
     /// another one, for example behind a NAT.
     pub(crate) sends_advertised: bool,
+    /// A node whose hello this one has answered with a challenge, and until when its next hello is expected.
+    pub(crate) challenged: (Address, Instant),
     /// The member that has sent new details most recently.
     pub(crate) last_with_new_details: Option<Slot>,
     /// The member that has most recently begun to stop.
@@ -41,6 +43,7 @@ impl Introductions {
         replies: Deque::new(),
         hellos: 0,
         sends_advertised: false,
+        challenged: (Address::NONE, Instant::ZERO),
         last_with_new_details: None,
         last_to_stop: None,
         refute_other_node_after: Instant::ZERO,

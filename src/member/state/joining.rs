@@ -13,9 +13,12 @@ use crate::time::{Duration, Instant};
 pub(crate) const DELAY_FIRST: Duration = Duration::from_millis(100);
 pub(crate) const DELAY_MAX: Duration = Duration::from_secs(10);
 
-/// The least time between two rounds of hellos to all listed seeds. With the pause until a node's next turn, it is less
-/// than the 5 s for which a founder without seeds waits.
-const ROUND_INTERVAL: Duration = Duration::from_millis(2_500);
+/// After a round of hellos, the next one waits this long for each hello: those to machines that are off fill the
+/// socket. With all seeds, and the pause until a node's next turn, that is less than the 5 s for which a founder waits.
+const PAUSE_PER_HELLO: Duration = Duration::from_millis(80);
+
+/// The least time between two rounds. It is a little less than the time between two turns.
+const LEAST_ROUND_INTERVAL: Duration = Duration::from_millis(900);
 
 /// One hello, in the unit of [`Joining::hello_credit`].
 pub(crate) const ONE_HELLO: u32 = 1_000_000;
@@ -38,6 +41,8 @@ pub(crate) struct Joining {
     due: u32,
     /// No other round begins before this instant.
     next_round_at: Instant,
+    /// The node belongs to a council, and knows no leader. Then its rounds include the seeds that it only remembers.
+    pub(crate) lacks_leader: bool,
     /// The operator's list also has this node, which is not among `seeds`.
     pub(crate) lists_own: bool,
     /// Whether the application still looks for seeds, for example by resolving names.
@@ -65,6 +70,7 @@ impl Joining {
         remembered: 0,
         due: 0,
         next_round_at: Instant::ZERO,
+        lacks_leader: false,
         lists_own: false,
         is_seeking: false,
         delay: Duration::ZERO,
@@ -105,11 +111,13 @@ impl Joining {
         at
     }
 
-    /// Begins a round of hellos to those of these `seeds` that are on the operator's list, unless one has just begun.
+    /// Begins a round of hellos to these `seeds`, unless one has just begun.
     pub(crate) fn start_round(&mut self, now: Instant, seeds: u32) {
         if now >= self.next_round_at {
-            (self.due, self.next_round_at) =
-                (seeds & !self.remembered & !self.refused, now + ROUND_INTERVAL);
+            let left_out = if self.lacks_leader { 0 } else { self.remembered };
+            self.due = seeds & !left_out & !self.refused;
+            let pause = PAUSE_PER_HELLO.times(self.due.count_ones());
+            self.next_round_at = now + pause.max(LEAST_ROUND_INTERVAL);
         }
     }
 

@@ -478,6 +478,20 @@ fn first_seed_gets_a_hello_at_each_reconnect_even_if_many_seeds_are_dead() {
     assert!(hellos.values().sum::<u32>() <= 80, "{hellos:?}");
 }
 
+/// Founders that meet each other wait for only 2 s.
+#[test]
+fn each_of_a_few_seeds_gets_a_hello_each_second_if_it_is_listed_or_nobody_leads() {
+    for (is_listed, lacks_leader) in [(true, false), (false, true), (false, false)] {
+        let mut lone = Lone::<32>::among(2..=2);
+        (100..115).for_each(|host| lone.swim.join(lone.now, address(host)).unwrap());
+        lone.swim.joining.mark_remembered(&|_| !is_listed);
+        lone.swim.set_lacks_leader(lacks_leader);
+        lone.run_ms(60_000);
+        let hellos = lone.run_ms(20_000).iter().filter(|(to, _)| *to == address(114)).count();
+        assert_eq!(hellos >= 19, is_listed || lacks_leader, "{hellos}");
+    }
+}
+
 /// A founder without seeds waits for 5 s, and may have the address of any seed on the operator's list.
 #[test]
 fn each_listed_seed_gets_a_hello_within_4_s() {

@@ -1,4 +1,4 @@
-//! A leader must not give up its term for an election that nobody can win.
+//! When a leader gives up its term: for greater tokens, but not for an election that nobody can win.
 
 use super::*;
 use crate::council::ClaimMark;
@@ -20,7 +20,46 @@ fn with_lost_new_voters() -> Cluster {
 
 fn find_removal(cluster: &mut Cluster, at: usize) {
     let node = &mut cluster.hosts[at].node;
+    node.note_claim_read_at(cluster.now);
     node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
+    node.dismiss_told_end(cluster.now);
+}
+
+#[test]
+fn leader_rises_after_each_removal() {
+    for reader in 0..3 {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        for _ in 0..2 {
+            cluster.run(30_000);
+            let (leader, lost) = (cluster.leader().unwrap(), cluster.term_of_the_clock());
+            cluster.hosts[leader].node.set_checks_end(true);
+            find_removal(&mut cluster, reader);
+            cluster.run(100);
+            if cluster.hosts[leader].node.end_check_since().is_some() {
+                find_removal(&mut cluster, leader);
+            }
+            cluster.run(5_000);
+            assert!(cluster.token(leader) > lost.token(), "{reader}");
+            let node = &mut cluster.hosts[leader].node;
+            let marked = node.council().mark().written_into(node.council().record().cluster);
+            node.note_claim_read_at(cluster.now);
+            node.handle_own_claim(cluster.now, marked);
+            node.pass_end_check(cluster.now);
+        }
+    }
+}
+
+/// The council has returned while the store was down, so its token is probably too low.
+#[test]
+fn unchecked_leader_gives_up_its_token_after_a_removal_although_its_disk_hangs() {
+    let mut cluster = told_claims::returning_beside_a_new_machine();
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.hosts[0].node.handle_unix_time(cluster.now, 1_900_000_000_000);
+    cluster.hosts[0].disk_hangs = true;
+    find_removal(&mut cluster, 0);
+    cluster.run(1_000);
+    assert_eq!(cluster.leader(), None);
 }
 
 #[test]
@@ -85,4 +124,9 @@ fn mutants_that_give_up_a_term_too_early_are_found() {
         Rule::AbandonBeforeStepDown,
         only_voter_abandons_its_change_after_a_pause_but_not_after_a_restore,
     );
+}
+
+#[test]
+fn mutant_that_rises_only_after_the_first_removal_is_found() {
+    assert_needed(Rule::RiseAfterEachRemoval, leader_rises_after_each_removal);
 }

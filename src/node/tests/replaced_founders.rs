@@ -127,3 +127,31 @@ fn founder_with_a_long_period_waits_until_it_is_probed() {
 fn mutant_that_ignores_the_period_is_found() {
     assert_needed(Rule::AwaitProbes, founder_with_a_long_period_waits_until_it_is_probed);
 }
+
+#[test]
+fn founder_waits_for_a_member_whose_introduction_is_not_complete() {
+    for (lost_for_ms, founds) in [(25_000, false), (35_000, true)] {
+        let mut cluster = with_replaced_founder(Cluster::new());
+        cluster.mute.push(1);
+        cluster.run(lost_for_ms);
+        assert_eq!(cluster.hosts[3].node.knows_council(), founds);
+    }
+}
+
+#[test]
+fn founder_beside_new_nodes_waits_for_5_s_if_a_seed_is_silent() {
+    let mut cluster = Cluster::new();
+    (1..=2).for_each(|host| _ = cluster.start(host, None));
+    let founder = &mut cluster.hosts[0].node;
+    [2, 9].into_iter().for_each(|seed| founder.join(cluster.now, address(seed)).unwrap());
+    founder.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run_without_leader(5_000);
+    cluster.run(3_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
+
+#[test]
+fn mutant_that_does_not_wait_for_hellos_is_found() {
+    assert_needed(Rule::AwaitHellos, founder_waits_for_a_member_whose_introduction_is_not_complete);
+    assert_needed(Rule::AwaitHellos, founder_beside_new_nodes_waits_for_5_s_if_a_seed_is_silent);
+}
