@@ -212,7 +212,7 @@ fn founder_counts_itself_only_if_it_is_a_seed() {
         cluster.start_founder(1);
         seeds.for_each(|seed| cluster.hosts[0].node.join(cluster.now, address(seed)).unwrap());
         cluster.start(2, None);
-        cluster.run_without_leader(crate::node::founding::DISCOVERY_TIME.as_millis());
+        cluster.run_without_leader(founding::DISCOVERY_TIME.as_millis());
         cluster.run(3_000);
         assert_eq!(cluster.leader().is_none(), waits);
     }
