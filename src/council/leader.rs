@@ -37,7 +37,7 @@ impl Council {
         match self.claim(now) {
             Ok(_) => {
                 self.attendance.note_leader(now.mono, constants);
-                self.settle_removal();
+                self.settle_removal(now.mono);
             }
             Err(NoClaim::Waiting) if self.is_acknowledged_in_time(now) => {
                 self.inquiry.note_waiting(now.mono);

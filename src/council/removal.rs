@@ -26,6 +26,9 @@ impl Council {
         let is_news = self.removal.learn(now, read_at);
         if is_news {
             self.expect_outdated_end(read_at);
+        } else if self.role != Role::Leader {
+            // The leader may have cleared the removal that this node knew of.
+            self.removal.read_at = self.removal.read_at.max(read_at);
         }
         is_news
     }
@@ -52,6 +55,9 @@ impl Council {
             return false;
         }
         let read_at = now - Duration::from_millis(removal_age_ms.into());
+        if self.removal.is_cleared_since(read_at) {
+            return false;
+        }
         let is_news = self.note_removed_claim(now, read_at);
         if self.record.state.configuration.contains(from) {
             self.removal.note_clock(now, from, clock);
@@ -157,9 +163,12 @@ impl Council {
         (self.record.term < first && self.follows(Rule::RiseAfterRemoval)).then_some(first)
     }
 
-    /// This node leads.
-    pub(super) fn settle_removal(&mut self) {
+    /// This node leads. It has to clear the removal, of which it may only have been told.
+    pub(super) fn settle_removal(&mut self, now: Instant) {
         if self.removal.stage == RemovalStage::Risen {
+            if self.participation.checks_end {
+                self.inquiry.ask_for_claim(now);
+            }
             (self.removal.stage, self.removal.risen_in) = (RemovalStage::Settled, self.record.term);
         }
     }

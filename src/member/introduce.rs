@@ -128,7 +128,14 @@ impl<const N: usize> Swim<N> {
         encode(details, if has_long { &long } else { &LongDetails::NONE })
     }
 
-    /// A node that has lately sent a hello, and is still unknown. The rest of its introduction may have been lost.
+    /// This node challenges the one at this address.
+    pub(super) fn await_introduction(&mut self, of: &Address) {
+        if self.awaited_node(self.now).is_none_or(|it| it == *of) {
+            self.introductions.challenged = (*of, self.now + NEXT_HELLO_TIME);
+        }
+    }
+
+    /// A node that has lately sent a datagram, and is still unknown. The rest of its introduction may have been lost.
     pub(crate) fn awaited_node(&self, now: Instant) -> Option<Address> {
         let (address, until) = self.introductions.challenged;
         (now < until && self.find(&address).is_none()).then_some(address)
@@ -152,9 +159,7 @@ impl<const N: usize> Swim<N> {
             return Err(self.refuse(sender, Refusal::Conflict));
         }
         if !is_proven {
-            if self.awaited_node(self.now).is_none_or(|it| it == *sender.address) {
-                self.introductions.challenged = (*sender.address, self.now + NEXT_HELLO_TIME);
-            }
+            self.await_introduction(sender.address);
             let observed = (sender.source != sender.address).then_some(*sender.source);
             let reply = Reply::Challenge { echo: Some(hello.token), observed };
             self.queue_reply(sender.address, sender.bytes, Some(sender.form()), reply);

@@ -275,6 +275,7 @@ impl<const N: usize> Swim<N> {
             // The advertised address may be forged. So the challenge goes there only if it is the address of a live
             // member, and otherwise to the source address.
             let to = if live.is_some() { sender.address } else { sender.source };
+            self.await_introduction(sender.address);
             let reply = Reply::Challenge { echo: None, observed: None };
             self.queue_reply(to, sender.bytes, Some(sender.form()), reply);
         }

@@ -156,6 +156,14 @@ impl<const N: usize> Node<N> {
         waits.then(|| self.protocols.swim.silent_seeds())
     }
 
+    /// The unknown node for which this founder waits, for 30 s at most. That node has sent a datagram, and may belong
+    /// to a council.
+    #[must_use]
+    pub fn awaited_introduction(&self, now: Instant) -> Option<Address> {
+        let may_wait = matches!(self.tasks.founders, Founders::Alone(_) | Founders::Listed(..));
+        founding::awaited_introduction(&self.protocols, now).filter(|_| may_wait)
+    }
+
     /// Two live members with the same id, this node first if it is one of them. Neither votes while they share the id.
     #[must_use]
     pub fn id_conflict(&self) -> Option<[Address; 2]> {

@@ -211,8 +211,17 @@ fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool
 fn awaits_hellos<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
     let (swim, awake_for) = (&protocols.swim, now.since(protocols.clock.awake_since));
     let lacks_seed = awake_for < DISCOVERY_TIME && swim.silent_seeds().next().is_some();
-    let is_sought = awake_for < LONGEST_HELLO_WAIT && swim.awaited_node(now).is_some();
-    (lacks_seed || is_sought) && protocols.council.follows(Rule::AwaitHellos)
+    (lacks_seed || awaited_introduction(protocols, now).is_some())
+        && protocols.council.follows(Rule::AwaitHellos)
+}
+
+/// The unknown node for whose introduction a founder waits.
+pub(super) fn awaited_introduction<const N: usize>(
+    protocols: &Protocols<N>,
+    now: Instant,
+) -> Option<Address> {
+    let may_wait = now.since(protocols.clock.awake_since) < LONGEST_HELLO_WAIT;
+    protocols.swim.awaited_node(now).filter(|_| may_wait)
 }
 
 /// The constants of a new council, if the driver has given these.

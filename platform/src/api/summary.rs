@@ -405,7 +405,10 @@ impl<const N: usize> Summary<'_, N> {
         let status = self.node.status();
         // The holder of the founding claim begins to found the council even if no seed has answered.
         if status.joined || self.node.council().is_founding() {
-            return f.write_str("it is being founded");
+            f.write_str("it is being founded")?;
+            return self.node.awaited_introduction(self.now.mono).map_or(Ok(()), |other| {
+                write!(f, "; this node waits for up to 30 s for {other}, which may not receive its answers")
+            });
         }
         if status.seeds.is_empty() {
             return f.write_str("this node has no address to join through yet; the log says why");

@@ -300,3 +300,21 @@ fn member_of_a_lost_cluster_does_not_prevent_the_founding_after_an_end() {
     council.join(new_node(&store, council.agents[1].addr()));
     assert_eq!(council.leader_after(token).agent, 2);
 }
+
+/// The leader may miss the news of a reading, so the member has to repeat it.
+#[test]
+fn member_reads_a_claim_again_that_still_shows_a_removal() {
+    let store = store_that_can_fail();
+    let mut council = voter_and_member(&store);
+    fs::write(store.program().with_extension("fails"), council.agents[0].addr()).unwrap();
+    council.agents[1].crash();
+    store.remove_claim();
+    let trace = store.trace_of("bootstrap_restore", &council.agents[1]);
+    let _ = fs::remove_file(&trace);
+    council.restart(&[1]);
+    for _ in 0..3 {
+        eventually("the member reads the claim", || {
+            fs::remove_file(&trace).map_err(|e| e.to_string())
+        });
+    }
+}

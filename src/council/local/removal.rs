@@ -45,11 +45,15 @@ impl Removal {
 
     /// Returns `false`, and changes nothing, if this node already knows of the removal, or has seen it cleared.
     pub(crate) fn learn(&mut self, now: Instant, read_at: Instant) -> bool {
-        let is_news = self.stage == RemovalStage::Unknown && read_at >= self.cleared_at;
+        let is_news = self.stage == RemovalStage::Unknown && !self.is_cleared_since(read_at);
         if is_news {
             *self = Self { stage: RemovalStage::Known, known_at: now, read_at, ..Self::NONE };
         }
         is_news
+    }
+
+    pub(crate) fn is_cleared_since(&self, read_at: Instant) -> bool {
+        read_at < self.cleared_at
     }
 
     /// Lets a removal count as news again.

@@ -17,7 +17,7 @@ pub(crate) struct Introductions {
     /// Whether each datagram of this node contains its advertised address. Receivers need this if the source address is
     /// another one, for example behind a NAT.
     pub(crate) sends_advertised: bool,
-    /// A node whose hello this one has answered with a challenge, and until when its next hello is expected.
+    /// A node that this one has challenged, and until when its hello is expected.
     pub(crate) challenged: (Address, Instant),
     /// The member that has sent new details most recently.
     pub(crate) last_with_new_details: Option<Slot>,

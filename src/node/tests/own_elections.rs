@@ -1,7 +1,7 @@
 //! When a leader gives up its term: for greater tokens, but not for an election that nobody can win.
 
 use super::*;
-use crate::council::ClaimMark;
+use crate::council::{ClaimMark, Inquiry};
 
 /// The only voter has proposed two more voters, and these are lost.
 fn with_lost_new_voters() -> Cluster {
@@ -27,17 +27,14 @@ fn find_removal(cluster: &mut Cluster, at: usize) {
 
 #[test]
 fn leader_rises_after_each_removal() {
-    for reader in 0..3 {
+    for reader in 0..4 {
         let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+        cluster.start(4, None);
         for _ in 0..2 {
             cluster.run(30_000);
             let (leader, lost) = (cluster.leader().unwrap(), cluster.term_of_the_clock());
             cluster.hosts[leader].node.set_checks_end(true);
             find_removal(&mut cluster, reader);
-            cluster.run(100);
-            if cluster.hosts[leader].node.end_check_since().is_some() {
-                find_removal(&mut cluster, leader);
-            }
             cluster.run(5_000);
             assert!(cluster.token(leader) > lost.token(), "{reader}");
             let node = &mut cluster.hosts[leader].node;
@@ -45,8 +42,24 @@ fn leader_rises_after_each_removal() {
             node.note_claim_read_at(cluster.now);
             node.handle_own_claim(cluster.now, marked);
             node.pass_end_check(cluster.now);
+            let late = node.council().removal_news(cluster.now);
+            node.protocols
+                .council
+                .handle_removal(cluster.now, &Inquiry { removal_age_ms: 100, ..late });
+            assert_eq!(node.end_check_since(), None, "late news causes no reading");
         }
     }
+}
+
+#[test]
+fn leader_reads_the_claim_after_its_rise_although_no_news_has_asked_for_that() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    let leader = cluster.leader().unwrap();
+    let node = &mut cluster.hosts[leader].node;
+    node.set_checks_end(true);
+    node.protocols.council.note_removed_claim(cluster.now, cluster.now);
+    cluster.run(5_000);
+    assert!(cluster.hosts[leader].node.end_check_since().is_some());
 }
 
 /// The council has returned while the store was down, so its token is probably too low.

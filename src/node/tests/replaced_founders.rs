@@ -130,11 +130,13 @@ fn mutant_that_ignores_the_period_is_found() {
 
 #[test]
 fn founder_waits_for_a_member_whose_introduction_is_not_complete() {
-    for (lost_for_ms, founds) in [(25_000, false), (35_000, true)] {
+    // At first, the members take the founder for the one before it, and send probes instead of hellos.
+    for (lost_for_ms, founds) in [(3_000, false), (25_000, false), (35_000, true)] {
         let mut cluster = with_replaced_founder(Cluster::new());
         cluster.mute.push(1);
         cluster.run(lost_for_ms);
         assert_eq!(cluster.hosts[3].node.knows_council(), founds);
+        assert_eq!(cluster.hosts[3].node.awaited_introduction(cluster.now).is_none(), founds);
     }
 }
 

@@ -6,7 +6,7 @@ mod giving_back;
 mod run;
 
 use log::Level;
-use midge::council::{Constants, Role};
+use midge::council::{ClaimMark, Constants, Role};
 use midge::{Duration, Instant, Node};
 
 use self::giving_back::{Step, may_give_back};
@@ -27,6 +27,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A node adds up to this many milliseconds to [`PATIENCE`], depending on its id.
 const PATIENCE_JITTER_MS: u64 = 5_000;
+
+/// A node reads a claim that shows a removal again for this long. The leader may be unable to clear it.
+const REMOVAL_TIME: Duration = Duration::from_secs(300);
 
 /// While members join, a voter reads the claim at most this often. Hooks cannot run beside the program.
 const JOIN_PAUSE: Duration = Duration::from_secs(5);
@@ -82,6 +85,8 @@ pub(super) struct FoundingClaim {
     is_giving: bool,
     /// How often the program has failed since this node began to shut down.
     failures_at_shutdown: u8,
+    /// Since when each reading has shown a removal.
+    removal_since: Option<Instant>,
     /// When the last member has joined.
     pub(super) joined_at: Instant,
     /// The last value of [`needs_confirmation`](Self::needs_confirmation).
@@ -134,6 +139,7 @@ impl FoundingClaim {
             may_found_until: Instant::ZERO,
             is_giving: false,
             failures_at_shutdown: 0,
+            removal_since: None,
             joined_at: Instant::ZERO,
             is_unconfirmed: false,
             has_ended: false,
@@ -370,6 +376,8 @@ impl FoundingClaim {
         occasion: Option<Occasion>,
     ) {
         node.note_claim_read_at(self.read_at);
+        self.removal_since =
+            ClaimMark::shows_removal(entry.founder).then(|| self.removal_since.unwrap_or(now));
         self.known.handle_entry(now, node, entry, occasion);
         if occasion.is_some() {
             self.known.note_next_founder(now, node);
@@ -478,8 +486,11 @@ impl FoundingClaim {
             // ... and the member learns the last end from it.
             None => self.known.standing == Standing::Foreign && self.known.entry.ended.is_some(),
         };
+        // The leader may have missed the news of a removal. Each reading repeats it.
+        let awaits_rise = self.removal_since.is_some_and(|at| now.since(at) < REMOVAL_TIME);
         // An operator may have removed a claim that another council had. And this node may lead by now.
-        let may_have_changed = (self.known.loss(node).is_some()
+        let may_have_changed = (awaits_rise
+            || self.known.loss(node).is_some()
             || node.has_read_of_replaced_leader(now))
             && now.since(self.read_at) >= patience(node);
         // The founder may still found a council, and mark the claim then. Mostly it is that of this council, and gone.
