@@ -128,17 +128,22 @@ impl<const N: usize> Swim<N> {
         encode(details, if has_long { &long } else { &LongDetails::NONE })
     }
 
-    /// This node challenges the one at this address.
+    /// This node challenges the one at this address. If the list is full of unknown nodes, the oldest entry gives way.
     pub(super) fn await_introduction(&mut self, of: &Address) {
-        if self.awaited_node(self.now).is_none_or(|it| it == *of) {
-            self.introductions.challenged = (*of, self.now + NEXT_HELLO_TIME);
+        let mut challenged = self.introductions.challenged;
+        let place = challenged
+            .iter_mut()
+            .min_by_key(|(it, until)| (it != of, self.find(it).is_none(), *until));
+        if let Some(place) = place {
+            *place = (*of, self.now + NEXT_HELLO_TIME);
         }
+        self.introductions.challenged = challenged;
     }
 
     /// A node that has lately sent a datagram, and is still unknown. The rest of its introduction may have been lost.
     pub(crate) fn awaited_node(&self, now: Instant) -> Option<Address> {
-        let (address, until) = self.introductions.challenged;
-        (now < until && self.find(&address).is_none()).then_some(address)
+        let mut challenged = self.introductions.challenged.into_iter();
+        challenged.find(|(it, until)| now < *until && self.find(it).is_none()).map(|(it, _)| it)
     }
 
     /// Returns the sender's row; `None` if the sender is not verified, or is unknown and leaving.

@@ -269,13 +269,14 @@ impl<const N: usize> Swim<N> {
                 self.queue_reply(sender.address, u16::MAX, Some(Form::Plain), hello);
             }
         } else if !is_reply && (!datagram.header.leaving || has_failed) {
+            // The row of the sender will have the advertised address.
+            self.await_introduction(sender.address);
             // A reply is not answered with a challenge. Otherwise, two nodes that do not know each other would
             // challenge each other for ever.
             //
             // The advertised address may be forged. So the challenge goes there only if it is the address of a live
             // member, and otherwise to the source address.
             let to = if live.is_some() { sender.address } else { sender.source };
-            self.await_introduction(sender.address);
             let reply = Reply::Challenge { echo: None, observed: None };
             self.queue_reply(to, sender.bytes, Some(sender.form()), reply);
         }

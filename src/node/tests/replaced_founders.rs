@@ -141,6 +141,17 @@ fn founder_waits_for_a_member_whose_introduction_is_not_complete() {
 }
 
 #[test]
+fn founder_waits_for_the_other_members_if_the_first_one_falls_silent() {
+    let mut cluster = with_replaced_founder(Cluster::new());
+    cluster.mute.push(1);
+    cluster.run(3_000);
+    let first = cluster.hosts[3].node.awaited_introduction(cluster.now).unwrap();
+    cluster.mute.push(first.octets()[15]);
+    cluster.run(22_000);
+    assert!(!cluster.hosts[3].node.knows_council());
+}
+
+#[test]
 fn founder_beside_new_nodes_waits_for_5_s_if_a_seed_is_silent() {
     let mut cluster = Cluster::new();
     (1..=2).for_each(|host| _ = cluster.start(host, None));

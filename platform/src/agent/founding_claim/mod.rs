@@ -85,7 +85,7 @@ pub(super) struct FoundingClaim {
     is_giving: bool,
     /// How often the program has failed since this node began to shut down.
     failures_at_shutdown: u8,
-    /// Since when each reading has shown a removal.
+    /// Since when each reading has shown a removal, and this node has known a leader.
     removal_since: Option<Instant>,
     /// When the last member has joined.
     pub(super) joined_at: Instant,
@@ -436,6 +436,9 @@ impl FoundingClaim {
         node: &Node<N>,
         council_since: Instant,
     ) -> bool {
+        if !node.may_have_leader(now) {
+            self.removal_since = self.removal_since.map(|_| now);
+        }
         let is_unconfirmed = self.needs_confirmation(now, node, council_since);
         let was_unconfirmed = core::mem::replace(&mut self.is_unconfirmed, is_unconfirmed);
         let was_unread = core::mem::replace(&mut self.is_unread, node.end_check_since().is_some());
