@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::limits::HELLOS_PER_PERIOD;
 use crate::reject::Reject;
 use crate::seal::{Seal, Sealing};
-use crate::time::{Duration, Instant};
+use crate::time::Duration;
 use crate::wire::{
     Challenge, Details, Form, Header, Hello, LONG_DETAILS_PROTOCOL, LongDetails, Refusal, Refused,
     Token,
@@ -46,9 +46,6 @@ impl Sender<'_> {
         if self.seal.is_some() { Form::Sealed } else { Form::Plain }
     }
 }
-
-/// A node that looks for this one sends several hellos in this time.
-const NEXT_HELLO_TIME: Duration = Duration::from_secs(10);
 
 impl<const N: usize> Swim<N> {
     /// Returns the index of the seed to which this node has sent the token. The token alone does not verify the node
@@ -128,24 +125,6 @@ impl<const N: usize> Swim<N> {
         encode(details, if has_long { &long } else { &LongDetails::NONE })
     }
 
-    /// This node challenges the one at this address. If the list is full of unknown nodes, the oldest entry gives way.
-    pub(super) fn await_introduction(&mut self, of: &Address) {
-        let mut challenged = self.introductions.challenged;
-        let place = challenged
-            .iter_mut()
-            .min_by_key(|(it, until)| (it != of, self.find(it).is_none(), *until));
-        if let Some(place) = place {
-            *place = (*of, self.now + NEXT_HELLO_TIME);
-        }
-        self.introductions.challenged = challenged;
-    }
-
-    /// A node that has lately sent a datagram, and is still unknown. The rest of its introduction may have been lost.
-    pub(crate) fn awaited_node(&self, now: Instant) -> Option<Address> {
-        let mut challenged = self.introductions.challenged.into_iter();
-        challenged.find(|(it, until)| now < *until && self.find(it).is_none()).map(|(it, _)| it)
-    }
-
     /// Returns the sender's row; `None` if the sender is not verified, or is unknown and leaving.
     ///
     /// # Errors
@@ -164,7 +143,7 @@ impl<const N: usize> Swim<N> {
             return Err(self.refuse(sender, Refusal::Conflict));
         }
         if !is_proven {
-            self.await_introduction(sender.address);
+            self.introductions.last_challenged = Some(*sender.address);
             let observed = (sender.source != sender.address).then_some(*sender.source);
             let reply = Reply::Challenge { echo: Some(hello.token), observed };
             self.queue_reply(sender.address, sender.bytes, Some(sender.form()), reply);

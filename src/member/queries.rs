@@ -28,6 +28,11 @@ impl<const N: usize> Swim<N> {
         self.health.last_received.is_some()
     }
 
+    /// Returns the node that this one has challenged most recently. `None` if there was none since the last call.
+    pub(crate) const fn take_challenged(&mut self) -> Option<Address> {
+        self.introductions.last_challenged.take()
+    }
+
     /// Returns the member that has most recently sent new details. `None` if no member has done so since the last call.
     pub(crate) fn take_introduced(&mut self) -> Option<Address> {
         self.introductions.last_with_new_details.take().map(|slot| self.row(slot).address)

@@ -270,7 +270,7 @@ impl<const N: usize> Swim<N> {
             }
         } else if !is_reply && (!datagram.header.leaving || has_failed) {
             // The row of the sender will have the advertised address.
-            self.await_introduction(sender.address);
+            self.introductions.last_challenged = Some(*sender.address);
             // A reply is not answered with a challenge. Otherwise, two nodes that do not know each other would
             // challenge each other for ever.
             //

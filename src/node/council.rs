@@ -161,7 +161,7 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn awaited_introduction(&self, now: Instant) -> Option<Address> {
         let may_wait = matches!(self.tasks.founders, Founders::Alone(_) | Founders::Listed(..));
-        founding::awaited_introduction(&self.protocols, now).filter(|_| may_wait)
+        self.protocols.awaited_introduction(now).filter(|_| may_wait)
     }
 
     /// Two live members with the same id, this node first if it is one of them. Neither votes while they share the id.

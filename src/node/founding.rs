@@ -21,9 +21,6 @@ use crate::time::{Duration, Instant};
 /// their cluster.
 pub(super) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
 
-/// A node that does not complete its introduction delays a founder for this long at most.
-const LONGEST_HELLO_WAIT: Duration = Duration::from_secs(30);
-
 /// The other waits of a founder are long enough for this period.
 const USUAL_PERIOD: Duration = Duration::from_secs(1);
 
@@ -159,7 +156,7 @@ impl Founders {
             Self::None => {}
             Self::Alone(_) | Self::Listed(..)
                 if !has_begun
-                    && (awaits_probes(protocols, now) || awaits_hellos(protocols, now)) => {}
+                    && (awaits_probes(protocols, now) || protocols.awaits_hellos(now)) => {}
             Self::Alone(constants) | Self::Claimant(constants, _) if !has_begun => {
                 let constants = first_constants(protocols, *constants);
                 // Each call draws a new cluster id. The council gets the id of the call that founds it.
@@ -204,24 +201,6 @@ fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool
     period > USUAL_PERIOD
         && protocols.swim.uptime(now) < period.times(PROBE_PERIODS).min(LONGEST_PROBE_WAIT)
         && protocols.council.follows(Rule::AwaitProbes)
-}
-
-/// Whether a member of an existing cluster may still be trying to reach this node. The more seeds are missing, the more
-/// rarely each of them gets a hello. And an introduction takes several datagrams, which may be lost.
-fn awaits_hellos<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    let (swim, awake_for) = (&protocols.swim, now.since(protocols.clock.awake_since));
-    let lacks_seed = awake_for < DISCOVERY_TIME && swim.silent_seeds().next().is_some();
-    (lacks_seed || awaited_introduction(protocols, now).is_some())
-        && protocols.council.follows(Rule::AwaitHellos)
-}
-
-/// The unknown node for whose introduction a founder waits.
-pub(super) fn awaited_introduction<const N: usize>(
-    protocols: &Protocols<N>,
-    now: Instant,
-) -> Option<Address> {
-    let may_wait = now.since(protocols.clock.awake_since) < LONGEST_HELLO_WAIT;
-    protocols.swim.awaited_node(now).filter(|_| may_wait)
 }
 
 /// The constants of a new council, if the driver has given these.

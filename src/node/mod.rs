@@ -38,6 +38,7 @@ mod end_news;
 mod ending;
 mod forgetting;
 mod founding;
+mod hello_wait;
 mod id_conflicts;
 mod inquiry;
 mod keys;

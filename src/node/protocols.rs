@@ -1,6 +1,7 @@
 //! The membership, the council and the clocks of a node. All other parts of the node use them.
 
 use super::clock::Clock;
+use super::hello_wait::HelloWait;
 use super::links::Links;
 use super::seed_wait::SeedWait;
 use crate::address::Address;
@@ -23,6 +24,7 @@ pub(super) struct Protocols<const N: usize> {
     pub(super) council: Council,
     pub(super) swim: Swim<N>,
     pub(super) seed_wait: SeedWait,
+    pub(super) hello_wait: HelloWait,
     pub(super) links: Links,
 }
 
@@ -32,6 +34,7 @@ impl<const N: usize> Protocols<N> {
         council: Council::EMPTY,
         swim: Swim::EMPTY,
         seed_wait: SeedWait::NONE,
+        hello_wait: HelloWait::NONE,
         links: Links::NONE,
     };
 
@@ -47,6 +50,7 @@ impl<const N: usize> Protocols<N> {
         self.swim.init(config, entropy, seed, now)?;
         self.clock = Clock::new(now, config.epoch);
         self.seed_wait = SeedWait::NONE;
+        self.hello_wait = HelloWait::NONE;
         self.links = Links::NONE;
         let settings = Settings {
             me: Voter { id: config.id, address: config.advertise },

@@ -38,7 +38,10 @@ impl<const N: usize> Node<N> {
         received: Received<'a>,
     ) -> Result<Option<FromMember<'a>>, Reject> {
         self.now = now;
-        let received = self.protocols.swim.receive_datagram(now, from, received)?;
+        let received = self.protocols.swim.receive_datagram(now, from, received);
+        // The sender of a rejected datagram may get a challenge, too.
+        self.protocols.note_challenge(now);
+        let received = received?;
         self.handle_introduction(now);
         self.handle_stop(now);
         self.handle_left_voter(now);

@@ -17,8 +17,8 @@ pub(crate) struct Introductions {
     /// Whether each datagram of this node contains its advertised address. Receivers need this if the source address is
     /// another one, for example behind a NAT.
     pub(crate) sends_advertised: bool,
-    /// The last nodes that this one has challenged, and until when their hellos are expected.
-    pub(crate) challenged: [(Address, Instant); 4],
+    /// The node that this one has challenged most recently.
+    pub(crate) last_challenged: Option<Address>,
     /// The member that has sent new details most recently.
     pub(crate) last_with_new_details: Option<Slot>,
     /// The member that has most recently begun to stop.
@@ -43,7 +43,7 @@ impl Introductions {
         replies: Deque::new(),
         hellos: 0,
         sends_advertised: false,
-        challenged: [(Address::NONE, Instant::ZERO); _],
+        last_challenged: None,
         last_with_new_details: None,
         last_to_stop: None,
         refute_other_node_after: Instant::ZERO,
