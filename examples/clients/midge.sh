@@ -26,6 +26,13 @@ get() {
     printf '%s\n' "$answer" | jq -r "$2"
 }
 
+# read_number KEY: stores the last number with this key in $answer as $number. On a busy machine, jq starts too slowly
+# for a lease.
+read_number() {
+    number=${answer##*\""$1"\":}
+    number=${number%%[!0-9]*}
+}
+
 members() {
     get '/v1/members?state=alive,suspect' '(.members[] | "\(.name) \(.addr) \(.state)"), ""'
 }
@@ -86,16 +93,16 @@ lead() {
     # The agent promises that this node leads for 5/8 of a lease. Without another promise, the command is killed after
     # 3/8, a quarter of a lease before another node can lead. An operator may change the lease at any time.
     confirm() {
-        # The shell reads these answers itself: on a busy machine, jq starts too slowly for a short lease.
-        lease=$(ask GET /v1/config --max-time "$1") || return
-        lease=${lease#*'"lease_ms":'}
-        lease=${lease%%[!0-9]*}
+        answer=$(ask GET /v1/config --max-time "$1") || return
+        read_number lease_ms
+        lease=$number
         # The promise counts from now on, and `renew` from a little earlier.
         later=$(($(now) - asked))
         answer=$(ask GET "/v1/leader?for=$((lease * 5 / 8))" --max-time "$1") || return
         # The tags come first, and may have the same keys.
-        valid=${answer##*'"valid":"'} token=${answer##*'"token":'}
-        [ "${valid%%\"*} ${token%%[!0-9]*}" != "yes $MIDGE_TOKEN" ] || echo $((later + lease * 3 / 8))
+        valid=${answer##*'"valid":"'}
+        read_number token
+        [ "${valid%%\"*} $number" != "yes $MIDGE_TOKEN" ] || echo $((later + lease * 3 / 8))
     }
     subscribe
     until has_time; do
@@ -122,10 +129,15 @@ lock() {
     answer=$(cat "$folder/answer")
     rm -r "$folder"
     [ $status -eq 0 ] || { printf '%s\n' "$answer" >&2; exit 1; }
-    MIDGE_TOKEN=$(printf '%s\n' "$answer" | jq .token)
+    read_number token
+    MIDGE_TOKEN=$number
     confirm() {
-        ask POST "$path/renew?token=$MIDGE_TOKEN" --max-time "$1" |
-            jq 'if .code == "lost" then -1 else (.left_ms // 1000) - 1000 end'
+        if answer=$(ask POST "$path/renew?token=$MIDGE_TOKEN" --max-time "$1"); then
+            read_number left_ms
+            echo $((${number:-1000} - 1000))
+        else
+            case $answer in *'"code":"lost"'*) echo -1 ;; esac
+        fi
     }
     renew 10
     keep "$@"

@@ -405,6 +405,18 @@ fn clients_end_their_work_as_soon_as_the_agent_says_that_the_lock_is_lost() {
     }
 }
 
+/// On a busy machine, jq may take longer to start than the lease of a lock lasts.
+#[test]
+fn shell_client_runs_its_command_with_a_lock_although_jq_is_slow() {
+    let script = r#"jq() { sleep 5; command jq "$@"; }; . ./midge.sh"#;
+    let Some(client) = Client::new(&["curl", "jq"], &["sh", "-c", script, "sh"]) else { return };
+    let held = r#"{"name":"\"token\":9,\"code\":\"lost\"","token":7,"left_ms":5000}"#;
+    let agent = MockAgent::start(move |_| answer(200, held));
+    let mut lock = client.command(agent.api(), &["lock", "a", "printenv", "MIDGE_TOKEN"]);
+    let output = lock.output().unwrap();
+    assert_eq!((output.status.code(), stdout(&output)), (Some(0), "7\n".into()), "{output:?}");
+}
+
 /// Under sudo, the command belongs to another user. Then `kill` fails although the command still runs.
 #[test]
 fn shell_client_renews_the_lock_of_a_command_that_it_cannot_kill() {
