@@ -123,10 +123,12 @@ fn change_constants(
     let current = council.record().state.constants;
     let from = from.filter(|_| council.follows(Rule::CompareConstants));
     let is_outdated = to != current && from.is_some_and(|from| from != current);
-    // An outdated request gets the answer `Busy`, unless this node cannot make changes at all. To check that, the call
-    // proposes the current constants, which changes nothing.
-    council.change_constants(now, if is_outdated { current } else { to })?;
-    if is_outdated { Err(Outcome::Busy) } else { Ok(council.record().state.id) }
+    // One change after another would postpone the election for greater tokens.
+    let is_busy = is_outdated || to != current && council.term_after_removal(now).is_some();
+    // The answer is then `Busy`, unless this node cannot make changes at all. To check that, the call proposes the
+    // current constants, which changes nothing.
+    council.change_constants(now, if is_busy { current } else { to })?;
+    if is_busy { Err(Outcome::Busy) } else { Ok(council.record().state.id) }
 }
 
 /// A request of another member.

@@ -153,7 +153,7 @@ impl Council {
     }
 
     /// The term that this node has to enter because of a removal, if any.
-    fn term_after_removal(&self, now: &Now) -> Option<Term> {
+    pub(super) fn term_after_removal(&self, now: &Now) -> Option<Term> {
         if self.removal.stage != RemovalStage::Known {
             return None;
         }

@@ -67,7 +67,7 @@ pub enum Outcome {
     /// leading during a change, the change may still take effect.
     NotLeader,
     /// The leader cannot make a change at the moment: see [`ChangeError::Busy`]. Or the constants have changed since
-    /// [`Node::change`](crate::Node::change) read them.
+    /// [`Node::change`](crate::Node::change) read them. Or the leader first needs an election for greater tokens.
     Busy,
     /// The wanted successor is not ready, or no voter is. A voter is ready if it answers the leader and has stored the
     /// newest version of the replicated state.

@@ -445,7 +445,10 @@ impl<const N: usize> Node<N> {
     }
 
     fn handle_council_timeout(&mut self, now: Instant) {
-        let is_due = self.protocols.council.poll_timeout().is_some_and(|due| due <= now);
+        let council = &self.protocols.council;
+        // Each heartbeat for a client's request moves the timer of a leader, which may then never be due.
+        let is_due = council.poll_timeout().is_some_and(|due| due <= now)
+            || council.role() == Role::Leader && self.tasks.poll_timeout() <= now;
         if is_due {
             self.protocols.follow_moved_voters(now, None);
             self.protocols.note_first_release_voters();
