@@ -66,6 +66,17 @@ pub(crate) fn command_with_default_signals(arguments: &[&str]) -> Command {
     command
 }
 
+/// Prepares a command of `midge` for another user, which needs root. That user may not reach the build directory, so it
+/// runs a copy in `directory`.
+pub(crate) fn command_of_other_user(directory: &Directory, arguments: &[&str]) -> Command {
+    let copy = directory.path("midge");
+    // If this process wrote the copy, the child of another test could inherit it open. Then it could not be executed.
+    assert!(Command::new("install").arg(binary()).arg(&copy).status().unwrap().success());
+    let mut command = command_of(&copy, arguments);
+    command.uid(54_321).gid(54_321);
+    command
+}
+
 /// Gives the signals that tests send their default effect.
 pub(crate) fn reset_signals() -> io::Result<()> {
     use Signal::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use nix::pty::openpty;
 
 use crate::harness::{
-    DEADLINE, Directory, Running, command, command_with_default_signals, midge, skip, stderr,
-    stdout,
+    DEADLINE, Directory, Running, command, command_of_other_user, command_with_default_signals,
+    midge, skip, stderr, stdout,
 };
 
 /// The longest answer to a message, in bytes.
@@ -303,8 +303,10 @@ fn loss_of_the_permission_to_use_the_agent_is_reported() {
     let set_mode =
         |mode| fs::set_permissions(agent.api(), PermissionsExt::from_mode(mode)).unwrap();
     set_mode(0o666);
-    let mut lead = command_with_default_signals(&["lead", "--api", &agent.api(), "--", "true"]);
-    let mut lead = Running::start(lead.uid(54_321).gid(54_321).stderr(Stdio::piped()));
+    let directory = Directory::new();
+    let mut lead =
+        command_of_other_user(&directory, &["lead", "--api", &agent.api(), "--", "true"]);
+    let mut lead = Running::start(lead.stderr(Stdio::piped()));
     agent.next("GET ");
     set_mode(0o600);
     let why = "midge: this node does not lead: this user may not use the API of the agent";

@@ -6,7 +6,9 @@ use std::os::unix::process::CommandExt;
 
 use nix::unistd::getgid;
 
-use crate::harness::{Agent, Directory, Options, command, midge, skip, stderr};
+use crate::harness::{
+    Agent, Directory, Options, command, command_of_other_user, midge, skip, stderr,
+};
 
 /// Starts an agent with these options. Returns the mode of its socket, and the number of the socket's group.
 fn access(more: &[&str]) -> (u32, u32) {
@@ -50,7 +52,8 @@ fn client_without_permission_is_told_how_to_get_it() {
         return skip("other-user");
     }
     let agent = Agent::start(&Options::default());
-    let output = command(&["status", "--api"]).arg(agent.api()).uid(54_321).gid(54_321).output();
+    let directory = Directory::new();
+    let output = command_of_other_user(&directory, &["status", "--api"]).arg(agent.api()).output();
     let output = output.unwrap();
     assert_eq!(output.status.code(), Some(4));
     let told = stderr(&output);
