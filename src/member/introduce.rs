@@ -143,7 +143,7 @@ impl<const N: usize> Swim<N> {
             return Err(self.refuse(sender, Refusal::Conflict));
         }
         if !is_proven {
-            self.introductions.last_challenged = Some(*sender.address);
+            self.introductions.last_unverified = Some(*sender.address);
             let observed = (sender.source != sender.address).then_some(*sender.source);
             let reply = Reply::Challenge { echo: Some(hello.token), observed };
             self.queue_reply(sender.address, sender.bytes, Some(sender.form()), reply);

@@ -21,7 +21,7 @@ impl<const N: usize> Swim<N> {
         self.joining.is_seeking
     }
 
-    /// The seeds from which this node has heard nothing, and of which no member has told it. They are from the
+    /// The seeds that have not introduced themselves, and of which no member has told this node. They are from the
     /// operator's list, or remembered members if that list has no other node.
     pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = Address> {
         let has_list = self.listed_seeds().next().is_some();

@@ -28,9 +28,9 @@ impl<const N: usize> Swim<N> {
         self.health.last_received.is_some()
     }
 
-    /// Returns the node that this one has challenged most recently. `None` if there was none since the last call.
-    pub(crate) const fn take_challenged(&mut self) -> Option<Address> {
-        self.introductions.last_challenged.take()
+    /// Returns the last node whose introduction is not complete. `None` if there was none since the last call.
+    pub(crate) const fn take_unverified(&mut self) -> Option<Address> {
+        self.introductions.last_unverified.take()
     }
 
     /// Returns the member that has most recently sent new details. `None` if no member has done so since the last call.

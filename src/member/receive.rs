@@ -234,7 +234,10 @@ impl<const N: usize> Swim<N> {
                     }
                     if returns_own_token {
                         self.receive_challenge(sender.address, challenge, sender.form());
-                        if let Some(at) = seed {
+                        self.introductions.last_unverified = Some(*sender.address);
+                        if let Some(at) =
+                            seed.filter(|at| self.joining.seeds[*at] != *sender.address)
+                        {
                             self.joining.record_reply(at);
                         }
                         self.retry_join_soon(seed);
@@ -270,7 +273,7 @@ impl<const N: usize> Swim<N> {
             }
         } else if !is_reply && (!datagram.header.leaving || has_failed) {
             // The row of the sender will have the advertised address.
-            self.introductions.last_challenged = Some(*sender.address);
+            self.introductions.last_unverified = Some(*sender.address);
             // A reply is not answered with a challenge. Otherwise, two nodes that do not know each other would
             // challenge each other for ever.
             //

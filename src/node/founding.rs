@@ -119,7 +119,8 @@ impl Founders {
         if matches!(self, Self::None) {
             return false;
         }
-        protocols.count_seed_wait(now);
+        let counted = protocols.count_seed_wait(now);
+        protocols.count_hello_wait(now, counted);
         announcements.note_member_with_memory(protocols, now);
         let clocks = protocols.clocks(now);
         protocols.update_least_term(now);

@@ -40,7 +40,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         let received = self.protocols.swim.receive_datagram(now, from, received);
         // The sender of a rejected datagram may get a challenge, too.
-        self.protocols.note_challenge(now);
+        self.protocols.note_unverified(now);
         let received = received?;
         self.handle_introduction(now);
         self.handle_stop(now);

@@ -22,17 +22,24 @@ pub(super) struct SeedWait {
 impl SeedWait {
     pub(super) const NONE: Self =
         Self { waited: Duration::ZERO, counted_until: Instant::ZERO, has_lost_seed: false };
+
+    pub(super) const fn waited(&self) -> Duration {
+        self.waited
+    }
 }
 
 impl<const N: usize> Protocols<N> {
-    /// A founder calls this at short intervals.
-    pub(super) fn count_seed_wait(&mut self, now: Instant) {
+    /// A founder calls this at short intervals. Returns how much of the time since the last call counts.
+    pub(super) fn count_seed_wait(&mut self, now: Instant) -> Duration {
         let counts = !self.needs_an_answer();
         let wait = &mut self.seed_wait;
         let last = core::mem::replace(&mut wait.counted_until, now);
-        if last != Instant::ZERO && counts {
-            wait.waited = wait.waited + now.since(last.max(self.clock.awake_since));
+        if last == Instant::ZERO || !counts {
+            return Duration::ZERO;
         }
+        let counted = now.since(last.max(self.clock.awake_since));
+        wait.waited = wait.waited + counted;
+        counted
     }
 
     /// Whether this node is alone, and has seeds or looks for some. It founds nothing until one of them answers.

@@ -17,8 +17,8 @@ pub(crate) struct Introductions {
     /// Whether each datagram of this node contains its advertised address. Receivers need this if the source address is
     /// another one, for example behind a NAT.
     pub(crate) sends_advertised: bool,
-    /// The node that this one has challenged most recently.
-    pub(crate) last_challenged: Option<Address>,
+    /// The last unverified node that has got a challenge from this one, or has answered its hello with one.
+    pub(crate) last_unverified: Option<Address>,
     /// The member that has sent new details most recently.
     pub(crate) last_with_new_details: Option<Slot>,
     /// The member that has most recently begun to stop.
@@ -43,7 +43,7 @@ impl Introductions {
         replies: Deque::new(),
         hellos: 0,
         sends_advertised: false,
-        last_challenged: None,
+        last_unverified: None,
         last_with_new_details: None,
         last_to_stop: None,
         refute_other_node_after: Instant::ZERO,

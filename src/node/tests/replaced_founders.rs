@@ -163,6 +163,57 @@ fn founder_beside_new_nodes_waits_for_5_s_if_a_seed_is_silent() {
     assert_eq!(cluster.leader(), Some(0));
 }
 
+/// Host 1 is a founder with these seeds, and host 2 is a new node. Host 9 has neither seeds nor members.
+fn founder_with_seeds(seeds: &[u8]) -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.start(9, None);
+    let other = cluster.hosts.remove(0);
+    (1..=2).for_each(|host| _ = cluster.start(host, None));
+    cluster.hosts.push(other);
+    let founder = &mut cluster.hosts[0].node;
+    seeds.iter().for_each(|seed| founder.join(cluster.now, address(*seed)).unwrap());
+    founder.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster
+}
+
+#[test]
+fn founder_waits_for_a_seed_that_has_only_sent_a_challenge() {
+    // A founder that knows half of its seeds waits only for the introduction.
+    for (seeds, wait_ms) in [(&[9][..], 60_000), (&[9, 2], 10_000)] {
+        let mut cluster = founder_with_seeds(seeds);
+        cluster.distant.push((9, Duration::from_millis(20)));
+        while !cluster.travelling.iter().any(|(_, from, ..)| *from == address(9)) {
+            cluster.run(5);
+        }
+        cluster.deaf.push(9);
+        cluster.run_without_leader(wait_ms);
+        cluster.run(5_000);
+        assert_eq!(cluster.leader(), Some(0));
+    }
+}
+
+#[test]
+fn waits_for_hellos_do_not_run_out_while_the_founder_has_no_network() {
+    for (seeds, sends_hellos, wait_ms) in [(&[2][..], true, 30_000), (&[2, 9], false, 4_900)] {
+        let mut cluster = founder_with_seeds(seeds);
+        cluster.deaf.push(9);
+        cluster.walls.push([1, 2]);
+        let run = |cluster: &mut Cluster, ms| {
+            for _ in 0..ms / 100 {
+                assert!(!sends_hellos || cluster.hosts[2].node.contact(cluster.now, address(1)));
+                cluster.run(100);
+            }
+        };
+        run(&mut cluster, 40_000);
+        cluster.walls.clear();
+        assert!(cluster.hosts[1].node.contact(cluster.now, address(1)));
+        run(&mut cluster, wait_ms);
+        assert_eq!(cluster.leader(), None, "{seeds:?}");
+        run(&mut cluster, 5_000);
+        assert_eq!(cluster.leader(), Some(0), "{seeds:?}");
+    }
+}
+
 #[test]
 fn mutant_that_does_not_wait_for_hellos_is_found() {
     assert_needed(Rule::AwaitHellos, founder_waits_for_a_member_whose_introduction_is_not_complete);
