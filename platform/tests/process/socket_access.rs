@@ -2,12 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
 
 use nix::unistd::getgid;
 
 use crate::harness::{
-    Agent, Directory, Options, command, command_of_other_user, midge, skip, stderr,
+    Agent, Directory, Options, command_of_other_user, midge, skip, stderr,
 };
 
 /// Starts an agent with these options. Returns the mode of its socket, and the number of the socket's group.
