@@ -261,6 +261,12 @@ impl<const N: usize> Swim<N> {
             }
             self.introductions.sends_advertised = true;
         }
+        // An unknown node has had no chance to tell of its council. The seed gets further hellos.
+        if self.find(from).is_some()
+            && let Some(at) = self.seed_of_token(challenge.echo)
+        {
+            self.joining.record_reply(at);
+        }
         if self.introductions.hellos < HELLOS_PER_PERIOD {
             self.introductions.hellos += 1;
             self.send_proof(from, challenge.token, form);

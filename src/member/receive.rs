@@ -235,11 +235,6 @@ impl<const N: usize> Swim<N> {
                     if returns_own_token {
                         self.receive_challenge(sender.address, challenge, sender.form());
                         self.introductions.last_unverified = Some(*sender.address);
-                        if let Some(at) =
-                            seed.filter(|at| self.joining.seeds[*at] != *sender.address)
-                        {
-                            self.joining.record_reply(at);
-                        }
                         self.retry_join_soon(seed);
                     }
                 }

@@ -32,8 +32,8 @@ pub(crate) struct Joining {
     wanted: u32,
     /// The seeds that have refused this node, one bit each.
     refused: u32,
-    /// The seeds that have answered a hello from another address, as a node behind a load balancer does, one bit each.
-    /// No row will have the address of such a seed.
+    /// The seeds for which a member has answered a hello, one bit each. Such a seed may advertise another address, as a
+    /// node behind a load balancer does.
     replied: u32,
     /// The seeds that are not on the operator's list, one bit each. The application only remembers them as members.
     remembered: u32,

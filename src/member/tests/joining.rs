@@ -243,6 +243,22 @@ fn answer_of_a_failed_member_from_its_new_address_is_no_conflict() {
 }
 
 #[test]
+fn seed_that_advertises_another_address_is_silent_until_a_member_answers_for_it() {
+    let mut lone = Lone::<4>::among(2..=2);
+    lone.swim.join(lone.now, address(99)).unwrap();
+    let (_, bytes) = lone.run_ms(200).into_iter().find(|(to, _)| *to == address(99)).unwrap();
+    let echo = sections(&bytes).into_iter().find_map(|section| match section {
+        Section::Hello(hello) => Some(hello.token),
+        _ => None,
+    });
+    let challenge = Challenge { token: Token([8; 4]), echo, observed: None };
+    for (host, silent) in [(3, 1), (2, 0)] {
+        lone.receive_sections(host, |b| assert!(challenge.encode(b)));
+        assert_eq!(lone.swim.silent_seeds().count(), silent, "{host}");
+    }
+}
+
+#[test]
 fn dropped_seed_gets_no_more_hellos() {
     for gone in 21..=26 {
         let mut lone = Lone::<4>::new();
