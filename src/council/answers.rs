@@ -14,6 +14,11 @@ use crate::wire::Token;
 /// The leader waits this long for the disks before it answers a request for a transfer with [`Outcome::Busy`].
 pub(crate) const DISK_CHECK_TIME: Duration = Duration::from_secs(2);
 
+/// A leader takes this many changes of constants in a row, and then one after each pause. It needs the pauses to change
+/// its voters, which it can do only while all versions are committed.
+const CHANGES_AT_ONCE: u32 = 32;
+const CHANGE_PAUSE: Duration = Duration::from_secs(5);
+
 /// A request as it is sent to the leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SentRequest {
@@ -123,12 +128,21 @@ fn change_constants(
     let current = council.record().state.constants;
     let from = from.filter(|_| council.follows(Rule::CompareConstants));
     let is_outdated = to != current && from.is_some_and(|from| from != current);
-    // One change after another would postpone the election for greater tokens.
-    let is_busy = is_outdated || to != current && council.term_after_removal(now).is_some();
+    let changes_until = council.leadership.changes_until.max(now.mono) + CHANGE_PAUSE;
+    // The election for greater tokens cannot wait for a pause.
+    let has_to_wait = changes_until > now.mono + CHANGE_PAUSE.times(CHANGES_AT_ONCE)
+        || council.term_after_removal(now).is_some();
+    let is_busy = is_outdated || to != current && has_to_wait;
     // The answer is then `Busy`, unless this node cannot make changes at all. To check that, the call proposes the
     // current constants, which changes nothing.
     council.change_constants(now, if is_busy { current } else { to })?;
-    if is_busy { Err(Outcome::Busy) } else { Ok(council.record().state.id) }
+    if is_busy {
+        return Err(Outcome::Busy);
+    }
+    if to != current {
+        council.leadership.changes_until = changes_until;
+    }
+    Ok(council.record().state.id)
 }
 
 /// A request of another member.

@@ -16,6 +16,7 @@ use crate::wire::{self, Token, kind};
 
 mod address_families;
 mod broken_links;
+mod busy_leaders;
 mod claim_checks;
 mod claim_marks;
 mod confirmations;

@@ -5,9 +5,7 @@ use std::os::unix::fs::MetadataExt;
 
 use nix::unistd::getgid;
 
-use crate::harness::{
-    Agent, Directory, Options, command_of_other_user, midge, skip, stderr,
-};
+use crate::harness::{Agent, Directory, Options, command_of_other_user, midge, skip, stderr};
 
 /// Starts an agent with these options. Returns the mode of its socket, and the number of the socket's group.
 fn access(more: &[&str]) -> (u32, u32) {

@@ -77,6 +77,8 @@ pub(crate) struct Leadership {
     /// `docs/council.md`). This instant limits how often rounds start: each round moves it further into the future.
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
+    /// The same for changes of constants that clients ask for.
+    pub(crate) changes_until: Instant,
     transfer: Option<Transfer>,
     pub(crate) disk_check: DiskCheck,
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
@@ -113,6 +115,7 @@ impl Leadership {
         repeat_at: Instant::ZERO,
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
+        changes_until: Instant::ZERO,
         transfer: None,
         disk_check: DiskCheck::NONE,
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },

@@ -1,7 +1,7 @@
 //! When a leader gives up its term: for greater tokens, but not for an election that nobody can win.
 
 use super::*;
-use crate::council::{ClaimMark, Inquiry, SentRequest, Work};
+use crate::council::{ClaimMark, Inquiry};
 
 /// The only voter has proposed two more voters, and these are lost.
 fn with_lost_new_voters() -> Cluster {
@@ -18,7 +18,7 @@ fn with_lost_new_voters() -> Cluster {
     cluster
 }
 
-fn find_removal(cluster: &mut Cluster, at: usize) {
+pub(super) fn find_removal(cluster: &mut Cluster, at: usize) {
     let node = &mut cluster.hosts[at].node;
     node.note_claim_read_at(cluster.now);
     node.handle_own_claim(cluster.now, node.council().claimant().unwrap());
@@ -88,31 +88,6 @@ fn leader_rises_after_a_removal_only_when_a_quorum_can_write() {
     cluster.hosts.iter_mut().for_each(|host| host.disk_hangs = false);
     cluster.run(5_000);
     assert!(cluster.token(leader) > lost.token());
-}
-
-#[test]
-fn requests_do_not_postpone_the_rise_after_a_removal() {
-    let requests: [fn(Constants) -> LeaderRequest; 2] = [
-        |_| LeaderRequest::Confirm { for_ms: 100 },
-        |from| LeaderRequest::Change(Constants { drift_ppm: from.drift_ppm + 1, ..from }),
-    ];
-    for (request, pause_ms) in requests.into_iter().flat_map(|it| [7, 110, 200].map(|ms| (it, ms)))
-    {
-        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
-        cluster.run(10_000);
-        cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(100));
-        let (leader, lost) = (cluster.leader().unwrap(), cluster.term_of_the_clock());
-        find_removal(&mut cluster, leader);
-        let end = cluster.now + Duration::from_secs(3);
-        while cluster.hosts[leader].node.council().record().term < lost {
-            let protocols = &mut cluster.hosts[leader].node.protocols;
-            let kind = request(protocols.council.record().state.constants);
-            assert!(cluster.now < end, "{kind:?} every {pause_ms} ms");
-            let clocks = protocols.clocks(cluster.now);
-            Work::begin(&mut protocols.council, &clocks, &SentRequest { kind, expected: None });
-            cluster.run(pause_ms);
-        }
-    }
 }
 
 #[test]
