@@ -12,7 +12,10 @@ use crate::wire::crc_32c;
 /// The leader replaces a voter that has not answered for this long, even if gossip says it is alive.
 const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// If this many heartbeat intervals take longer than [`VOTER_TIMEOUT`], the leader waits that long instead.
+/// The same for a voter that gossip has shown as failed for that long. A distant one may still answer.
+const FAILED_VOTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// If this many heartbeat intervals take longer than such a timeout, the leader waits that long instead.
 const UNANSWERED_HEARTBEATS: u32 = 3;
 
 /// During a change of voters, a node that is there answers at least once in this time.
@@ -87,7 +90,10 @@ fn describe_member<const N: usize>(
         let heartbeats = council.record().state.constants.heartbeat().times(UNANSWERED_HEARTBEATS);
         // A voter that leaves cannot wait until the leader has missed enough answers of a failed one.
         let is_given_up = member.state == State::Failed && council.is_any_voter_leaving();
-        !is_given_up && council.has_answered(now, voter.id, VOTER_TIMEOUT.max(heartbeats))
+        // Each election begins the timeout anew, so it may never end.
+        let has_long_failed = member.state == State::Failed && now.since(since) >= VOTER_TIMEOUT;
+        let timeout = if has_long_failed { FAILED_VOTER_TIMEOUT } else { VOTER_TIMEOUT };
+        !is_given_up && council.has_answered(now, voter.id, timeout.max(heartbeats))
     } else {
         (is_alive || is_present(protocols, now, &voter)) && voter.id != NOBODY
     };
