@@ -128,7 +128,9 @@ fn change_constants(
     let current = council.record().state.constants;
     let from = from.filter(|_| council.follows(Rule::CompareConstants));
     let is_outdated = to != current && from.is_some_and(|from| from != current);
-    let changes_until = council.leadership.changes_until.max(now.mono) + CHANGE_PAUSE;
+    // A cloud may soon kill a voter that goes. But an operator may need two changes to help it with a longer lease.
+    let weight = if council.has_waiting_voter(now.mono) { CHANGES_AT_ONCE / 2 } else { 1 };
+    let changes_until = council.leadership.changes_until.max(now.mono) + CHANGE_PAUSE.times(weight);
     // The election for greater tokens cannot wait for a pause.
     let has_to_wait = changes_until > now.mono + CHANGE_PAUSE.times(CHANGES_AT_ONCE)
         || council.term_after_removal(now).is_some();

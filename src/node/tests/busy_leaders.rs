@@ -58,6 +58,7 @@ fn leader_replaces_a_failed_voter_beside_a_loop_of_changes() {
 #[test]
 fn leader_takes_32_changes_at_once_and_then_one_in_5_s() {
     let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
     for (ms, expected) in [(1_000, 32), (20_000, 4)] {
         let changes = (0..ms / 10).filter(|_| {
             cluster.run(10);
@@ -65,4 +66,19 @@ fn leader_takes_32_changes_at_once_and_then_one_in_5_s() {
         });
         assert_eq!(changes.count(), expected);
     }
+}
+
+#[test]
+fn only_voter_with_a_slow_disk_hands_over_beside_a_loop_of_changes() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(10_000);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_secs(3));
+    assert!(request(&mut cluster, 0, CHANGE));
+    cluster.run(25);
+    cluster.hosts[0].node.leave(cluster.now);
+    for _ in 0..30_000 {
+        request(&mut cluster, 0, CHANGE);
+        cluster.run(1);
+    }
+    assert_eq!(cluster.leader(), Some(1));
 }
