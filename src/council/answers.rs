@@ -17,7 +17,7 @@ pub(crate) const DISK_CHECK_TIME: Duration = Duration::from_secs(2);
 /// A leader takes this many changes of constants in a row, and then one after each pause. It needs the pauses to change
 /// its voters, which it can do only while all versions are committed.
 const CHANGES_AT_ONCE: u32 = 32;
-const CHANGE_PAUSE: Duration = Duration::from_secs(5);
+const CHANGE_PAUSE: Duration = Duration::from_secs(2);
 
 /// A request as it is sent to the leader.
 #[derive(Clone, Copy, Debug)]

@@ -56,10 +56,10 @@ fn leader_replaces_a_failed_voter_beside_a_loop_of_changes() {
 }
 
 #[test]
-fn leader_takes_32_changes_at_once_and_then_one_in_5_s() {
+fn leader_takes_32_changes_at_once_and_then_one_in_2_s() {
     let mut cluster = Cluster::founded(2);
     cluster.run(10_000);
-    for (ms, expected) in [(1_000, 32), (20_000, 4)] {
+    for (ms, expected) in [(1_000, 32), (20_000, 10)] {
         let changes = (0..ms / 10).filter(|_| {
             cluster.run(10);
             request(&mut cluster, 0, CHANGE)
