@@ -14,11 +14,6 @@ use crate::wire::Token;
 /// The leader waits this long for the disks before it answers a request for a transfer with [`Outcome::Busy`].
 pub(crate) const DISK_CHECK_TIME: Duration = Duration::from_secs(2);
 
-/// A leader takes this many changes of constants in a row, and then one after each pause. It needs the pauses to change
-/// its voters, which it can do only while all versions are committed.
-const CHANGES_AT_ONCE: u32 = 32;
-const CHANGE_PAUSE: Duration = Duration::from_secs(2);
-
 /// A request as it is sent to the leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SentRequest {
@@ -128,12 +123,9 @@ fn change_constants(
     let current = council.record().state.constants;
     let from = from.filter(|_| council.follows(Rule::CompareConstants));
     let is_outdated = to != current && from.is_some_and(|from| from != current);
-    // A cloud may soon kill a voter that goes. But an operator may need two changes to help it with a longer lease.
-    let weight = if council.has_waiting_voter(now.mono) { CHANGES_AT_ONCE / 2 } else { 1 };
-    let changes_until = council.leadership.changes_until.max(now.mono) + CHANGE_PAUSE.times(weight);
-    // The election for greater tokens cannot wait for a pause.
-    let has_to_wait = changes_until > now.mono + CHANGE_PAUSE.times(CHANGES_AT_ONCE)
-        || council.term_after_removal(now).is_some();
+    // The election for greater tokens cannot wait for any change.
+    let has_to_wait =
+        council.delays_client_change(now.mono) || council.term_after_removal(now).is_some();
     let is_busy = is_outdated || to != current && has_to_wait;
     // The answer is then `Busy`, unless this node cannot make changes at all. To check that, the call proposes the
     // current constants, which changes nothing.
@@ -142,7 +134,7 @@ fn change_constants(
         return Err(Outcome::Busy);
     }
     if to != current {
-        council.leadership.changes_until = changes_until;
+        council.note_client_change(now.mono);
     }
     Ok(council.record().state.id)
 }

@@ -66,6 +66,7 @@ mod of_council;
 mod old_election;
 mod old_race;
 mod optional_change;
+mod own_work;
 mod reached;
 mod reconfigure;
 mod recovery;

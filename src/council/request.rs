@@ -68,7 +68,7 @@ pub enum Outcome {
     NotLeader,
     /// The leader cannot make a change at the moment: see [`ChangeError::Busy`]. Or the constants have changed since
     /// [`Node::change`](crate::Node::change) read them. Or the leader first needs an election for greater tokens, or
-    /// has taken too many changes in a row.
+    /// first changes its voters.
     Busy,
     /// The wanted successor is not ready, or no voter is. A voter is ready if it answers the leader and has stored the
     /// newest version of the replicated state.
@@ -144,7 +144,7 @@ impl fmt::Display for Outcome {
         f.write_str(match self {
             Self::Done => "done",
             Self::NotLeader => "it is not certain that any node leads",
-            Self::Busy => "another change is under way, or there were too many in a row; try again",
+            Self::Busy => "another change is under way; try again",
             Self::NotReady => "no such voter is ready to take over",
             Self::Constants => "a constant is out of its range, or the constants do not fit each other",
             Self::TooSoon => {

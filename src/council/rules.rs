@@ -279,6 +279,8 @@ pub enum Rule {
     EndFutileWait,
     /// A transfer to a node ends its absence, so it does not wait for the clients of a predecessor.
     HandoverShowsLeader,
+    /// 9: a leader's own work comes before a loop of requests for other constants.
+    OwnWorkFirst,
 }
 
 impl From<Rule> for u32 {

@@ -77,8 +77,11 @@ pub(crate) struct Leadership {
     /// `docs/council.md`). This instant limits how often rounds start: each round moves it further into the future.
     /// While it is too far ahead, the next round has to wait: see `next_round_at`.
     rounds_until: Instant,
-    /// The same for changes of constants that clients ask for.
-    pub(crate) changes_until: Instant,
+    /// The last check of the voters has shown a step to take.
+    pub(crate) wants_step: bool,
+    /// How many changes of constants clients have made beside the leader's own work, and when the last change was
+    /// committed; [`Instant::FAR_FUTURE`] until then.
+    pub(crate) client_changes: (u8, Instant),
     transfer: Option<Transfer>,
     pub(crate) disk_check: DiskCheck,
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
@@ -115,7 +118,8 @@ impl Leadership {
         repeat_at: Instant::ZERO,
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
-        changes_until: Instant::ZERO,
+        wants_step: false,
+        client_changes: (0, Instant::ZERO),
         transfer: None,
         disk_check: DiskCheck::NONE,
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },
@@ -208,6 +212,7 @@ impl Leadership {
     pub(crate) fn note_commit(&mut self, now: Instant) {
         self.lease_lowered_at = self.lease_lowered_at.min(now);
         self.first_commit_at = self.first_commit_at.min(now);
+        self.client_changes.1 = self.client_changes.1.min(now);
     }
 
     pub(crate) const fn first_commit_at(&self) -> Instant {

@@ -43,29 +43,73 @@ fn requests_do_not_postpone_the_rise_after_a_removal() {
     }
 }
 
-#[test]
-fn leader_replaces_a_failed_voter_beside_a_loop_of_changes() {
-    let mut cluster = with_slow_disks(Cluster::founded(2));
-    cluster.start(4, None);
-    cluster.remove(2);
-    for _ in 0..30_000 {
-        request(&mut cluster, 0, CHANGE);
+/// The leader, host 1, gets a request for a change each millisecond, until the condition holds.
+fn change_until(cluster: &mut Cluster, write_ms: u64, holds: fn(&Cluster) -> bool) {
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(write_ms));
+    for _ in 0..25_000 + 10 * write_ms {
+        if holds(cluster) {
+            return;
+        }
+        request(cluster, 0, CHANGE);
         cluster.run(1);
     }
-    assert_eq!(cluster.voters(0), [1, 2, 4]);
+    panic!("the changes never pause, with writes of {write_ms} ms");
 }
 
 #[test]
-fn leader_takes_32_changes_at_once_and_then_one_in_2_s() {
+fn leader_replaces_a_failed_voter_beside_a_loop_of_changes() {
+    for write_ms in [0, 300, 2_000, 3_500, 8_000] {
+        let mut cluster = Cluster::founded(3);
+        cluster.run(10_000);
+        cluster.remove(2);
+        change_until(&mut cluster, write_ms, |cluster| cluster.voters(0) == [1, 2, 4]);
+    }
+}
+
+#[test]
+fn loop_of_changes_keeps_a_failed_voter_without_the_rule() {
+    let test = leader_replaces_a_failed_voter_beside_a_loop_of_changes;
+    assert_needed(Rule::OwnWorkFirst, test);
+}
+
+#[test]
+fn leader_passes_over_a_useless_learner_beside_a_loop_of_changes() {
     let mut cluster = Cluster::founded(2);
     cluster.run(10_000);
-    for (ms, expected) in [(1_000, 32), (20_000, 10)] {
-        let changes = (0..ms / 10).filter(|_| {
-            cluster.run(10);
-            request(&mut cluster, 0, CHANGE)
-        });
-        assert_eq!(changes.count(), expected);
+    cluster.need_clocks = [4].to_vec();
+    for host in [4, 5] {
+        cluster.start(host, None);
+        cluster.run(1_000);
     }
+    cluster.remove(2);
+    change_until(&mut cluster, 2_000, |cluster| cluster.voters(0) == [1, 2, 5]);
+}
+
+#[test]
+fn leader_without_work_of_its_own_takes_every_change() {
+    for has_failed_voter in [false, true] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        // No member could replace this voter.
+        cluster.hosts[2].cut = has_failed_voter;
+        for _ in 0..2_000 {
+            cluster.run(10);
+            assert!(request(&mut cluster, 0, CHANGE));
+        }
+    }
+}
+
+#[test]
+fn leader_that_tries_learners_in_vain_still_takes_changes() {
+    let mut cluster = Cluster::founded(0);
+    cluster.need_clocks = (2..=14).collect();
+    (2..=14).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(5_000);
+    let changes = (0..5_000).filter(|_| {
+        cluster.run(10);
+        request(&mut cluster, 0, CHANGE)
+    });
+    assert_eq!(changes.count(), 6, "two changes in each 20 s");
 }
 
 #[test]

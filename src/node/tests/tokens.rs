@@ -51,12 +51,12 @@ impl Cluster {
     }
 }
 
-/// A council that has had one change every two seconds.
+/// A council that has had one change every two seconds on average. Here, all changes come at the end, because tokens
+/// depend only on how many there are.
 fn with_a_change_every_two_seconds(secs: u32) -> Cluster {
     let mut cluster = Cluster::with_voters_in_2027();
-    cluster.run(2_000);
+    cluster.run(u64::from(secs) * 1_000);
     for promise_ms in 3_001..3_000 + secs / 2 {
-        cluster.run(2_000);
         let constants = Constants { promise_ms, ..Constants::DEFAULT };
         let reply = cluster.ask(0, LeaderRequest::Change(constants));
         assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done));

@@ -186,8 +186,10 @@ pub(super) fn update_voters<const N: usize>(
     if review.are_voters_right() {
         watch.note_right_voters();
     }
-    let Some(step) = step else { return };
     let Protocols { council, links, .. } = protocols;
+    let raises_lease = raised.is_some() && !keeps_version;
+    council.set_wants_step(raises_lease || step.as_ref().is_some_and(Step::needs_commit));
+    let Some(step) = step else { return };
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
@@ -262,6 +264,13 @@ enum Step {
     /// become voters, for example because they are too far away. The distance of an only voter does not matter, so it
     /// tries these members again.
     RetryLearners,
+}
+
+impl Step {
+    /// Whether the leader can take this step only while all versions are committed.
+    const fn needs_commit(&self) -> bool {
+        !matches!(self, Self::CheckSpare(_) | Self::SearchSpare(_))
+    }
 }
 
 /// What the leader knows when it checks its voters. The configuration is not joint.
