@@ -13,7 +13,9 @@ use crate::wire::{Outgoing, Token, leader};
 
 /// A request without an answer is repeated at this interval, until the timeout.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a node waits for the leader's answer. A change of constants has this time twice: to read and to write them.
+pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While the leader waits for slow disks, a node repeats a request for a transfer this many times.
 const TRANSFER_REPEATS: u8 = 9;
@@ -112,7 +114,9 @@ impl OpenRequest {
             // If the answer is `Busy` although the constants have not changed in between, the leader cannot make a
             // change at the moment. So the next step waits.
             let waits = *from == Some(current);
-            *from = Some(current);
+            if from.replace(current).is_none() {
+                self.timeout_at = now + TIMEOUT;
+            }
             self.token = fresh;
             if answer.outcome == Outcome::Busy {
                 self.answer = Some((answer, by));

@@ -1,8 +1,8 @@
 //! Answers `GET /v1/leader?confirm=1` if this node is the leader. After the request has come, the leader sends a
 //! heartbeat, and a quorum has to acknowledge it.
 
-use midge::Duration;
 use midge::council::{Now, Round};
+use midge::node::requests::TIMEOUT;
 
 use super::Api;
 use super::leader_requests::CHECK_INTERVAL;
@@ -15,9 +15,6 @@ pub(super) const ROUND: u8 = 2;
 /// every 4.7 hours. The upper 40 bits are the number of the heartbeat that a quorum has to acknowledge.
 const MS_BITS: u32 = 24;
 const MS_MASK: u32 = (1 << MS_BITS) - 1;
-
-/// The leader waits at most this long for a quorum. A node that sends a request to the leader waits equally long.
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl<const N: usize> Api<'_, N> {
     /// Whether a quorum has acknowledged this leader since the request came. `started` is the cursor of a request that

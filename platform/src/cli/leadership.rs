@@ -5,6 +5,7 @@
 
 use std::os::fd::BorrowedFd;
 
+use midge::node::requests::TIMEOUT as QUORUM_TIMEOUT;
 use midge::{Duration, Instant};
 
 use super::client::{REQUEST_BYTES, contains, start_request};
@@ -23,6 +24,9 @@ const CERTIFICATES_PER_CONFIG: u32 = 16;
 
 const TOO_LITTLE_LEFT: &str = "the voters answer so late that too little of each lease is left; \
                                raise lease_ms with midge config set";
+
+const NOT_CONFIRMED: &str =
+    "most voters have not confirmed its leadership in time; check the network between them";
 
 /// The question in the pending request. If no request is pending, the question in the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +88,9 @@ impl Leadership {
                 request.number(ms.into());
             }
         }
-        self.requests.send(now, &request, ANSWER_TIMEOUT)
+        let needs_quorum = matches!(self.topic, Topic::Confirmation | Topic::Successor);
+        let wait = if needs_quorum { QUORUM_TIMEOUT } else { Duration::ZERO };
+        self.requests.send(now, &request, wait + ANSWER_TIMEOUT)
     }
 
     /// The longest time that a request asks for, in milliseconds. The leader extends its lease as soon as a quarter has
@@ -172,6 +178,11 @@ impl Leadership {
                     set_trouble(&mut self.trouble, Some(TOO_LITTLE_LEFT));
                 }
                 return None;
+            }
+            Topic::Confirmation if contains(body, b"\"self\":true,\"trouble\":null}") => {
+                self.topic = Topic::Leader;
+                set_trouble(&mut self.trouble, Some(NOT_CONFIRMED));
+                return Some(Answer::NotHeld);
             }
             _ => (self.topic, self.is_confirmed) = (Topic::Leader, false),
         }
@@ -367,6 +378,14 @@ mod tests {
     fn uncertain_leadership_counts_as_not_held() {
         let mut leadership = new_leadership();
         assert!(matches!(handle_answer(&mut leadership, UNSURE), Some(Answer::NotHeld)));
+    }
+
+    #[test]
+    fn missing_confirmation_is_the_trouble() {
+        let mut leadership = Leadership { topic: Topic::Confirmation, ..new_leadership() };
+        assert!(matches!(handle_answer(&mut leadership, UNSURE), Some(Answer::NotHeld)));
+        assert!(handle_answer(&mut leadership, YES).is_none());
+        assert_eq!((leadership.topic, leadership.trouble()), (Topic::Confirmation, NOT_CONFIRMED));
     }
 
     #[test]

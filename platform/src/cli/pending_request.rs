@@ -17,7 +17,7 @@ use crate::socket::{Socket, SocketPath};
 /// The greatest length of an answer with its head, in bytes.
 const ANSWER_BYTES: usize = PAGE_BYTES + 512;
 
-/// The agent has this long to answer, or longer if the request is for a lock.
+/// The agent has this long to answer, plus the time for which it may wait for other nodes.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause before a busy agent gets a request again.

@@ -60,6 +60,19 @@ fn command_does_not_start_on_a_leader_without_a_quorum() {
     }
 }
 
+/// A confirmation takes a round trip between the voters.
+#[test]
+fn command_starts_although_the_voters_are_far_apart() {
+    let agent = MockAgent::start(|request| {
+        if request.start.contains("confirm=1") {
+            sleep(Duration::from_millis(1_500));
+        }
+        answer(200, &leader(8_000, true, true))
+    });
+    let output = midge(&["lead", "--api", &agent.api(), "--wait=0", "--", "echo", "run"]);
+    assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(0), "run\n"));
+}
+
 #[test]
 fn command_runs_only_once_if_it_may_not_wait() {
     let agent = losing_agent(true);

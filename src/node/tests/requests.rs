@@ -139,6 +139,23 @@ fn change_of_a_distant_member_does_not_undo_one_that_was_committed_meanwhile() {
     assert_eq!(constants(&cluster), expected);
 }
 
+/// Each of the two steps takes two round trips of 1.4 s: to the leader, and from there to the other voters.
+#[test]
+fn change_succeeds_between_distant_voters() {
+    let constants = Constants { lease_ms: 8_000, promise_ms: 12_000, ..Constants::DEFAULT };
+    let mut cluster = Cluster::founded_with(constants, 2);
+    cluster.run(30_000);
+    cluster.distant = [1, 2, 3].map(|host| (host, Duration::from_millis(350))).to_vec();
+    for at in 0..3 {
+        cluster.run(10_000);
+        let changes = Changes { drift_ppm: Some(600 + at as u32), ..Changes::default() };
+        let token = cluster.hosts[at].node.change(cluster.now, changes).unwrap();
+        cluster.run(5_900);
+        let reply = cluster.hosts[at].node.reply(cluster.now, token);
+        assert_eq!(answered(&reply).map(|it| it.outcome), Some(Outcome::Done), "at {at}");
+    }
+}
+
 #[test]
 fn change_is_lost_if_the_leader_does_not_compare_the_constants() {
     let test = change_of_a_distant_member_does_not_undo_one_that_was_committed_meanwhile;
