@@ -84,7 +84,12 @@ impl Work {
                 answered(council, granted, constants)
             }),
             Self::Checking { to, until } => {
-                let done = match council.prepare_transfer(now, to, false) {
+                let prepared = if council.delays_client_transfer(now.mono) {
+                    Ok(None)
+                } else {
+                    council.prepare_transfer(now, to, false)
+                };
+                let done = match prepared {
                     Ok(Some(successor)) => council.transfer(now, successor),
                     Ok(None) if now.mono < until => return None,
                     Ok(None) => Err(ChangeError::Busy),

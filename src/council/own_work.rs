@@ -1,6 +1,8 @@
 //! A leader changes its voters, or transfers its leadership, only while all versions are committed. A loop of requests
-//! for other constants would keep it from that, so such work comes first (rule 9 of `docs/council.md`).
+//! for other constants or for a transfer would keep it from that, so such work comes first (rule 9 of
+//! `docs/council.md`).
 
+use super::leader::LONGEST_WRITE;
 use super::{Council, Rule};
 use crate::time::Instant;
 
@@ -19,6 +21,14 @@ impl Council {
     /// Whether a client has to wait with a change of the constants.
     pub(super) fn delays_client_change(&self, now: Instant) -> bool {
         self.changes_beside_work(now) >= CHANGES_BESIDE_WORK && self.follows(Rule::OwnWorkFirst)
+    }
+
+    /// Whether a client has to wait with a transfer. In a loop of transfers, each leader is new. A leader that has had
+    /// enough time for its work does not delay an operator.
+    pub(super) fn delays_client_transfer(&self, now: Instant) -> bool {
+        self.elected_at().is_some_and(|at| now.since(at) < LONGEST_WRITE)
+            && self.has_own_work(now)
+            && self.follows(Rule::OwnWorkFirst)
     }
 
     /// Counts a change that this leader has just proposed for a client.

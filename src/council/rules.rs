@@ -279,8 +279,12 @@ pub enum Rule {
     EndFutileWait,
     /// A transfer to a node ends its absence, so it does not wait for the clients of a predecessor.
     HandoverShowsLeader,
-    /// 9: a leader's own work comes before a loop of requests for other constants.
+    /// 9: a leader's own work comes before a loop of requests for other constants, or for a transfer.
     OwnWorkFirst,
+    /// An elected node tells the members for how long it waits for earlier leases.
+    TellOfWait,
+    /// A node adds up the silence of a voter over its own terms.
+    AddUpSilence,
 }
 
 impl From<Rule> for u32 {

@@ -429,6 +429,7 @@ impl<const N: usize> Node<N> {
         protocols.council.continue_rise(&clocks);
         let leads = protocols.council.role() == Role::Leader;
         if leads {
+            tasks.watch.silences.count(&protocols.council, now);
             announcements.follow_successor(protocols, now);
             announcements.follow_council(protocols, now);
         }

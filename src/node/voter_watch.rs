@@ -7,7 +7,7 @@
 
 use heapless::Vec;
 
-use super::voters::{Search, Trials};
+use super::voters::{Search, Silences, Trials};
 use crate::council::{Council, DISK_STALL, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
@@ -80,6 +80,8 @@ pub(super) struct VoterWatch {
     reaches_all_until: Instant,
     pub(super) trials: Trials,
     pub(super) search: Search,
+    /// This outlasts the term.
+    pub(super) silences: Silences,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
 
@@ -98,6 +100,7 @@ impl VoterWatch {
         reaches_all_until: Instant::ZERO,
         trials: Trials::NONE,
         search: Search::NONE,
+        silences: Silences::NONE,
         seen: Vec::new(),
     };
 
@@ -112,7 +115,8 @@ impl VoterWatch {
         let Record { term, state, .. } = council.record();
         if *term != self.term {
             let Self { has_passed_on, given_way_at, .. } = *self;
-            *self = Self { term: *term, has_passed_on, given_way_at, ..Self::NONE };
+            let silences = core::mem::replace(&mut self.silences, Silences::NONE);
+            *self = Self { term: *term, has_passed_on, given_way_at, silences, ..Self::NONE };
         }
         if state.id != self.newest || state.id != council.committed() {
             self.written_at = now;

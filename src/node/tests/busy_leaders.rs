@@ -2,7 +2,7 @@
 
 use super::own_elections::find_removal;
 use super::*;
-use crate::council::{SentRequest, Work};
+use crate::council::{NOBODY, SentRequest, Work};
 
 /// Makes a request from the present constants.
 type Client = fn(Constants) -> LeaderRequest;
@@ -125,4 +125,70 @@ fn only_voter_with_a_slow_disk_hands_over_beside_a_loop_of_changes() {
         cluster.run(1);
     }
     assert_eq!(cluster.leader(), Some(1));
+}
+
+/// Hosts 1 to 3 vote, and hosts 4 to 6 could. After the `fault`, host 6 asks for one transfer after another, until the
+/// condition holds. Returns how many milliseconds that has taken.
+fn transfer_until(
+    write_ms: u64,
+    pause_ms: u64,
+    fault: fn(&mut Cluster),
+    holds: fn(&[u8]) -> bool,
+) -> u64 {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    (4..=6).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(40_000);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+    cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(write_ms));
+    let start = cluster.now;
+    fault(&mut cluster);
+    let (mut pending, mut next_at) = (None, start);
+    while !holds(&cluster.voters(5)) {
+        let (now, client) = (cluster.now, &mut cluster.hosts[5].node);
+        assert!(now.since(start) < Duration::from_secs(90), "{write_ms} ms, {pause_ms} ms");
+        if pending.take_if(|it| !matches!(client.reply(now, *it), Reply::Pending(_))).is_some() {
+            next_at = now + Duration::from_millis(pause_ms);
+        }
+        if pending.is_none() && now >= next_at {
+            pending = client.ask(now, LeaderRequest::Transfer { to: NOBODY });
+        }
+        cluster.run(10);
+    }
+    cluster.now.since(start).as_millis()
+}
+
+#[test]
+fn voters_that_go_are_replaced_beside_a_loop_of_transfers() {
+    let faults: [fn(&mut Cluster); 2] = [
+        |cluster| cluster.hosts[1..3].iter_mut().for_each(|host| host.node.leave(cluster.now)),
+        |cluster| cluster.hosts[1..3].iter_mut().for_each(|host| host.node.stop(cluster.now)),
+    ];
+    for (fault, write_ms) in faults.into_iter().flat_map(|it| [100, 500, 2_000].map(|ms| (it, ms)))
+    {
+        let has_quorum = |voters: &[u8]| !(voters.contains(&2) && voters.contains(&3));
+        let ms = transfer_until(write_ms, 0, fault, has_quorum);
+        assert!(ms < 30_000, "{ms} ms with writes of {write_ms} ms");
+    }
+}
+
+#[test]
+fn useless_voter_is_replaced_beside_a_loop_of_transfers() {
+    let faults: [fn(&mut Cluster); 3] = [
+        |cluster| cluster.hosts[2].cut = true,
+        |cluster| cluster.hosts[2].disk_hangs = true,
+        // Gossip shows this voter as alive.
+        |cluster| cluster.walls = [[1, 3], [2, 3]].to_vec(),
+    ];
+    for fault in faults {
+        for (write_ms, pause_ms) in [(5, 0), (5, 1_000), (5, 7_000), (2_000, 0)] {
+            transfer_until(write_ms, pause_ms, fault, |voters| !voters.contains(&3));
+        }
+    }
+}
+
+#[test]
+fn loop_of_transfers_keeps_the_voters_without_the_rules() {
+    assert_needed(Rule::OwnWorkFirst, voters_that_go_are_replaced_beside_a_loop_of_transfers);
+    assert_needed(Rule::AddUpSilence, useless_voter_is_replaced_beside_a_loop_of_transfers);
 }

@@ -595,3 +595,8 @@ fn failed_voter_is_replaced_although_no_leader_lasts_for_10_s() {
     }
     assert_eq!(cluster.voters(0), [1, 2, 4]);
 }
+
+#[test]
+fn failed_voter_stays_beside_frequent_elections_unless_its_silence_adds_up() {
+    assert_needed(Rule::AddUpSilence, failed_voter_is_replaced_although_no_leader_lasts_for_10_s);
+}

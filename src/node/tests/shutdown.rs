@@ -211,7 +211,7 @@ fn new_leader_whose_voter_leaves_does_not_believe_that_it_was_paused() {
     let now = cluster.now;
     cluster.hosts[2].node.leave(now);
     let to = cluster.hosts[1].node.id().unwrap().get();
-    cluster.ask(0, LeaderRequest::Transfer { to });
+    cluster.transfer_at_once(to);
     cluster.run_until("the next leader", |cluster| cluster.leader() == Some(1));
     let awake_since = |host: &Host| host.node.protocols.clock.awake_since;
     assert!(cluster.hosts.iter().all(|host| awake_since(host) == START));

@@ -1,7 +1,7 @@
 //! Describes each member as a possible voter, from what gossip and the council know of it.
 
 use crate::config::tag;
-use crate::council::{NOBODY, PeerStatus, PossibleVoter, Rule, Voter};
+use crate::council::{NOBODY, PeerStatus, PossibleVoter, Role, Rule, Voter};
 use crate::member::{Member, State};
 use crate::node::id_conflicts::IdConflicts;
 use crate::node::protocols::Protocols;
@@ -12,10 +12,7 @@ use crate::wire::crc_32c;
 /// The leader replaces a voter that has not answered for this long, even if gossip says it is alive.
 const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The same for a voter that gossip has shown as failed for that long. A distant one may still answer.
-const FAILED_VOTER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// If this many heartbeat intervals take longer than such a timeout, the leader waits that long instead.
+/// If this many heartbeat intervals take longer than that timeout, the leader waits that long instead.
 const UNANSWERED_HEARTBEATS: u32 = 3;
 
 /// During a change of voters, a node that is there answers at least once in this time.
@@ -90,10 +87,10 @@ fn describe_member<const N: usize>(
         let heartbeats = council.record().state.constants.heartbeat().times(UNANSWERED_HEARTBEATS);
         // A voter that leaves cannot wait until the leader has missed enough answers of a failed one.
         let is_given_up = member.state == State::Failed && council.is_any_voter_leaving();
-        // Each election begins the timeout anew, so it may never end.
-        let has_long_failed = member.state == State::Failed && now.since(since) >= VOTER_TIMEOUT;
-        let timeout = if has_long_failed { FAILED_VOTER_TIMEOUT } else { VOTER_TIMEOUT };
-        !is_given_up && council.has_answered(now, voter.id, timeout.max(heartbeats))
+        let timeout = VOTER_TIMEOUT.max(heartbeats);
+        !is_given_up
+            && council.has_answered(now, voter.id, timeout)
+            && (council.role() != Role::Leader || watch.silences.of(voter.id) < timeout)
     } else {
         (is_alive || is_present(protocols, now, &voter)) && voter.id != NOBODY
     };
