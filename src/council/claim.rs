@@ -76,6 +76,14 @@ impl Council {
         waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
     }
 
+    /// Until when this elected node waits for earlier leases at least, even if a slower clock counts the time from `now`.
+    pub(crate) fn least_wait_end(&self, now: &Now) -> Instant {
+        let lease = &self.leadership.lease;
+        let rest = lease.earlier().until.since(now.mono);
+        let waits = lease.is_waiting(&self.usable(now));
+        if waits { now.mono + self.record.state.constants.shortened(rest) } else { now.mono }
+    }
+
     /// Grants a client lease: a client may rely on this leader for `for_ms` milliseconds, and a successor waits until
     /// this time is over. Returns the end of the leader's own lease. Returns `None` if this node does not lead, or if
     /// its own lease would end before the client lease.

@@ -37,7 +37,7 @@ pub struct ClaimCheck {
     pub cluster: u64,
     /// In a question: a reading counts if it began less than this many milliseconds ago. In an answer: how many
     /// milliseconds ago the last reading began that has named the council; [`u32::MAX`] = there was none. In a denial:
-    /// how many milliseconds ago that reading began. Otherwise: 0.
+    /// how many milliseconds ago that reading began. Other steps say what it means, if it is not 0.
     pub age_ms: u32,
     /// Whether this is a question or an answer.
     pub step: ClaimStep,
@@ -88,10 +88,14 @@ pub enum ClaimStep {
         /// The founder in the first claim that was read for the council.
         founder: u64,
     },
-    /// The council has an [old origin](super::Past::has_old_origin).
-    OldOrigin,
-    /// A founding claim keeps a voter of the council from merging into another one.
-    Bound,
+    /// The sender adds what the announcement in the same datagram does not show. The age says for how many more
+    /// milliseconds the announced leader waits for earlier leases at least.
+    Announced {
+        /// The council has an [old origin](super::Past::has_old_origin).
+        has_old_origin: bool,
+        /// A founding claim keeps a voter of the council from merging into another one.
+        is_bound: bool,
+    },
 }
 
 impl ClaimStep {

@@ -326,12 +326,13 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.told_first_founder = founder;
                 None
             }
-            ClaimStep::Bound => {
-                council.note_bound_voter();
-                None
-            }
-            ClaimStep::OldOrigin => {
-                council.note_old_origin();
+            ClaimStep::Announced { has_old_origin, is_bound } => {
+                if is_bound {
+                    council.note_bound_voter();
+                }
+                if has_old_origin {
+                    council.note_old_origin();
+                }
                 None
             }
             ClaimStep::Denial => {

@@ -39,7 +39,7 @@ impl Leadership {
 pub enum Validity {
     /// This node leads, and its lease is valid until the given end.
     Yes(LeaseEnd),
-    /// This node knows no leader with a valid lease.
+    /// This node knows no leader with a valid lease. It may know an elected node that still waits for one.
     No,
     /// Another node seems to lead. Only that node itself can tell for certain.
     Unknown,
@@ -84,7 +84,11 @@ pub(super) fn find_leader<const N: usize>(
         return Leadership { leader: Some(protocols.own_address()), term, valid };
     }
     match announcements.named_leader(protocols, clocks.mono) {
-        Some((leader, term)) => Leadership { leader: Some(leader), term, valid: Validity::Unknown },
+        Some((leader, term)) => {
+            let waits = announcements.is_leader_waiting(clocks.mono, term);
+            let valid = if waits { Validity::No } else { Validity::Unknown };
+            Leadership { leader: Some(leader), term, valid }
+        }
         None => {
             let term = term.max(announcements.latest().id.term);
             Leadership { leader: None, term, valid: Validity::No }

@@ -1,11 +1,11 @@
 //! Passes each section of a received datagram to the part of the node that handles it.
 
-use super::announcements::is_dismissal;
+use super::announcements::{Remarks, is_dismissal};
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Append, Body, ClaimStep, Exit, FormerCouncil, Inquiry, KnownConstants,
-    Refused, SentRequest, VoterLimits,
+    Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, KnownConstants, Refused,
+    SentRequest, VoterLimits,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -74,15 +74,15 @@ impl<const N: usize> Node<N> {
                 let Some(announcement) = section.beacon() else { return false };
                 let (council, cluster) = (&self.protocols.council, announcement.cluster);
                 let check = beside(kind::CLAIM_CHECK).and_then(|it| it.claim_check());
-                let has_news =
-                    |step| check.is_some_and(|it| it.cluster == cluster && it.step == step);
-                if has_news(ClaimStep::Bound) {
+                let remarks = Remarks::of(cluster, check);
+                if remarks.is_bound {
                     self.announcements.note_bound(council, cluster);
                 }
-                let has_old_origin = has_news(ClaimStep::OldOrigin);
+                let Remarks { has_old_origin, wait_ms, .. } = remarks;
                 self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
                 let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
-                self.handle_announcement(now, from, announcement, added);
+                self.handle_announcement(now, from, announcement.clone(), added);
+                self.announcements.handle_wait(&self.protocols, now, from, &announcement, wait_ms);
                 true
             }
             // The code for `BEACON` uses this section.

@@ -275,6 +275,8 @@ pub struct Builder<'a> {
     overflows: bool,
     /// The types of the written sections, as bits; only types below 64.
     kinds: u64,
+    /// A type below 64 occurs twice, so the datagram is malformed.
+    pub(super) repeats_kind: bool,
 }
 
 impl<'a> Builder<'a> {
@@ -293,6 +295,7 @@ impl<'a> Builder<'a> {
             reserved,
             overflows: false,
             kinds: 0,
+            repeats_kind: false,
         }
     }
 
@@ -305,6 +308,7 @@ impl<'a> Builder<'a> {
     pub fn clear(&mut self) {
         self.used = 0;
         self.kinds = 0;
+        self.repeats_kind = false;
     }
 
     /// Marks the first `bytes` bytes of the buffer as written.
@@ -475,6 +479,7 @@ impl<'a> Builder<'a> {
             }
             self.patch(body - 1, &[low | 0x80, (length >> 7) as u8]);
         }
+        self.repeats_kind |= self.has(open.kind);
         self.kinds |= bit_of(open.kind);
         true
     }

@@ -217,7 +217,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (any::<u32>(), prop_oneof![Just(0), any::<u32>()]).prop_map(voter_limits),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..14_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..16_usize).prop_map(
             |(cluster, [age_ms, news], term, step)| {
                 let step = [
                     ClaimStep::Question,
@@ -232,8 +232,10 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Held { is_unchecked: false, generation: term.generation() },
                     ClaimStep::Held { is_unchecked: true, generation: 0 },
                     ClaimStep::FirstFounder { founder: !cluster },
-                    ClaimStep::OldOrigin,
-                    ClaimStep::Bound,
+                    ClaimStep::Announced { has_old_origin: false, is_bound: false },
+                    ClaimStep::Announced { has_old_origin: false, is_bound: true },
+                    ClaimStep::Announced { has_old_origin: true, is_bound: false },
+                    ClaimStep::Announced { has_old_origin: true, is_bound: true },
                 ][step];
                 OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
             }

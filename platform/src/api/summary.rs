@@ -137,7 +137,7 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
         let written = match leader {
             _ if !has_council(self.node) => self.write_no_council(f),
             None => self.write_no_leader(f),
-            Some(_) if valid == Validity::No => self.write_no_lease(f),
+            Some(elected) if valid == Validity::No => self.write_no_lease(f, elected),
             Some(leader) => self.write_leader(f, leader, valid != Validity::Unknown),
         };
         written?;
@@ -152,7 +152,7 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
             f.write_str("; ")?;
             self.write_names(f, &mut members.into_iter())?;
             f.write_str(
-                " have the same node id, so neither votes: stop midge on one of them, remove the file \
+                " have the same node id, so neither votes: stop midge on the copy, remove the file \
                  `council` from its state directory, then start it: it gets a new id, and has no vote",
             )?;
         }
@@ -267,9 +267,14 @@ impl<const N: usize> Summary<'_, N> {
         self.write_names(f, &mut cut)
     }
 
-    /// Writes why this node does not lead, although it is elected.
-    fn write_no_lease(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Writes why the `elected` node does not lead.
+    fn write_no_lease(&self, f: &mut fmt::Formatter<'_>, elected: Address) -> fmt::Result {
         let council = self.node.council();
+        if council.role() != Role::Leader {
+            f.write_str("no leader: ")?;
+            self.write_names(f, &mut [elected].into_iter())?;
+            return f.write_str(" is elected and waits for earlier leases to expire");
+        }
         if self.node.past().doubts_end {
             return f.write_str(DOUBT);
         }

@@ -48,6 +48,8 @@ const QUESTION_OF_ELECTED: u8 = 10;
 const FIRST_FOUNDER: u8 = 11;
 const OLD_ORIGIN: u8 = 12;
 const BOUND: u8 = 13;
+const BOUND_WITH_OLD_ORIGIN: u8 = 14;
+const ANNOUNCED: u8 = 15;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -249,8 +251,10 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             }
         }
         DENIAL => ClaimStep::Denial,
-        OLD_ORIGIN => ClaimStep::OldOrigin,
-        BOUND => ClaimStep::Bound,
+        step @ (OLD_ORIGIN | BOUND | BOUND_WITH_OLD_ORIGIN | ANNOUNCED) => ClaimStep::Announced {
+            has_old_origin: matches!(step, OLD_ORIGIN | BOUND_WITH_OLD_ORIGIN),
+            is_bound: matches!(step, BOUND | BOUND_WITH_OLD_ORIGIN),
+        },
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
@@ -407,8 +411,14 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 put_term(b, term);
                 b.put_varint(news);
             }
-            ClaimStep::OldOrigin => b.put(&[OLD_ORIGIN]),
-            ClaimStep::Bound => b.put(&[BOUND]),
+            ClaimStep::Announced { has_old_origin, is_bound } => {
+                b.put(&[match (has_old_origin, is_bound) {
+                    (true, false) => OLD_ORIGIN,
+                    (false, true) => BOUND,
+                    (true, true) => BOUND_WITH_OLD_ORIGIN,
+                    (false, false) => ANNOUNCED,
+                }]);
+            }
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),

@@ -96,7 +96,7 @@ impl Announcements {
         }
         if let Some((member, announcement)) = direct.or_else(|| self.passed_on.take()) {
             return protocols.swim.start_datagram(&member, out)
-                && self.encode_with_constants(protocols, &announcement, out);
+                && self.encode_with_constants(protocols, now, &announcement, out);
         }
         if now < self.broadcast.poll_timeout() {
             return false;
@@ -121,6 +121,6 @@ impl Announcements {
         self.broadcast.advance(now, slot, BATCH.max(batch as u16));
         let announcement = founding.as_ref().unwrap_or(&self.latest);
         protocols.swim.start_datagram(&to, out)
-            && self.encode_with_constants(protocols, announcement, out)
+            && self.encode_with_constants(protocols, now, announcement, out)
     }
 }

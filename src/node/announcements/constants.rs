@@ -74,11 +74,12 @@ impl Announcements {
         }
     }
 
-    /// Encodes an announcement, with the newest constants of its council and any news for a merge. Returns `false`
-    /// if the announcement has no room.
+    /// Encodes an announcement, with the newest constants of its council and any [remarks](super::Remarks).
+    /// Returns `false` if the announcement has no room.
     pub(super) fn encode_with_constants<const N: usize>(
         &self,
         protocols: &Protocols<N>,
+        now: Instant,
         announcement: &Announcement,
         out: &mut Outgoing<'_>,
     ) -> bool {
@@ -99,7 +100,7 @@ impl Announcements {
         let is_encoded = leader::encode_beacon(&announcement, &mut out.builder);
         if is_encoded && !protocols.swim.runs_first_release(out.to) {
             // Without room, the member gets these with another announcement.
-            self.encode_merge_news(protocols, announcement.cluster, out);
+            self.encode_remarks(protocols, now, &announcement, out);
             if is_own && known.is_valid() {
                 leader::encode_known_constants(&known, &mut out.builder);
             }

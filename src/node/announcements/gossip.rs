@@ -79,7 +79,7 @@ impl Announcements {
             Some(&own).filter(|it| is_known && it.is_some())
         };
         let announcement = announcement.map(|it| if is_outdated(it) { &own } else { it });
-        if announcement.is_some_and(|it| self.encode_with_constants(protocols, it, out)) {
+        if announcement.is_some_and(|it| self.encode_with_constants(protocols, now, it, out)) {
             self.sent = self.sent.saturating_add(1);
             // A hello does not count as a reminder. Otherwise, a leader that sends a hello to a lost seed each second
             // might never remind its members.

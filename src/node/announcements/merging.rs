@@ -4,14 +4,12 @@
 use super::{ANNOUNCE_INTERVAL, Announcements, has_live_leader, may_be_other};
 use crate::address::Address;
 use crate::council::{
-    Announcement, ClaimCheck, ClaimStep, Constants, Council, Relation, Role, Rule, Version, Voter,
-    are_most, majority_of,
+    Announcement, Constants, Council, Relation, Role, Rule, Version, Voter, are_most, majority_of,
 };
 use crate::lock::LEASE;
 use crate::member::State;
 use crate::node::protocols::{Protocols, may_be_live};
 use crate::time::Instant;
-use crate::wire::{Outgoing, leader};
 
 /// The blocks of lock tokens count from the Unix time of the founding, so they show which council is older. But if they
 /// differ by no more than this, the older council may just have risen above the other one.
@@ -23,39 +21,23 @@ impl Announcements {
         now < self.former_locks_end_at
     }
 
-    /// A member has said that the council with this `cluster` id is [bound](ClaimStep::Bound).
+    /// A member has said that the council with this `cluster` id is [bound](super::Remarks::is_bound).
     pub(in crate::node) fn note_bound(&mut self, council: &Council, cluster: u64) {
         if cluster != council.record().cluster {
             self.bound_cluster = cluster;
         }
     }
 
-    /// Adds what the `cluster` id in an announcement does not show about the founding claim.
-    pub(super) fn encode_merge_news<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        cluster: u64,
-        out: &mut Outgoing<'_>,
-    ) {
+    /// Whether this node says that the council with this `cluster` id is bound. The id does not show that.
+    pub(super) fn is_bound<const N: usize>(&self, protocols: &Protocols<N>, cluster: u64) -> bool {
         let council = &protocols.council;
-        let is_own = cluster == council.record().cluster;
-        let mut encode = |step| {
-            leader::encode_claim_check(&ClaimCheck { cluster, age_ms: 0, step }, &mut out.builder)
-        };
-        if is_own && council.has_old_origin() && council.follows(Rule::TellOldOrigin) {
-            encode(ClaimStep::OldOrigin);
+        if cluster != council.record().cluster {
+            return cluster == self.bound_cluster;
         }
-        let is_bound = if is_own {
-            council.has_hidden_claim()
-                || council.role() == Role::Leader
-                    && self.unrelated.is_refused
-                    && self.unrelated.has_live_voter(protocols)
-        } else {
-            cluster == self.bound_cluster
-        };
-        if is_bound {
-            encode(ClaimStep::Bound);
-        }
+        council.has_hidden_claim()
+            || council.role() == Role::Leader
+                && self.unrelated.is_refused
+                && self.unrelated.has_live_voter(protocols)
     }
 
     /// Whether this node waits until it can change over to an unrelated council, which has a live leader.

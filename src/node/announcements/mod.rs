@@ -11,11 +11,13 @@ mod intention;
 mod memory;
 mod merging;
 mod old_voters;
+mod remarks;
 mod replaced_voters;
 mod rival;
 mod successor;
 mod unrelated;
 mod voter_ids;
+mod waiting;
 
 use heapless::Vec;
 
@@ -35,6 +37,7 @@ pub(super) use dismissal::is_dismissal;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
+pub(super) use remarks::Remarks;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
@@ -64,6 +67,8 @@ pub(super) struct Announcements {
     was_wrongly_over: bool,
     /// When this node first learned of the term in `latest`.
     term_known_at: Instant,
+    /// The leader of that term waits for earlier leases at least until this instant.
+    leader_waits_until: Instant,
     /// The council already had a leader in an earlier term than that of `latest`. Only leaders since the start of this
     /// node count.
     had_leader: bool,
@@ -122,6 +127,7 @@ impl Announcements {
         is_leadership_over: false,
         was_wrongly_over: false,
         term_known_at: Instant::ZERO,
+        leader_waits_until: Instant::ZERO,
         had_leader: false,
         led_at: Instant::ZERO,
         memory: RememberedCouncil::NONE,
@@ -411,6 +417,7 @@ impl Announcements {
             let is_same = announcement.cluster == self.latest.cluster;
             self.had_leader = is_same && self.has_had_leader(now);
             (self.term_known_at, self.was_wrongly_over) = (now, false);
+            self.leader_waits_until = Instant::ZERO;
             self.confirmation.start_again();
         }
         self.ids = announcement.addresses.iter().map(|_| VoterId::UNKNOWN).collect();

@@ -255,6 +255,27 @@ fn council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise() {
     assert!(cluster.hosts.iter().all(|it| !it.node.has_origin_of_claim()));
 }
 
+/// Each announcement of such a council has two remarks.
+#[test]
+fn council_with_an_old_origin_and_a_founding_claim_announces_its_next_leader() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    cluster.restart_with_records(3, |it| {
+        let term = Term::ZERO.next();
+        (it.cluster, it.term, it.state.id.term) = (it.cluster | OF_CLAIMANT, term, term);
+    });
+    cluster.join(OLDER, YOUNGER);
+    cluster.assert_merged_after(20);
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    assert!(cluster.council_at(OLDER).has_old_origin());
+    assert!(cluster.hosts.iter().any(|host| host.node.council().has_hidden_claim()));
+    cluster.run(10_000);
+    cluster.ask(0, LeaderRequest::Transfer { to: crate::council::NOBODY });
+    cluster.run(10_000);
+    let leader = cluster.leader().map(|at| cluster.hosts[at].address);
+    assert!(leader.is_some());
+    assert!(cluster.hosts.iter().all(|host| host.node.announcement().leader() == leader));
+}
+
 #[test]
 fn mutant_that_hides_an_old_origin_is_found() {
     assert_needed(

@@ -27,7 +27,7 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
                stop midge on all nodes of the other one, then remove the file `council` from their state \
                directories, then start them";
     let ids = format!(
-        "; {name}, {name} have the same node id, so neither votes: stop midge on one of them, remove the \
+        "; {name}, {name} have the same node id, so neither votes: stop midge on the copy, remove the \
          file `council` from its state directory, then start it: it gets a new id, and has no vote"
     );
     page.display(&format_args!("no leader: voters {names}{gone}{end}{ids}"));
@@ -168,7 +168,7 @@ fn status_names_members_with_the_same_id() {
     let now = world.now;
     world.app.nodes[2].handle_disruption(now, Some(id(1)));
     world.run_ms(5_000);
-    let text = "; node-1, node-2 have the same node id, so neither votes: stop midge on one of them, remove \
+    let text = "; node-1, node-2 have the same node id, so neither votes: stop midge on the copy, remove \
                 the file `council` from its state directory, then start it: it gets a new id, and has no vote";
     assert!(world.text("/v1/status").contains(text), "{}", world.text("/v1/status"));
     assert!(

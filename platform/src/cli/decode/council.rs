@@ -90,8 +90,11 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
-            ClaimStep::OldOrigin => ("old_origin", None),
-            ClaimStep::Bound => ("bound", None),
+            ClaimStep::Announced { has_old_origin, is_bound } => {
+                output.flag("old_origin", has_old_origin);
+                output.flag("bound", is_bound);
+                ("announced", None)
+            }
             ClaimStep::FirstFounder { founder } => {
                 output.hex("founder", founder, 16);
                 ("first_founder", None)
