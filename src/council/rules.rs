@@ -285,6 +285,8 @@ pub enum Rule {
     TellOfWait,
     /// A node adds up the silence of a voter over its own terms.
     AddUpSilence,
+    /// A node follows a leader without the tag `voter=keep` only to the address in the state of that leader.
+    LeaderAtItsAddress,
 }
 
 impl From<Rule> for u32 {

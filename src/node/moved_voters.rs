@@ -9,14 +9,14 @@ use heapless::Vec;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
 use crate::config::tag;
-use crate::council::{Body, Message, Voter};
+use crate::council::{Body, Message, Rule, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::member::Swim;
 use crate::time::Instant;
 
 impl<const N: usize> Protocols<N> {
     /// Tells the council which of its voters have moved. Marks failed members at the former addresses as left, because
-    /// the voters are elsewhere. `leader` is the sender of a leader's message that this node has just received.
+    /// the voters are elsewhere. `leader` is the address at which the sender of a heartbeat was elected.
     pub(super) fn follow_moved_voters(&mut self, now: Instant, leader: Option<Address>) {
         let moved = self.council.peers().filter_map(|peer| {
             find_moved(&self.swim, &peer.voter, leader).map(|voter| (peer.voter.address, voter))
@@ -43,8 +43,16 @@ impl<const N: usize> Protocols<N> {
             // When the voter's next message comes, this node can find the voter.
             self.swim.request_details(sender.address);
         }
-        let is_leader = matches!(message.body, Body::Append(_));
-        self.follow_moved_voters(now, is_leader.then_some(sender.address));
+        // The machine of a running leader may have another address for a moment. A node that followed it there could
+        // commit that address, at which the voter never was. Its state shows where the leader was elected.
+        let was_elected_there = match &message.body {
+            Body::Append(append) if self.council.follows(Rule::LeaderAtItsAddress) => append
+                .state
+                .as_ref()
+                .is_some_and(|it| it.configuration.voters().any(|it| it == sender)),
+            body => matches!(body, Body::Append(_)),
+        };
+        self.follow_moved_voters(now, was_elected_there.then_some(sender.address));
     }
 }
 

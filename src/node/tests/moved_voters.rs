@@ -208,3 +208,25 @@ fn moved_voters_that_must_not_vote_any_more_still_elect_a_leader() {
     cluster.move_all(&[11, 12, 13], "voter=never,keep-vote=yes");
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
 }
+
+/// The machines of the leader and of a follower have each other's address, while their nodes go on running.
+#[test]
+fn voters_keep_their_addresses_after_a_short_swap() {
+    for (seed, ms) in (0..4).flat_map(|seed| [2_000, 3_000, 5_000, 9_000].map(|ms| (seed, ms))) {
+        let mut cluster = Cluster::founded_after(10 * seed, Constants::DEFAULT, 2);
+        cluster.run(10_000);
+        for (hosts, ms) in [([2, 1], ms), ([1, 2], 20_000)] {
+            [cluster.hosts[0].address, cluster.hosts[1].address] = hosts.map(address);
+            cluster.run(ms);
+        }
+        let leader = cluster.leader().unwrap();
+        assert_eq!(cluster.voters(leader), [1, 2, 3], "seed {seed}, {ms} ms");
+        cluster.remove(leader);
+        cluster.run_until("the next leader", |cluster| cluster.leader().is_some());
+    }
+}
+
+#[test]
+fn swap_costs_a_voter_if_nodes_follow_a_leader_to_any_address() {
+    assert_needed(Rule::LeaderAtItsAddress, voters_keep_their_addresses_after_a_short_swap);
+}
