@@ -37,9 +37,10 @@ pub enum RecoverError {
 impl fmt::Display for RecoverError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unknown => {
-                f.write_str("this node knows of no council that it can recover. If it has just started, wait 5 s")
-            }
+            Self::Unknown => f.write_str(
+                "this node knows of no council that it can recover. If it has just started, wait 5 s. If no other node \
+                 knows one either, and the voters are gone for good, found a new cluster",
+            ),
             Self::Majority => write!(f, "a majority of the voters answers{WAY_OUT}"),
             Self::Suspected => write!(
                 f,
