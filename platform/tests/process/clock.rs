@@ -402,9 +402,12 @@ fn clock_command_shows_an_unbounded_time_and_fails() {
 #[test]
 fn watch_continues_after_a_failed_reading() {
     let directory = Directory::new();
-    let path = directory.path("shm");
-    let agent = start_reader(&path);
-    for [option, value] in [["--segment", utf8(&path)], ["--api", utf8(agent.api())]] {
+    // An agent goes on using a segment that is gone, so it must not find that of the first case.
+    let [own, of_agent] = ["own", "shm"].map(|name| directory.path(name));
+    let agent = start_reader(&of_agent);
+    for (option, value, path) in
+        [("--segment", utf8(&own), &own), ("--api", utf8(agent.api()), &of_agent)]
+    {
         let mut watching = command(&["clock", "--watch", option, value]);
         let watching = watching.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut watching = Running::start(watching);
@@ -416,7 +419,7 @@ fn watch_continues_after_a_failed_reading() {
             assert!(error.contains("No such file"), "{error}");
         }
         let mut segment = good_segment();
-        let writer = Writer::start(&path, Layout::V2);
+        let writer = Writer::start(path, Layout::V2);
         for (status, is_certain) in [
             (ClockStatus::Synchronized, true),
             (ClockStatus::Disrupted, false),
@@ -429,7 +432,7 @@ fn watch_continues_after_a_failed_reading() {
             let earliest = shown.find(|line| line.starts_with("earliest ")).expect("another line");
             assert_eq!(earliest != "earliest     -", is_certain, "{earliest}");
         }
-        fs::remove_file(&path).unwrap();
+        fs::remove_file(path).unwrap();
         drop((shown, writer));
         let ended = eventually("the command ends after its output is closed", || {
             watching.try_wait().unwrap().ok_or_else(|| "it still runs".into())
