@@ -237,8 +237,8 @@ fn claim_of_the_other_council_is_free_only_after_the_merge() {
     }
 }
 
-#[test]
-fn council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise() {
+/// A council of the first release has risen in a merge. Its cluster id looks like one from a founding claim.
+fn with_an_old_origin() -> Cluster {
     let mut cluster = Cluster::with_councils(0, &[3, 1]);
     cluster.restart_with_records(3, |it| {
         let term = Term::ZERO.next();
@@ -246,6 +246,12 @@ fn council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise() {
     });
     cluster.join(OLDER, YOUNGER);
     cluster.assert_merged_after(20);
+    cluster
+}
+
+#[test]
+fn council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise() {
+    let mut cluster = with_an_old_origin();
     assert!(!cluster.council_at(OLDER).is_of_first_release());
     let new = cluster.start_with_claim(THIRD);
     cluster.run_until("the council", |it| it.hosts[new].node.knows_council());
@@ -258,13 +264,7 @@ fn council_of_the_first_release_has_no_origin_of_a_claim_after_its_rise() {
 /// Each announcement of such a council has two remarks.
 #[test]
 fn council_with_an_old_origin_and_a_founding_claim_announces_its_next_leader() {
-    let mut cluster = Cluster::with_councils(0, &[3, 1]);
-    cluster.restart_with_records(3, |it| {
-        let term = Term::ZERO.next();
-        (it.cluster, it.term, it.state.id.term) = (it.cluster | OF_CLAIMANT, term, term);
-    });
-    cluster.join(OLDER, YOUNGER);
-    cluster.assert_merged_after(20);
+    let mut cluster = with_an_old_origin();
     cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
     assert!(cluster.council_at(OLDER).has_old_origin());
     assert!(cluster.hosts.iter().any(|host| host.node.council().has_hidden_claim()));
