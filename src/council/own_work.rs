@@ -34,9 +34,10 @@ impl Council {
     /// Counts a change that this leader has just proposed for a client.
     pub(super) fn note_client_change(&mut self, now: Instant) {
         let has_work = self.has_own_work(now);
-        let count = self.changes_beside_work(now).saturating_add(has_work.into());
-        let committed_at = if self.has_committed_all() { now } else { Instant::FAR_FUTURE };
-        self.leadership.client_changes = (count, committed_at);
+        self.leadership.client_changes =
+            self.changes_beside_work(now).saturating_add(has_work.into());
+        self.leadership.client_commit_at =
+            if self.has_committed_all() { now } else { Instant::FAR_FUTURE };
         // The learners have to store another version now, and must not time out for that. The leader chooses them again.
         if self.awaits_learners() && self.follows(Rule::OwnWorkFirst) {
             self.end_change();
@@ -45,9 +46,9 @@ impl Council {
 
     /// How many changes count against [`CHANGES_BESIDE_WORK`].
     fn changes_beside_work(&self, now: Instant) -> u8 {
-        let (count, committed_at) = self.leadership.client_changes;
         let quiet_time = self.record.state.constants.change_timeout().times(QUIET_TIMEOUTS);
-        if self.has_own_work(now) && now.since(committed_at) < quiet_time { count } else { 0 }
+        let is_recent = now.since(self.leadership.client_commit_at) < quiet_time;
+        if self.has_own_work(now) && is_recent { self.leadership.client_changes } else { 0 }
     }
 
     fn has_own_work(&self, now: Instant) -> bool {

@@ -179,7 +179,7 @@ impl Leadership {
                 }
                 return None;
             }
-            Topic::Confirmation if contains(body, b"\"self\":true,\"trouble\":null}") => {
+            Topic::Confirmation if leads_by_own_clock(body) => {
                 self.topic = Topic::Leader;
                 set_trouble(&mut self.trouble, Some(NOT_CONFIRMED));
                 return Some(Answer::NotHeld);
@@ -194,8 +194,12 @@ impl Leadership {
 /// Whether an answer to `GET /v1/leader` says that this node certainly leads. It is not enough that `trouble` is
 /// `null`: with `confirm=1`, `valid` can still be `unknown`.
 pub(super) fn says_yes(body: &[u8]) -> bool {
+    is_valid(body) && leads_by_own_clock(body)
+}
+
+fn leads_by_own_clock(body: &[u8]) -> bool {
     // A tag with the name `self` does not match, because the value of a tag is in quotes: `"self":"true"`.
-    is_valid(body) && contains(body, b"\"self\":true,\"trouble\":null}")
+    contains(body, b"\"self\":true,\"trouble\":null}")
 }
 
 fn is_valid(body: &[u8]) -> bool {

@@ -79,9 +79,10 @@ pub(crate) struct Leadership {
     rounds_until: Instant,
     /// The last check of the voters has shown a step to take.
     pub(crate) wants_step: bool,
-    /// How many changes of constants clients have made beside the leader's own work, and when the last change was
-    /// committed; [`Instant::FAR_FUTURE`] until then.
-    pub(crate) client_changes: (u8, Instant),
+    /// How many changes of constants clients have made beside the leader's own work.
+    pub(crate) client_changes: u8,
+    /// When the last change of a client was committed; [`Instant::FAR_FUTURE`] until then.
+    pub(crate) client_commit_at: Instant,
     transfer: Option<Transfer>,
     pub(crate) disk_check: DiskCheck,
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
@@ -119,7 +120,8 @@ impl Leadership {
         resend_at: Instant::ZERO,
         rounds_until: Instant::ZERO,
         wants_step: false,
-        client_changes: (0, Instant::ZERO),
+        client_changes: 0,
+        client_commit_at: Instant::ZERO,
         transfer: None,
         disk_check: DiskCheck::NONE,
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },
@@ -212,7 +214,7 @@ impl Leadership {
     pub(crate) fn note_commit(&mut self, now: Instant) {
         self.lease_lowered_at = self.lease_lowered_at.min(now);
         self.first_commit_at = self.first_commit_at.min(now);
-        self.client_changes.1 = self.client_changes.1.min(now);
+        self.client_commit_at = self.client_commit_at.min(now);
     }
 
     pub(crate) const fn first_commit_at(&self) -> Instant {
