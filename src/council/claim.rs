@@ -84,6 +84,23 @@ impl Council {
         if waits { now.mono + self.record.state.constants.shortened(rest) } else { now.mono }
     }
 
+    /// Whether this elected node lacks a lease for another reason than earlier leases, whose end it knows. A leader that
+    /// transfers its leadership waits for no lease.
+    pub(crate) fn has_open_wait(&self, now: &Now) -> bool {
+        match self.claim(now) {
+            Ok(_) | Err(NoClaim::NotElected | NoClaim::Released) => false,
+            Err(NoClaim::Waiting) => {
+                self.may_be_replaced(now.mono) || !self.is_acknowledged_in_time(now)
+            }
+            Err(NoClaim::NotCommitted | NoClaim::NoClock | NoClaim::NotAcknowledged) => true,
+        }
+    }
+
+    /// Whether the last heartbeat that this node has got has shown that its sender has no lease yet.
+    pub(crate) const fn has_heard_of_wait(&self) -> bool {
+        self.election.is_leader_waiting
+    }
+
     /// Grants a client lease: a client may rely on this leader for `for_ms` milliseconds, and a successor waits until
     /// this time is over. Returns the end of the leader's own lease. Returns `None` if this node does not lead, or if
     /// its own lease would end before the client lease.

@@ -340,6 +340,8 @@ impl Council {
         }
         let heard_at = now.mono;
         self.election.follow(LastLeader { voter: leader, term, heard_at, since }, is_in_doubt);
+        self.election.is_leader_waiting =
+            append.committed.term != term || append.floor.hold > Duration::ZERO;
         self.election.give_up();
         let goes_on = is_in_doubt
             && self.role != Role::Candidate

@@ -281,8 +281,10 @@ pub enum Rule {
     HandoverShowsLeader,
     /// 9: a leader's own work comes before a loop of requests for other constants, or for a transfer.
     OwnWorkFirst,
-    /// An elected node tells the members for how long it waits for earlier leases.
+    /// The members learn that an elected node has no lease yet.
     TellOfWait,
+    /// An elected node also tells the members of a wait whose end it does not know.
+    TellOfOpenWait,
     /// A node adds up the silence of a voter over its own terms.
     AddUpSilence,
     /// A node follows a leader without the tag `voter=keep` only to the address in the state of that leader.

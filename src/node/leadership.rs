@@ -85,7 +85,7 @@ pub(super) fn find_leader<const N: usize>(
     }
     match announcements.named_leader(protocols, clocks.mono) {
         Some((leader, term)) => {
-            let waits = announcements.is_leader_waiting(clocks.mono, term);
+            let waits = announcements.is_leader_waiting(protocols, clocks.mono, term);
             let valid = if waits { Validity::No } else { Validity::Unknown };
             Leadership { leader: Some(leader), term, valid }
         }

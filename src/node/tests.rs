@@ -74,6 +74,7 @@ mod told_claims;
 mod traces;
 mod transfers;
 mod unrelated_councils;
+mod waiting_leaders;
 mod wrong_windows;
 
 const START: Instant = Instant::from_micros(1_000_000_000);

@@ -273,7 +273,7 @@ impl<const N: usize> Summary<'_, N> {
         if council.role() != Role::Leader {
             f.write_str("no leader: ")?;
             self.write_names(f, &mut [elected].into_iter())?;
-            return f.write_str(" is elected and waits for earlier leases to expire");
+            return f.write_str(" is elected and has no lease yet; midge status there says why");
         }
         if self.node.past().doubts_end {
             return f.write_str(DOUBT);

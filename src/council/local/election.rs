@@ -26,6 +26,8 @@ pub(crate) struct Election {
     last_leader: Option<LastLeader>,
     /// The last leader takes too long for its first commit, so its heartbeats do not keep this node from elections.
     doubts_leader: bool,
+    /// The last heartbeat has shown that its sender has no lease yet.
+    pub(crate) is_leader_waiting: bool,
     /// The end of the election timeout. The node then asks for pre-votes. Each message of a leader restarts the
     /// timeout.
     timeout_at: Instant,
@@ -62,6 +64,7 @@ impl Election {
     pub(crate) const EMPTY: Self = Self {
         last_leader: None,
         doubts_leader: false,
+        is_leader_waiting: false,
         timeout_at: Instant::ZERO,
         earliest_at: Instant::ZERO,
         resend_at: Instant::ZERO,

@@ -1,5 +1,5 @@
-//! Broadcasts of council announcements. A new leader announces itself to each member once. A founder repeatedly
-//! announces its intention to found a council.
+//! Broadcasts of council announcements. A new leader announces itself to each member once, and again while it
+//! [waits](super::waiting). A founder repeatedly announces its intention to found a council.
 
 use super::Announcements;
 use crate::council::Role;
@@ -46,6 +46,11 @@ impl Broadcast {
 
     pub(super) const fn start(now: Instant) -> Self {
         Self { is_running: true, left: BATCH, next_at: now, ..Self::NONE }
+    }
+
+    /// About how long the broadcast of a leader to this many members takes.
+    pub(super) fn duration(members: u32) -> Duration {
+        BATCH_PAUSE.times(members / u32::from(BATCH))
     }
 
     /// Starts another broadcast after [`REPEAT_PAUSE`], unless one is under way.

@@ -41,6 +41,7 @@ pub(super) use remarks::Remarks;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
+use waiting::Wait;
 
 /// At most once in this time, this node announces its own council to the leader of another one, or to a member that
 /// knows no leader.
@@ -67,8 +68,8 @@ pub(super) struct Announcements {
     was_wrongly_over: bool,
     /// When this node first learned of the term in `latest`.
     term_known_at: Instant,
-    /// The leader of that term waits for earlier leases at least until this instant.
-    leader_waits_until: Instant,
+    /// For how long the leader of that term has no lease.
+    wait: Wait,
     /// The council already had a leader in an earlier term than that of `latest`. Only leaders since the start of this
     /// node count.
     had_leader: bool,
@@ -127,7 +128,7 @@ impl Announcements {
         is_leadership_over: false,
         was_wrongly_over: false,
         term_known_at: Instant::ZERO,
-        leader_waits_until: Instant::ZERO,
+        wait: Wait::NONE,
         had_leader: false,
         led_at: Instant::ZERO,
         memory: RememberedCouncil::NONE,
@@ -417,7 +418,7 @@ impl Announcements {
             let is_same = announcement.cluster == self.latest.cluster;
             self.had_leader = is_same && self.has_had_leader(now);
             (self.term_known_at, self.was_wrongly_over) = (now, false);
-            self.leader_waits_until = Instant::ZERO;
+            self.wait = Wait::NONE;
             self.confirmation.start_again();
         }
         self.ids = announcement.addresses.iter().map(|_| VoterId::UNKNOWN).collect();
@@ -453,14 +454,17 @@ impl Announcements {
             return;
         }
         self.led_at = now;
-        if council.committed() == self.latest.id {
-            return;
+        if council.committed() != self.latest.id
+            && let Some(announcement) = council.announcement()
+        {
+            let is_new_leader = announcement.id.term != self.latest.id.term;
+            let broadcast = self.broadcast;
+            self.replace(protocols, now, announcement);
+            self.broadcast = if is_new_leader { Broadcast::start(now) } else { broadcast };
         }
-        let Some(announcement) = council.announcement() else { return };
-        let is_new_leader = announcement.id.term != self.latest.id.term;
-        let broadcast = self.broadcast;
-        self.replace(protocols, now, announcement);
-        self.broadcast = if is_new_leader { Broadcast::start(now) } else { broadcast };
+        if self.latest.id.term == council.record().term && self.names_own_leadership(council) {
+            self.broadcast_wait(protocols, now);
+        }
     }
 
     /// Returns the leader and its term, as far as this node knows. The node names itself only while it has a valid

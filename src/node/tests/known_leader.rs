@@ -30,14 +30,19 @@ impl Cluster {
     fn with_restarted_voters() -> Self {
         let mut cluster = Self::with_voters_in_2027();
         cluster.add_listener();
-        let disks: List<_> = (0..3).map(|_| cluster.remove(0).disk).collect();
-        for (host, record) in (1..).zip(&disks) {
-            cluster.start(host, record.as_ref());
-        }
+        cluster.restart_first_three();
         let announced = |cluster: &Self| cluster.hosts[0].node.announcement().id.term;
         let before = announced(&cluster);
         cluster.run_until("a new leader is announced", |cluster| announced(cluster) > before);
         cluster
+    }
+
+    /// Restarts the hosts 1 to 3, which have the first indices. Afterwards they have the last ones.
+    pub(super) fn restart_first_three(&mut self) {
+        let disks: List<_> = (0..3).map(|_| self.remove(0).disk).collect();
+        for (host, record) in (1..).zip(&disks) {
+            self.start(host, record.as_ref());
+        }
     }
 
     pub(super) fn named_by(&self, at: usize) -> Option<Address> {
@@ -233,43 +238,6 @@ fn new_leader_that_waits_for_earlier_leases_is_still_named() {
         assert!(cluster.named_by(0).is_some(), "after {waited_ms} ms");
     }
     assert!(waited_ms > 1_000, "{waited_ms} ms");
-}
-
-#[test]
-fn members_know_that_an_elected_node_waits_for_earlier_leases() {
-    for reaches_listener in [true, false] {
-        let constants = Constants { promise_ms: 30_000, ..Constants::DEFAULT };
-        let mut cluster = Cluster::founded_with(constants, 2);
-        cluster.run(10_000);
-        cluster.add_listener();
-        let disks: List<_> = (0..3).map(|_| cluster.remove(0).disk).collect();
-        for (host, record) in (1..).zip(&disks) {
-            cluster.start(host, record.as_ref());
-        }
-        let is_elected = |host: &Host| host.node.council().role() == Role::Leader;
-        cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_millis(5));
-        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
-        let elected = cluster.hosts.iter().find(|host| is_elected(host)).unwrap().address;
-        if !reaches_listener {
-            cluster.walls.push([elected, cluster.hosts[0].address].map(|it| it.octets()[15]));
-        }
-        let count_without_lease = |cluster: &Cluster| {
-            let known = cluster.hosts.iter().map(|host| host.node.leader(cluster.now, None));
-            known.filter(|it| (it.leader, it.valid) == (Some(elected), Validity::No)).count()
-        };
-        cluster.run(5_000);
-        for _ in 0..24 {
-            assert_eq!(count_without_lease(&cluster), 4, "{reaches_listener}");
-            cluster.run(1_000);
-        }
-        cluster.run_until("a lease", |cluster| cluster.leader().is_some());
-        assert_eq!(count_without_lease(&cluster), 0);
-    }
-}
-
-#[test]
-fn members_take_an_elected_node_for_the_leader_unless_it_tells_of_its_wait() {
-    assert_needed(Rule::TellOfWait, members_know_that_an_elected_node_waits_for_earlier_leases);
 }
 
 /// While the new leader waits, it answers that it does not lead. The answer arrives after the wait.
