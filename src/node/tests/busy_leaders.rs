@@ -1,4 +1,4 @@
-//! Clients that ask all the time do not keep a leader from its own work.
+//! Frequent elections, and clients that ask all the time, do not keep a leader from its own work.
 
 use super::own_elections::find_removal;
 use super::*;
@@ -191,4 +191,25 @@ fn useless_voter_is_replaced_beside_a_loop_of_transfers() {
 fn loop_of_transfers_keeps_the_voters_without_the_rules() {
     assert_needed(Rule::OwnWorkFirst, voters_that_go_are_replaced_beside_a_loop_of_transfers);
     assert_needed(Rule::AddUpSilence, useless_voter_is_replaced_beside_a_loop_of_transfers);
+}
+
+#[test]
+fn failed_voter_is_replaced_although_no_leader_lasts_for_10_s() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.start(4, None);
+    assert_eq!(cluster.voters(0), [1, 2, 3]);
+    cluster.remove(2);
+    for _ in 0..4 {
+        cluster.hosts[1].cut = true;
+        cluster.run(2_500);
+        cluster.hosts[1].cut = false;
+        cluster.run(6_500);
+    }
+    assert_eq!(cluster.voters(0), [1, 2, 4]);
+}
+
+#[test]
+fn failed_voter_stays_beside_frequent_elections_unless_its_silence_adds_up() {
+    assert_needed(Rule::AddUpSilence, failed_voter_is_replaced_although_no_leader_lasts_for_10_s);
 }

@@ -579,24 +579,3 @@ fn leader_finds_the_spare_member_that_it_reaches_in_time() {
         assert!(cluster.voters(0).contains(&8), "{is_distant}");
     }
 }
-
-#[test]
-fn failed_voter_is_replaced_although_no_leader_lasts_for_10_s() {
-    let mut cluster = Cluster::founded(2);
-    cluster.run(10_000);
-    cluster.start(4, None);
-    assert_eq!(cluster.voters(0), [1, 2, 3]);
-    cluster.remove(2);
-    for _ in 0..4 {
-        cluster.hosts[1].cut = true;
-        cluster.run(2_500);
-        cluster.hosts[1].cut = false;
-        cluster.run(6_500);
-    }
-    assert_eq!(cluster.voters(0), [1, 2, 4]);
-}
-
-#[test]
-fn failed_voter_stays_beside_frequent_elections_unless_its_silence_adds_up() {
-    assert_needed(Rule::AddUpSilence, failed_voter_is_replaced_although_no_leader_lasts_for_10_s);
-}
