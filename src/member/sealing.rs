@@ -15,7 +15,9 @@ use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{Fingerprint, Keyring, SESSION_BYTES, Seal, Sealer, Sealing, is_introduction};
+use crate::seal::{
+    Fingerprint, Keyring, SESSION_BYTES, Seal, Sealer, Sealing, Session, is_introduction,
+};
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
 
@@ -277,6 +279,20 @@ impl<const N: usize> Swim<N> {
             self.end_probe_of_session(slot);
         }
         self.row_mut(slot).session.record(seal);
+    }
+
+    /// Call this for a verified hello with this `life`. If it is plain, the member may have restarted without its key.
+    /// A new epoch would end its session, too. But if its clock is behind, the member takes a new epoch only after it
+    /// has read what this node knows of it.
+    pub(super) fn end_session_of_earlier_life(&mut self, sender: &Sender<'_>, life: [u8; 4]) {
+        let Some(slot) = self.find(sender.address).filter(|_| sender.seal.is_none()) else {
+            return;
+        };
+        let row = self.row(slot);
+        if row.session.is_known() && row.life != Some(life) {
+            self.end_probe_of_session(slot);
+            self.row_mut(slot).session = Session::NONE;
+        }
     }
 
     /// Ends the current probe if it goes to this member, because the member's session ends. If the probe went on, an

@@ -497,19 +497,34 @@ fn sealed_datagram_is_checked_like_a_plain_one_before_it_is_opened() {
     assert_eq!(world.inject(0, address(9), &noise), Ok(()), "a node that left ignores all input");
 }
 
+/// The clock of the member may show a later time than at its last start, the same one, or an earlier one.
 #[test]
 fn member_that_comes_back_without_its_key_joins_while_plain_datagrams_are_accepted() {
-    let mut world = World::new();
-    for host in 1..=3 {
-        world.start_sealed(host, 1, Sealing::Accept);
+    for epoch in [90_000, 3_000, 2_000] {
+        for (down_ms, has_seed, limit_ms) in
+            [(15_000, true, 3_000), (15_000, false, 30_000), (0, true, 30_000)]
+        {
+            let mut world = World::new();
+            for host in 1..=3 {
+                world.start_sealed(host, 1, Sealing::Accept);
+            }
+            world.run_ms(8_000);
+            world.peers[2].up = false;
+            world.run_ms(down_ms);
+            assert_eq!(world.all_hold(3, State::Failed), down_ms > 0);
+            let (back, now) = (world.start(3, epoch), world.now);
+            if has_seed {
+                world.peers[back].node.join(now, address(1)).unwrap();
+            }
+            world.run_ms(limit_ms);
+            for _ in 0..20 {
+                assert!(
+                    world.is_one_view(3),
+                    "{epoch}, {down_ms} ms, {has_seed}: {:?}",
+                    world.view(0)
+                );
+                world.run_ms(1_000);
+            }
+        }
     }
-    world.run_ms(8_000);
-    world.peers[2].up = false;
-    world.run_ms(15_000);
-    assert!(world.all_hold(3, State::Failed));
-    let back = world.start(3, 90_000);
-    let now = world.now;
-    world.peers[back].node.join(now, address(1)).unwrap();
-    world.run_ms(3_000);
-    assert!(world.is_one_view(3));
 }
