@@ -154,7 +154,6 @@ impl<const N: usize> Swim<N> {
         if protocol_low > own.protocol_high || protocol_high < own.protocol_low {
             return Err(self.refuse(sender, Refusal::Protocol));
         }
-        self.end_session_of_earlier_life(sender, hello.details.life);
         let Some(slot) = self.add_verified(sender, header) else {
             if self.find(sender.address).is_none() && !header.leaving {
                 self.handle_full_table();

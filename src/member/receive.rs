@@ -124,6 +124,13 @@ impl<const N: usize> Swim<N> {
         if !is_accepted {
             return Err(Reject::Version);
         }
+        // A member with the key answers a plain hello with a plain challenge, too.
+        if let Some(slot) = known
+            && received.seal.is_none()
+            && !datagram.has(kind::CHALLENGE)
+        {
+            self.end_outdated_session(slot);
+        }
         let (mut ping, mut hello) = (None, None);
         if datagram.has(kind::HELLO) {
             for section in datagram.sections() {

@@ -124,11 +124,12 @@ impl<const N: usize> Swim<N> {
     pub(super) fn accepts_plain(&mut self, from: &Address, row: Option<Slot>) -> bool {
         match self.envelope.sealing() {
             None => true,
-            // A member that seals all its datagrams has not sent this plain one. But a dead member may have started
-            // again without its key.
+            // A member that seals all its datagrams has not sent this plain one, unless it has restarted.
             Some(Sealing::Accept) => {
                 let row = row.map(|slot| self.row(slot));
-                !row.is_some_and(|row| row.is_live() && row.session.seals_all)
+                !row.is_some_and(|row| {
+                    row.is_live() && row.session.seals_all && !row.session.may_be_over
+                })
             }
             Some(Sealing::Require) => {
                 self.note_plain_sender(from, row);
@@ -281,15 +282,11 @@ impl<const N: usize> Swim<N> {
         self.row_mut(slot).session.record(seal);
     }
 
-    /// Call this for a verified hello with this `life`. If it is plain, the member may have restarted without its key.
-    /// A new epoch would end its session, too. But if its clock is behind, the member takes a new epoch only after it
-    /// has read what this node knows of it.
-    pub(super) fn end_session_of_earlier_life(&mut self, sender: &Sender<'_>, life: [u8; 4]) {
-        let Some(slot) = self.find(sender.address).filter(|_| sender.seal.is_none()) else {
-            return;
-        };
-        let row = self.row(slot);
-        if row.session.is_known() && row.life != Some(life) {
+    /// This node has accepted a plain datagram of this member. If the member may have restarted without its key, this
+    /// node stops sealing to it. A member that has the key proves its session again.
+    pub(super) fn end_outdated_session(&mut self, slot: Slot) {
+        let session = &self.row(slot).session;
+        if session.is_known() && (session.may_be_over || !self.row(slot).is_live()) {
             self.end_probe_of_session(slot);
             self.row_mut(slot).session = Session::NONE;
         }

@@ -390,6 +390,7 @@ impl<const N: usize> Table<N> {
         if row.incarnation != incarnation {
             row.flags.clear(Flags::DETAILS_KNOWN);
         }
+        row.session.may_be_over |= (row.incarnation, row.state) != (incarnation, state);
         if row.incarnation.epoch != incarnation.epoch {
             // A new epoch means a new life of the member. These fields describe the earlier one.
             row.life = None;

@@ -18,14 +18,22 @@ pub(crate) struct Session {
     /// Whether the member seals all its datagrams to this node. If so, a plain datagram from its address comes from
     /// another sender, unless the member has restarted without its key.
     pub(crate) seals_all: bool,
+    /// The state or the incarnation of the member has changed since its last sealed datagram. So it may have restarted
+    /// without its key. If its clock is behind, no new epoch shows that.
+    pub(crate) may_be_over: bool,
     /// The last period in which this node introduced itself to the member. The node does so at most once a period.
     pub(crate) introduced: Option<core::num::NonZeroU16>,
 }
 
 impl Session {
     /// No session. All bytes are zero, which [`Swim::EMPTY`](crate::Swim::EMPTY) needs.
-    pub(crate) const NONE: Self =
-        Self { id: None, counters: [0; COUNTERS], seals_all: false, introduced: None };
+    pub(crate) const NONE: Self = Self {
+        id: None,
+        counters: [0; COUNTERS],
+        seals_all: false,
+        may_be_over: false,
+        introduced: None,
+    };
 
     pub(crate) const fn is_known(&self) -> bool {
         self.id.is_some()
@@ -55,6 +63,7 @@ impl Session {
             *least = seal.counter.max(*least);
         }
         self.seals_all |= !seal.is_introduction;
+        self.may_be_over = false;
     }
 
     /// A number for this session; 0 if none is known. The tokens in this node's hellos and challenges to the member

@@ -502,7 +502,7 @@ fn sealed_datagram_is_checked_like_a_plain_one_before_it_is_opened() {
 fn member_that_comes_back_without_its_key_joins_while_plain_datagrams_are_accepted() {
     for epoch in [90_000, 3_000, 2_000] {
         for (down_ms, has_seed, limit_ms) in
-            [(15_000, true, 3_000), (15_000, false, 30_000), (0, true, 30_000)]
+            [(15_000, true, 3_000), (15_000, false, 30_000), (0, true, 10_000)]
         {
             let mut world = World::new();
             for host in 1..=3 {
@@ -525,6 +525,9 @@ fn member_that_comes_back_without_its_key_joins_while_plain_datagrams_are_accept
                 );
                 world.run_ms(1_000);
             }
+            // A member that only hears of it through the other one would take it for alive, too.
+            let is_sealed_to = |at: usize| world.peers[at].node.has_sealed(address(3));
+            assert!(!is_sealed_to(0) && !is_sealed_to(1), "{epoch}, {down_ms} ms, {has_seed}");
         }
     }
 }
