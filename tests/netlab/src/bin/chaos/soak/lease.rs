@@ -9,13 +9,14 @@ use std::time::Duration;
 use super::machine::Equipment;
 use super::machines::Machines;
 use super::random::Random;
-use super::{PATIENCE, equip, ms, s};
+use super::{PATIENCE, equip, ms, read_number, s};
 use crate::cluster::{Cluster, Outcome};
 
 pub(crate) const FILE: &str = file!();
 
-/// The leases to compare, in ms; `None` = the default one.
-const LEASES_MS: [Option<u32>; 3] = [Some(400), Some(700), None];
+/// The leases to compare, in ms; `None` = the default one. No lease may be shorter than the first. The clusters run one
+/// after the other, because all processes of a test share the processor time of one session.
+const LEASES_MS: [Option<u32>; 4] = [Some(200), Some(400), Some(700), None];
 
 /// How long each write to a disk takes.
 const SYNC: Duration = ms(500);
@@ -26,7 +27,7 @@ const LOSS_PERCENT: u8 = 5;
 const BUSY_SESSIONS: usize = 20;
 
 pub(crate) fn lease(cluster: &mut Cluster, quick: bool) -> Outcome {
-    let length = if quick { s(10) } else { s(60) };
+    let length = s(read_number("SOAK_SECONDS")?.unwrap_or(if quick { 10 } else { 200 }));
     let mut equipment = equip(cluster, &["SOAK_BIN"])?;
     equipment.ppm = 0;
     let mut counts = Vec::new();
