@@ -19,9 +19,9 @@ pub(super) struct Lifeline {
     /// The wrapper gets SIGCONT when the guard's end of this pipe is closed: it may be stopped, and has to end the
     /// command.
     of_guard: OwnedFd,
-    /// Both ends of two pipes, which the kernel closes when the wrapper and the guard are gone. Whichever end it closes
-    /// first, the other one sends SIGKILL to a process group.
-    of_both: [[OwnedFd; 2]; 2],
+    /// Both ends of three pipes, which the kernel closes when the wrapper and the guard are gone. Whichever end it
+    /// closes first, the other one sends SIGKILL to a process or a process group.
+    of_both: [[OwnedFd; 2]; 3],
     wrapper: Pid,
 }
 
@@ -32,20 +32,23 @@ impl Lifeline {
     /// No file descriptor or memory is left.
     pub(super) fn new() -> Result<(Self, OwnedFd), Errno> {
         let (of_guard, writing) = pipe()?;
-        let (of_both, wrapper) = ([pipe()?.into(), pipe()?.into()], getpid());
+        let of_both = [pipe()?.into(), pipe()?.into(), pipe()?.into()];
+        let wrapper = getpid();
         signal_at_close(&of_guard, wrapper.as_raw(), libc::SIGCONT)?;
         Ok((Self { of_guard, of_both, wrapper }, writing))
     }
 
-    /// If the wrapper and the guard are killed from now on, so are the process groups that the wrapper and the
-    /// `command` lead by then. Any other group may contain the script that has started midge.
+    /// If the wrapper and the guard are killed from now on, so are the `command`, and the process groups that the
+    /// wrapper and the command lead by then. Any other group may contain the script that has started midge.
+    /// `PR_SET_PDEATHSIG` is not enough for the command: Linux clears it when a process changes its user or group.
     ///
     /// # Errors
     /// No memory is left.
     pub(super) fn attach(&self, command: Pid) -> Result<(), Errno> {
-        for (ends, leader) in self.of_both.iter().zip([self.wrapper, command]) {
+        let owners = [-self.wrapper.as_raw(), -command.as_raw(), command.as_raw()];
+        for (ends, owner) in self.of_both.iter().zip(owners) {
             for end in ends {
-                match signal_at_close(end, -leader.as_raw(), libc::SIGKILL) {
+                match signal_at_close(end, owner, libc::SIGKILL) {
                     // The wrapper is gone already, and leads no group.
                     Ok(()) | Err(Errno::ESRCH) => {}
                     Err(error) => return Err(error),

@@ -16,8 +16,8 @@
 //!   subreapers (prctl(2)). So they can end the daemon, too.
 //! - If both are stopped, a timer lets the guard continue before a signal is due. If the guard is killed, the
 //!   [`Lifeline`] lets a stopped wrapper continue.
-//! - If both are killed, the kernel kills the command (`PR_SET_PDEATHSIG`), and the [`Lifeline`] kills the process
-//!   groups that the wrapper and the command lead.
+//! - If both are killed, the [`Lifeline`] kills the command, and the process groups that the wrapper and the command
+//!   lead.
 //! - Both keep their memory in RAM. So they can end the command even if the disk with the midge program does not
 //!   answer.
 //! - Both raise their priority if they are allowed to. So a busy command does not keep them from the processor.

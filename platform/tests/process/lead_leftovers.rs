@@ -128,6 +128,18 @@ fn group_of_the_command_is_killed_with_both_processes_of_midge_but_not_the_calli
     assert_eq!(stdout(&output), "137\n");
 }
 
+/// Linux clears the signal for the death of the parent when a process changes its user. `--pdeathsig clear` does the same
+/// without root. Neither midge nor the command leads a group.
+#[test]
+fn command_that_has_changed_its_user_is_killed_with_both_processes_of_midge() {
+    let council = council_of_one();
+    let job = "wrapper=$(cut -d ' ' -f 4 /proc/$PPID/stat); kill -STOP $PPID; kill -KILL $wrapper $PPID; \
+               sleep 5 >/dev/null 2>&1; echo survived";
+    let script = r#""$MIDGE" lead --api "$API" -- setpriv --pdeathsig clear sh -c "$JOB"; echo $?"#;
+    let mut shell = shell(&council.agents[0], script);
+    assert_eq!(stdout(&shell.env("JOB", job).process_group(0).output().unwrap()), "137\n");
+}
+
 /// The other process in the group reads the output of midge, as in a pipeline.
 #[test]
 fn group_of_midge_survives_if_one_process_of_midge_can_end_the_command() {
