@@ -126,6 +126,7 @@ mod group;
 mod helper;
 pub mod http;
 mod job;
+mod keep_tag;
 pub mod keys;
 mod lines;
 pub mod locks;

@@ -8,6 +8,7 @@ use super::{Api, members};
 use crate::http::{
     ArgumentError, ContentType, Reply, Request, StatusCode, TextBuffer, Values, show,
 };
+use crate::keep_tag::missing_keep_tag;
 use crate::logger::find_level;
 use crate::text::{cut, parts};
 
@@ -73,7 +74,8 @@ impl<const N: usize> Api<'_, N> {
         reply.answer(StatusCode::Ok, content, templates, &values);
     }
 
-    /// Sets or removes a tag. Removing a tag that the node does not have is no error.
+    /// Sets or removes a tag. Removing a tag that the node does not have is no error. A node with `--keep-vote` keeps a
+    /// [tag that says so](missing_keep_tag).
     pub(crate) fn change_tag(&mut self, tag: &str, is_removed: bool) -> Result<(), ConfigError> {
         let mut space = [0; TAGS_BYTES];
         if tag.is_empty() && !is_removed {
@@ -81,7 +83,12 @@ impl<const N: usize> Api<'_, N> {
             return Err(ConfigError::Tags);
         }
         let changed = changed_tags(self.node.status().own.tags, tag, is_removed, &mut space);
-        self.node.set_tags(self.now, changed.ok_or(ConfigError::Tags)?)
+        let mut tags = changed.ok_or(ConfigError::Tags)?;
+        let mut more_space = [0; TAGS_BYTES];
+        if let Some(missing) = missing_keep_tag(tags).filter(|_| self.voting.keeps_vote) {
+            tags = changed_tags(tags, missing, false, &mut more_space).ok_or(ConfigError::Tags)?;
+        }
+        self.node.set_tags(self.now, tags)
     }
 
     /// Sets the log level of the agent.

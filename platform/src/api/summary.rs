@@ -94,6 +94,8 @@ pub struct VotingStatus {
     pub awaits_disk: bool,
     /// This voter has restarted, and has not had the bounded clock that it needs since then.
     pub awaits_clock: bool,
+    /// The agent has the option `--keep-vote`.
+    pub keeps_vote: bool,
     /// Why this node started with a new node id.
     pub new_id: Option<NewId>,
     /// The id of the node that holds the founding claim; 0 if none is known.

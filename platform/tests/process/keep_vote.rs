@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Instant;
 
 use crate::electing::{Council, voter};
-use crate::harness::{Options, midge, released, stderr};
+use crate::harness::{Options, midge, released, stderr, stdout};
 
 const KEEP: &[&str] = &["--state-dir=STATE", "--keep-vote"];
 
@@ -41,6 +41,19 @@ fn two_moved_agents_elect_a_leader_although_the_third_one_loses_its_vote() {
     council.move_all();
     council.leader_after(last.token);
     council.wait_for_three_live_voters();
+}
+
+/// A voter that has missed a move finds the moved voter only by this tag.
+#[test]
+fn agent_keeps_the_tag_of_the_option_whatever_the_tag_voter_is() {
+    let council = Council::found(1, &["--state-dir=STATE", "--keep-vote", "--tag=voter=auto"]);
+    let change =
+        |arguments: &[&str]| stdout(&council.agents[0].client(&[&["tag"], arguments].concat()));
+    assert_eq!(change(&["set", "a=b"]), "tags: voter=auto,keep-vote=yes,a=b\n");
+    assert_eq!(change(&["rm", "keep-vote"]), "tags: voter=auto,a=b,keep-vote=yes\n");
+    assert_eq!(change(&["rm", "voter"]), "tags: voter=keep,a=b,keep-vote=yes\n");
+    assert_eq!(change(&["rm", "keep-vote"]), "tags: voter=keep,a=b\n");
+    assert_eq!(change(&["set", "voter=never"]), "tags: voter=never,a=b,keep-vote=yes\n");
 }
 
 #[test]

@@ -223,6 +223,7 @@ impl Voting {
         };
         let disk = self.trouble();
         VotingStatus {
+            keeps_vote: self.keeps_vote,
             disk,
             awaits_disk: self.awaits_disk(now, node),
             awaits_clock: node.council().has_vote() && !self.has_had_clock,

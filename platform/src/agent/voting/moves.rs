@@ -2,7 +2,6 @@
 //! `docs/council.md` has the rules.
 
 use heapless::String;
-use midge::config::tag;
 use midge::council::{Configuration, Council, NOBODY, Past, Record, Term};
 use midge::limits::TAGS_BYTES;
 use midge::{Address, Instant, Node};
@@ -11,6 +10,7 @@ use super::{Voting, new_id};
 use crate::agent::StartError;
 use crate::agent::settings::Settings;
 use crate::council_file::{CouncilFile, VotingAddresses};
+use crate::keep_tag::missing_keep_tag;
 
 type Tags = String<TAGS_BYTES>;
 
@@ -141,9 +141,9 @@ impl Voting {
         voter.map_or(VotingAddresses::new(), |(addresses, _)| addresses)
     }
 
-    /// The tags with which the node starts. A voter that has moved gets the tag `voter=keep`, by which other members
-    /// find it, or `keep-vote=yes` if `voter` has another value. If there is no room for the tag, they
-    /// do not find the voter until it leads.
+    /// The tags with which the node starts. A voter that has moved gets [a tag](missing_keep_tag) by which other
+    /// members find it. With `--keep-vote`, each node does: another voter may have missed an earlier move. If there is no
+    /// room for the tag, they do not find the voter until it leads.
     #[inline(never)]
     pub(in crate::agent) fn tags(
         &self,
@@ -157,13 +157,13 @@ impl Voting {
             voters.any(|voter| voter.id == record.node && voter.address != address)
                 || self.addresses_of(record).len() > 1
         };
-        let missing = match (tag(&tags, "voter"), tag(&tags, "keep-vote")) {
-            (None, _) => &",voter=keep"[usize::from(tags.is_empty())..],
-            (Some("keep"), _) | (_, Some(_)) => "",
-            (Some(_), None) => ",keep-vote=yes",
-        };
-        if record.is_some_and(is_elsewhere) {
-            let _ = tags.push_str(missing);
+        let needs_tag = self.keeps_vote || record.is_some_and(is_elsewhere);
+        if let Some(missing) = missing_keep_tag(&tags).filter(|_| needs_tag) {
+            let comma = if tags.is_empty() { "" } else { "," };
+            if tags.len() + comma.len() + missing.len() <= TAGS_BYTES {
+                // There is room for both.
+                let _ = (tags.push_str(comma), tags.push_str(missing));
+            }
         }
         tags
     }
