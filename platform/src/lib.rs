@@ -126,7 +126,6 @@ mod group;
 mod helper;
 pub mod http;
 mod job;
-mod keep_tag;
 pub mod keys;
 mod lines;
 pub mod locks;
@@ -139,6 +138,7 @@ mod own_descriptors;
 pub mod poll;
 pub mod seeds;
 pub mod socket;
+mod tags;
 mod text;
 #[cfg(test)]
 mod zeroed;

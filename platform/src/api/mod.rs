@@ -65,7 +65,7 @@ pub(crate) use config::CONSTANTS;
 pub(crate) use leave::KeptVote;
 pub(crate) use locks::{Progress, WRONG_NAME};
 pub(crate) use messages::explain_failure;
-pub(crate) use settings::{changed_tags, find_truncating_member};
+pub(crate) use settings::find_truncating_member;
 pub(crate) use stats::Figure;
 pub use stats::{Counters, Hooks as HookStats, LoopStats, SyncStats};
 pub use summary::{LostClaim, VotingStatus};

@@ -8,9 +8,9 @@ use super::{Api, members};
 use crate::http::{
     ArgumentError, ContentType, Reply, Request, StatusCode, TextBuffer, Values, show,
 };
-use crate::keep_tag::missing_keep_tag;
 use crate::logger::find_level;
-use crate::text::{cut, parts};
+use crate::tags::changed_tags;
+use crate::text::cut;
 
 impl<const N: usize> Api<'_, N> {
     /// Sets or removes one tag of this node.
@@ -74,21 +74,15 @@ impl<const N: usize> Api<'_, N> {
         reply.answer(StatusCode::Ok, content, templates, &values);
     }
 
-    /// Sets or removes a tag. Removing a tag that the node does not have is no error. A node with `--keep-vote` keeps a
-    /// [tag that says so](missing_keep_tag).
+    /// Sets or removes a tag. Removing a tag that the node does not have is no error.
     pub(crate) fn change_tag(&mut self, tag: &str, is_removed: bool) -> Result<(), ConfigError> {
-        let mut space = [0; TAGS_BYTES];
         if tag.is_empty() && !is_removed {
             // On a node without tags, `set_tags` would accept an empty tag, because the new list would be empty, too.
             return Err(ConfigError::Tags);
         }
-        let changed = changed_tags(self.node.status().own.tags, tag, is_removed, &mut space);
-        let mut tags = changed.ok_or(ConfigError::Tags)?;
-        let mut more_space = [0; TAGS_BYTES];
-        if let Some(missing) = missing_keep_tag(tags).filter(|_| self.voting.keeps_vote) {
-            tags = changed_tags(tags, missing, false, &mut more_space).ok_or(ConfigError::Tags)?;
-        }
-        self.node.set_tags(self.now, tags)
+        let (present, mut space) = (self.node.status().own.tags, [[0; TAGS_BYTES]; 2]);
+        let tags = changed_tags(present, tag, is_removed, self.voting.keeps_vote, &mut space);
+        self.node.set_tags(self.now, tags.ok_or(ConfigError::Tags)?)
     }
 
     /// Sets the log level of the agent.
@@ -120,37 +114,4 @@ pub(crate) fn find_truncating_member<const N: usize>(node: &Node<N>) -> Option<A
     let mut members = node.members(0).map(|(_, member)| member);
     let truncating = members.find(|m| m.is_live() && node.reads_short_details(m.address));
     truncating.map(|member| member.address)
-}
-
-/// Sets or removes `tag` in the list `present`. Returns the new list, or `None` if it is too long.
-///
-/// A tag that is set moves to the end of the list. Only the tag `voter` moves to the start: earlier releases read only
-/// the first 128 bytes of the list, and must not miss `voter=never`.
-pub(crate) fn changed_tags<'s>(
-    present: &str,
-    tag: &str,
-    is_removed: bool,
-    space: &'s mut [u8; TAGS_BYTES],
-) -> Option<&'s str> {
-    let key = if is_removed { tag } else { cut(tag, b'=').map_or(tag, |(key, _)| key) };
-    let is_first = !is_removed && key == "voter";
-    let mut tags = TextBuffer::new(space);
-    if is_first {
-        append(&mut tags, tag);
-    }
-    for pair in parts(present, b',') {
-        if !pair.is_empty() && cut(pair, b'=').is_none_or(|(other, _)| other != key) {
-            append(&mut tags, pair);
-        }
-    }
-    if !is_removed && !is_first {
-        append(&mut tags, tag);
-    }
-    let (len, is_overfull) = (tags.written().len(), tags.is_overfull());
-    core::str::from_utf8(&space[..len]).ok().filter(|_| !is_overfull)
-}
-
-fn append(tags: &mut TextBuffer<'_>, tag: &str) {
-    tags.push(if tags.is_empty() { b"" } else { b"," });
-    tags.push(tag.as_bytes());
 }

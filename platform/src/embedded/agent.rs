@@ -17,7 +17,7 @@ use super::member::{Member, tag_text};
 use super::request::{BroadcastRequest, SendRequest};
 use super::shared::{Ending, Shared, TagChange};
 use super::shutdown::Shutdown;
-use crate::api::changed_tags;
+use crate::tags::changed_tags;
 
 /// A running agent: the same as `midge agent`, in a thread of this process.
 ///
@@ -170,8 +170,9 @@ impl Agent {
     fn change_tag(&self, change: TagChange) -> Result<(), TagError> {
         let state = self.0.state().filter(|state| state.ending.is_none() && state.ended.is_none());
         let mut state = state.ok_or(TagError::Ended)?;
-        let mut space = [0; TAGS_BYTES];
-        let tags = changed_tags(&state.tags, &change.tag, change.is_removed, &mut space);
+        let mut space = [[0; TAGS_BYTES]; 2];
+        let tags =
+            changed_tags(&state.tags, &change.tag, change.is_removed, state.keeps_vote, &mut space);
         let tags = tags.filter(|tags| validate_tags(tags).is_ok()).ok_or(TagError::Invalid)?;
         state.tags = tags.to_owned();
         state.tag_changes.push(change);

@@ -119,6 +119,8 @@ pub(super) struct State {
     pub(super) has_left: bool,
     /// The tags of this node, including the changes in `tag_changes`.
     pub(super) tags: String,
+    /// The node runs with [`keep_vote`](super::Builder::keep_vote), which needs room among the tags.
+    pub(super) keeps_vote: bool,
     /// The changes that the loop has not made yet.
     pub(super) tag_changes: Vec<TagChange>,
     pub(super) locks: Numbered<LockState>,
@@ -205,6 +207,7 @@ impl Shared {
                 ended: None,
                 has_left: false,
                 tags: String::new(),
+                keeps_vote: false,
                 tag_changes: Vec::new(),
                 locks: Numbered::new(),
                 calls: Numbered::new(),

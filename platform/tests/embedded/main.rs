@@ -516,3 +516,18 @@ fn agents_with_a_key_find_each_other() {
     let second = sealed("b").join([address(&first, "a")]).start().expect("it starts");
     wait_for(&second, |event| matches!(event, Event::Member(member) if member.name == "a"));
 }
+
+#[test]
+fn tag_is_refused_if_it_leaves_no_room_for_the_tag_of_keep_vote() {
+    let directory = Directory::new();
+    let agent = founder("first", &directory).keep_vote().start().expect("it starts");
+    // The tags then have 501 of 512 bytes. With `voter=auto`, the node needs `keep-vote=yes`, too.
+    for key in ["a", "b", "c", "d", "e"] {
+        agent.set_tag(key, &"x".repeat(if key == "e" { 96 } else { 95 })).expect("there is room");
+    }
+    assert_eq!(agent.set_tag("voter", "auto"), Err(TagError::Invalid));
+    agent.remove_tag("e").expect("the tag is removed");
+    agent.set_tag("voter", "auto").expect("there is room");
+    wait_for(&agent, |event| matches!(event, Event::Member(own) if own.tag("keep-vote").is_some()));
+    agent.shutdown().wait().expect("it stops");
+}

@@ -212,6 +212,17 @@ fn mini_with_keep_vote_is_the_same_voter_after_the_machine_id_has_changed() {
     assert_eq!(mini.read("log").matches("a new node id").count(), 1, "{}", mini.read("log"));
 }
 
+/// A voter that has missed a move finds the moved voter only by this tag.
+#[test]
+fn mini_with_keep_vote_has_the_tag_of_the_option_whatever_the_tag_voter_is() {
+    let council = two_agents(&[]);
+    let _mini = Mini::start(&council, &["--keep-vote", "--tag=voter=auto"]);
+    eventually("an agent sees the tag", || {
+        let members = stdout(&council.agents[0].client(&["members"]));
+        if members.contains("keep-vote=yes") { Ok(()) } else { Err(members) }
+    });
+}
+
 #[test]
 fn leading_mini_that_gets_sigterm_reports_lost_leader_to_its_program() {
     let bind = format!("--bind={}", hosts(1)[0]);

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use heapless::String;
-use midge::config::{tag, validate_cluster};
+use midge::config::validate_cluster;
 use midge::limits::TAGS_BYTES;
 use midge::seal::Sealing;
 use nix::sys::utsname::uname;
@@ -16,6 +16,7 @@ use crate::lines::{items, trim};
 use crate::logger::find_level;
 use crate::os::Strings;
 use crate::socket::{CPath, SocketPaths};
+use crate::tags::missing_keep_tag;
 use crate::text::{cut, parse_number, parts, same_word};
 
 const HELP: &str = "\
@@ -110,10 +111,8 @@ impl Options {
         if !parts(&member.tags, b',').any(|tag| tag == NO_LOCKS) {
             add_tag(&mut member.tags, NO_LOCKS);
         }
-        // With the tag `voter=keep`, other members recognize this voter at a new address. If the tag `voter` is already
-        // set, it stays as it is.
-        if council.keeps_vote && tag(&member.tags, "voter").is_none() {
-            add_tag(&mut member.tags, "voter=keep");
+        if let Some(missing) = missing_keep_tag(&member.tags).filter(|_| council.keeps_vote) {
+            add_tag(&mut member.tags, missing);
         }
         options
     }

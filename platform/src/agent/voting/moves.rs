@@ -10,7 +10,7 @@ use super::{Voting, new_id};
 use crate::agent::StartError;
 use crate::agent::settings::Settings;
 use crate::council_file::{CouncilFile, VotingAddresses};
-use crate::keep_tag::missing_keep_tag;
+use crate::tags::missing_keep_tag;
 
 type Tags = String<TAGS_BYTES>;
 
