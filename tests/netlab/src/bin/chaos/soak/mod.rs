@@ -22,6 +22,7 @@ pub(crate) mod lease;
 mod machine;
 mod machines;
 mod random;
+pub(crate) mod slow_disks;
 
 use std::env;
 use std::fs;
