@@ -263,6 +263,8 @@ pub enum Rule {
     AwaitProbes,
     /// So does one with a silent seed, or with an introduction that is not complete.
     AwaitHellos,
+    /// A founder waits while it gets sealed datagrams that it cannot open.
+    AwaitKey,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.

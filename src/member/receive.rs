@@ -111,6 +111,7 @@ impl<const N: usize> Swim<N> {
         self.check_source(from)?;
         if received.seal.is_none() && is_sealed(received.bytes) {
             self.notices.report_rarely(self.now, Event::NoKey { from: *from });
+            self.note_unreadable(from);
         }
         let datagram = self.envelope.open(&received)?;
         let address = datagram.header.advertised.as_ref().unwrap_or(from);
@@ -122,6 +123,7 @@ impl<const N: usize> Swim<N> {
             self.note_other_council(from, received.seal.as_ref());
         }
         if !is_accepted {
+            self.answer_ignored_hello(known.filter(|_| datagram.has(kind::HELLO)));
             return Err(Reject::Version);
         }
         // A member with the key answers a plain hello with a plain challenge, too.

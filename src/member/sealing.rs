@@ -21,9 +21,11 @@ use crate::seal::{
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
 
-/// How long this node founds no council after `note_other_council` has noted another one. Members of the other council
-/// contact this node now and then, and each contact restarts the wait.
+/// How long this node founds no council after a sign of a cluster that it cannot join. Members of that cluster contact
+/// this node now and then, and each contact restarts the wait.
 const OTHER_COUNCIL_TIME: Duration = Duration::from_secs(60);
+/// The wait lasts for at least this many periods, because a probe may be the only contact.
+const OTHER_COUNCIL_PERIODS: u32 = 5;
 
 /// A node that sends only plain datagrams for this many periods counts as one without a key.
 const PERIODS_WITHOUT_A_KEY: u32 = 2;
@@ -82,11 +84,15 @@ fn receive_sealed<const N: usize>(
         Err(reject) => {
             swim.now = now;
             swim.count_reject(reject);
-            // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
-            // other datagram, the reason can also be that it was sent to a former address of this node. So only
-            // introductions are reported.
-            if reject == Reject::Checksum && is_introduction(bytes) {
-                swim.notices.report_foreign_cluster(now, &from);
+            if reject == Reject::Checksum {
+                swim.note_unreadable(&from);
+                // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
+                // other datagram, the reason can also be that it was sent to a former address of this node. So only
+                // introductions are reported.
+                if is_introduction(bytes) {
+                    swim.notices.report_foreign_cluster(now, &from);
+                    swim.answer_ignored_hello(swim.find(&from));
+                }
             }
             Err(reject)
         }
@@ -162,17 +168,44 @@ impl<const N: usize> Swim<N> {
         if key != Some(keyring.in_use()) {
             self.introductions.other_council_key = key;
             self.introductions.other_council_source = *from;
-            self.introductions.has_other_council_until = self.now + OTHER_COUNCIL_TIME;
+            self.introductions.has_other_council_until = self.end_of_other_council_wait();
         }
     }
 
-    /// Whether `note_other_council` has noted a council within the last [`OTHER_COUNCIL_TIME`].
+    fn end_of_other_council_wait(&self) -> Instant {
+        self.now + OTHER_COUNCIL_TIME.max(self.setup.period.times(OTHER_COUNCIL_PERIODS))
+    }
+
+    /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
+    /// but without the right key. A live member is no sign of that: it would have told this node of a council.
+    pub(super) fn note_unreadable(&mut self, from: &Address) {
+        if !self.is_live(from) {
+            self.introductions.unreadable_source = *from;
+            self.introductions.has_unreadable_until = self.end_of_other_council_wait();
+        }
+    }
+
+    /// See [`Node::unreadable_source`](crate::Node::unreadable_source).
+    pub(crate) fn unreadable_source(&self, now: Instant) -> Option<Address> {
+        let source = self.introductions.unreadable_source;
+        (now < self.introductions.has_unreadable_until && !self.is_live(&source)).then_some(source)
+    }
+
+    /// Answers a hello that this node ignores or cannot open, if it comes from a live member. A founder without the right
+    /// key may have replaced that member. The answer keeps it from founding a second council.
+    pub(super) fn answer_ignored_hello(&mut self, row: Option<Slot>) {
+        if let Some(slot) = row {
+            self.introduce_to(slot);
+        }
+    }
+
+    /// Whether `note_other_council` has noted a council, and the [wait](OTHER_COUNCIL_TIME) is not over.
     pub(crate) fn has_other_council(&self, now: Instant) -> bool {
         now < self.introductions.has_other_council_until
     }
 
-    /// The source and the key of the last datagram that `note_other_council` has noted, if this was within
-    /// [`OTHER_COUNCIL_TIME`]. The key is `None` if the datagram was plain.
+    /// The source and the key of the last datagram that `note_other_council` has noted, until the
+    /// [wait](OTHER_COUNCIL_TIME) is over. The key is `None` if the datagram was plain.
     pub(crate) fn other_council(&self, now: Instant) -> Option<(Address, Option<Fingerprint>)> {
         let known = &self.introductions;
         self.has_other_council(now).then_some((known.other_council_source, known.other_council_key))

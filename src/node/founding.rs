@@ -137,7 +137,8 @@ impl Founders {
             || has_begun
                 && matches!(self, Self::Alone(_))
                 && announcements.is_founder_cut_off(protocols)
-            || protocols.swim.has_other_council(now);
+            || protocols.swim.has_other_council(now)
+            || !has_begun && !matches!(self, Self::Claimant(..)) && may_lack_key(protocols, now);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
         let is_going = protocols.swim.status().leaving
             || protocols.council.is_stopping() && !protocols.council.has_council();
@@ -202,6 +203,11 @@ fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool
     period > USUAL_PERIOD
         && protocols.swim.uptime(now) < period.times(PROBE_PERIODS).min(LONGEST_PROBE_WAIT)
         && protocols.council.follows(Rule::AwaitProbes)
+}
+
+/// Whether a sealed cluster may be sending to this address, in the belief that one of its members is there.
+fn may_lack_key<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+    protocols.swim.unreadable_source(now).is_some() && protocols.council.follows(Rule::AwaitKey)
 }
 
 /// The constants of a new council, if the driver has given these.

@@ -31,9 +31,9 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.keyring()
     }
 
-    /// Whether this node has ignored a plain (not sealed) council announcement within the last minute. The result is
-    /// `false` if an announcement that was sealed with another key has arrived since. While the result is `true`, this
-    /// node founds no council.
+    /// Whether this node has ignored a plain (not sealed) council announcement within the last minute, or five periods
+    /// if that is longer. The result is `false` if an announcement that was sealed with another key has arrived since.
+    /// While the result is `true`, this node founds no council.
     #[must_use]
     pub fn has_plain_council(&self) -> bool {
         self.plain_council_source().is_some()
@@ -48,7 +48,7 @@ impl<const N: usize> Node<N> {
     }
 
     /// Returns the source and the key of the last council announcement that was sealed with another key than this node
-    /// uses. Returns `None` if there was none within the last minute, or if a plain one has arrived since.
+    /// uses. Returns `None` if there was none [recently](Self::has_plain_council), or if a plain one has arrived since.
     ///
     /// While there is a result, this node founds no council. The sender may refuse the key of this node. If the driver
     /// has other keys, it should try them.
@@ -56,6 +56,16 @@ impl<const N: usize> Node<N> {
     pub fn council_of_other_key(&self) -> Option<(Address, Fingerprint)> {
         let (source, key) = self.protocols.swim.other_council(self.now)?;
         Some((source, key?))
+    }
+
+    /// The source of a sealed datagram that this node could not open: it has no key or a wrong one, or the sender belongs
+    /// to another cluster. The result is `None` a minute after the last such datagram, or five periods if that is longer,
+    /// and if the source is a live member. Anybody can forge such a datagram.
+    ///
+    /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
+    #[must_use]
+    pub fn unreadable_source(&self) -> Option<Address> {
+        self.protocols.swim.unreadable_source(self.now)
     }
 
     /// Whether this node has received sealed datagrams from the member at this address since that member started.

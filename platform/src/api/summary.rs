@@ -454,6 +454,14 @@ impl<const N: usize> Summary<'_, N> {
                 f,
                 "{source} announces one that uses the key {key}; this node tries its keys in turn"
             )
+        } else if let Some(source) =
+            self.node.unreadable_source().filter(|_| self.voting.founding_claim == 0)
+        {
+            write!(
+                f,
+                "{source} may belong to one, but this node cannot open its sealed datagrams. If that node belongs to the \
+                 cluster, give both the same --key-file and --cluster; otherwise block its datagrams"
+            )
         } else if away.peek().is_some() {
             f.write_str("its founders wait for ")?;
             self.write_names(f, &mut away)

@@ -93,3 +93,73 @@ fn founder_that_uses_another_key_than_the_members_founds_no_second_council() {
     assert_eq!(cluster.hosts[founder].node.status().alive, 4);
     assert_eq!(cluster.leader(), Some(0));
 }
+
+/// Hosts 4 and 5 have no vote. Founders with empty disks take their addresses, with each other and host 3 as seeds. They
+/// have these `keys`, and the other members use key 2.
+fn with_replaced_seeds(period_ms: u32, sealing: Sealing, keys: &[u8]) -> Cluster {
+    let mut cluster = Cluster { period_ms, ..Cluster::new() };
+    (1..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.found_at_once(0);
+    cluster.run(40_000);
+    (4..=5).for_each(|host| _ = cluster.start(host, None));
+    for host in &mut cluster.hosts {
+        host.node.set_keys(keyring(&[2]), sealing, [host.address.octets()[15]; SESSION_BYTES]);
+    }
+    cluster.run(20 * u64::from(period_ms));
+    let mut others = core::mem::take(&mut cluster.hosts);
+    others.truncate(3);
+    for host in [4, 5] {
+        let at = cluster.start(host, None);
+        let founder = &mut cluster.hosts[at].node;
+        if !keys.is_empty() {
+            founder.set_keys(keyring(keys), sealing, [100 + host; SESSION_BYTES]);
+        }
+        for seed in [3, 9 - host] {
+            founder.join(cluster.now, address(seed)).unwrap();
+        }
+        founder.found(cluster.now, Constants::DEFAULT).unwrap();
+    }
+    others.append(&mut cluster.hosts);
+    cluster.hosts = others;
+    cluster
+}
+
+#[test]
+fn founders_without_the_right_key_found_no_second_council() {
+    for period_ms in [1_000, 60_000] {
+        for keys in [&[][..], &[1]] {
+            let mut cluster = with_replaced_seeds(period_ms, Sealing::Require, keys);
+            cluster.run(10_000);
+            assert!(cluster.hosts[3..].iter().all(|host| host.node.unreadable_source().is_some()));
+            cluster.run(300_000);
+            assert!(cluster.hosts[3..].iter().all(|host| !host.node.council().has_council()));
+        }
+    }
+}
+
+#[test]
+fn mutant_that_ignores_sealed_datagrams_is_found() {
+    assert_needed(Rule::AwaitKey, founders_without_the_right_key_found_no_second_council);
+}
+
+/// Host 3 ignores the plain hellos of the founders until a probe has failed, which takes minutes.
+#[test]
+fn founders_without_a_key_join_members_that_accept_plain_datagrams() {
+    let mut cluster = with_replaced_seeds(60_000, Sealing::Accept, &[]);
+    for _ in 0..900 {
+        cluster.run(1_000);
+        assert!(cluster.hosts[3..].iter().all(|host| !host.node.council().has_founded_alone()));
+    }
+    cluster.assert_all_in_council_of(1);
+}
+
+#[test]
+fn founders_without_a_key_go_on_when_the_sealed_cluster_is_gone() {
+    let mut cluster = with_replaced_seeds(1_000, Sealing::Require, &[]);
+    cluster.run(30_000);
+    cluster.hosts.drain(..3);
+    cluster.run(50_000);
+    assert_eq!(cluster.leader(), None);
+    cluster.run(30_000);
+    assert!(cluster.leader().is_some());
+}
