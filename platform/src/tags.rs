@@ -1,20 +1,35 @@
 //! Changes the tags of this node.
 
+use heapless::String;
 use midge::config::tag;
 use midge::limits::TAGS_BYTES;
 
 use crate::http::TextBuffer;
 use crate::text::{cut, parts};
 
+/// The error if [`add_keep_tag`] fails for a node with `--keep-vote`.
+pub(crate) const NO_ROOM_FOR_KEEP_TAG: &str =
+    "--keep-vote: shorten the tags, because this option needs 14 of their 512 bytes";
+
 /// The tag that a node with these `tags` still needs, so that other members find it at a new address; `None` if it needs
 /// none. The tag `voter` may have another value, which has to stay. The section "Voters that move" of `docs/council.md`
 /// has the rules.
-pub(crate) fn missing_keep_tag(tags: &str) -> Option<&'static str> {
+fn missing_keep_tag(tags: &str) -> Option<&'static str> {
     match (tag(tags, "voter"), tag(tags, "keep-vote")) {
         (None, _) => Some("voter=keep"),
-        (Some("keep"), _) | (_, Some(_)) => None,
-        (Some(_), None) => Some("keep-vote=yes"),
+        (Some("keep"), _) | (_, Some("yes")) => None,
+        (Some(_), _) => Some("keep-vote=yes"),
     }
+}
+
+/// Adds [the tag of a node that keeps its vote](missing_keep_tag). Returns `false` if there is no room for it.
+#[must_use]
+#[inline(never)]
+pub(crate) fn add_keep_tag(tags: &mut String<TAGS_BYTES>) -> bool {
+    let Some(missing) = missing_keep_tag(tags) else { return true };
+    let mut space = [0; TAGS_BYTES];
+    let changed = change(tags, missing, false, &mut space);
+    changed.and_then(|changed| changed.try_into().ok()).map(|changed| *tags = changed).is_some()
 }
 
 /// Sets or removes `tag` in the list `present`. If the node `keeps_vote`, the new list has [a tag that says

@@ -46,7 +46,8 @@ fn two_moved_agents_elect_a_leader_although_the_third_one_loses_its_vote() {
 /// A voter that has missed a move finds the moved voter only by this tag.
 #[test]
 fn agent_keeps_the_tag_of_the_option_whatever_the_tag_voter_is() {
-    let council = Council::found(1, &["--state-dir=STATE", "--keep-vote", "--tag=voter=auto"]);
+    let council =
+        Council::found(1, &["--state-dir=STATE", "--keep-vote", "--tag=voter=auto,keep-vote=true"]);
     let change =
         |arguments: &[&str]| stdout(&council.agents[0].client(&[&["tag"], arguments].concat()));
     assert_eq!(change(&["set", "a=b"]), "tags: voter=auto,keep-vote=yes,a=b\n");
@@ -54,6 +55,7 @@ fn agent_keeps_the_tag_of_the_option_whatever_the_tag_voter_is() {
     assert_eq!(change(&["rm", "voter"]), "tags: voter=keep,a=b,keep-vote=yes\n");
     assert_eq!(change(&["rm", "keep-vote"]), "tags: voter=keep,a=b\n");
     assert_eq!(change(&["set", "voter=never"]), "tags: voter=never,a=b,keep-vote=yes\n");
+    assert_eq!(change(&["set", "keep-vote=true"]), "tags: voter=never,a=b,keep-vote=yes\n");
 }
 
 #[test]
@@ -76,4 +78,13 @@ fn keep_vote_needs_a_state_directory() {
     let output = midge(&["agent", "--api=/proc/none", "--keep-vote"]);
     assert_eq!(output.status.code(), Some(2));
     assert!(stderr(&output).contains("--keep-vote: add --state-dir DIR"), "{}", stderr(&output));
+}
+
+#[test]
+fn keep_vote_needs_room_for_its_tag() {
+    let tags = format!("--tag=voter=auto,a={}", "x".repeat(490));
+    let options = ["agent", "--api=/proc/none", "--state-dir=/proc/none", "--keep-vote", &tags];
+    let output = midge(&options);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(stderr(&output).contains("--keep-vote: shorten the tags"), "{}", stderr(&output));
 }

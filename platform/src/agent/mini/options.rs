@@ -16,7 +16,7 @@ use crate::lines::{items, trim};
 use crate::logger::find_level;
 use crate::os::Strings;
 use crate::socket::{CPath, SocketPaths};
-use crate::tags::missing_keep_tag;
+use crate::tags::{NO_ROOM_FOR_KEEP_TAG, add_keep_tag};
 use crate::text::{cut, parse_number, parts, same_word};
 
 const HELP: &str = "\
@@ -111,8 +111,8 @@ impl Options {
         if !parts(&member.tags, b',').any(|tag| tag == NO_LOCKS) {
             add_tag(&mut member.tags, NO_LOCKS);
         }
-        if let Some(missing) = missing_keep_tag(&member.tags).filter(|_| council.keeps_vote) {
-            add_tag(&mut member.tags, missing);
+        if council.keeps_vote && !add_keep_tag(&mut member.tags) {
+            misuse(format_args!("{NO_ROOM_FOR_KEEP_TAG}"));
         }
         options
     }

@@ -10,7 +10,7 @@ use super::{Voting, new_id};
 use crate::agent::StartError;
 use crate::agent::settings::Settings;
 use crate::council_file::{CouncilFile, VotingAddresses};
-use crate::tags::missing_keep_tag;
+use crate::tags::add_keep_tag;
 
 type Tags = String<TAGS_BYTES>;
 
@@ -141,9 +141,8 @@ impl Voting {
         voter.map_or(VotingAddresses::new(), |(addresses, _)| addresses)
     }
 
-    /// The tags with which the node starts. A voter that has moved gets [a tag](missing_keep_tag) by which other
-    /// members find it. With `--keep-vote`, each node does: another voter may have missed an earlier move. If there is no
-    /// room for the tag, they do not find the voter until it leads.
+    /// The tags with which the node starts. A voter that has moved gets [a tag](add_keep_tag) by which other members
+    /// find it. With `--keep-vote`, the `tags` already have it: another voter may have missed an earlier move.
     #[inline(never)]
     pub(in crate::agent) fn tags(
         &self,
@@ -157,13 +156,9 @@ impl Voting {
             voters.any(|voter| voter.id == record.node && voter.address != address)
                 || self.addresses_of(record).len() > 1
         };
-        let needs_tag = self.keeps_vote || record.is_some_and(is_elsewhere);
-        if let Some(missing) = missing_keep_tag(&tags).filter(|_| needs_tag) {
-            let comma = if tags.is_empty() { "" } else { "," };
-            if tags.len() + comma.len() + missing.len() <= TAGS_BYTES {
-                // There is room for both.
-                let _ = (tags.push_str(comma), tags.push_str(missing));
-            }
+        if record.is_some_and(is_elsewhere) {
+            // If there is no room for the tag, the members find the voter only when it leads.
+            let _ = add_keep_tag(&mut tags);
         }
         tags
     }

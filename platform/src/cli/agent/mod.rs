@@ -14,6 +14,7 @@ use crate::address::exclude_each_other;
 use crate::agent::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
 use crate::logger;
 use crate::seeds::{Seeds, Source};
+use crate::tags::{NO_ROOM_FOR_KEEP_TAG, add_keep_tag};
 use crate::text::cut;
 pub(crate) use error::OptionError;
 pub(crate) use options::OPTIONS;
@@ -72,6 +73,9 @@ pub(crate) fn complete_settings(
         return Err(OptionError::Together(
             "--keep-vote: add --state-dir DIR, which is where this node stores its vote",
         ));
+    }
+    if settings.council.keeps_vote && !add_keep_tag(&mut settings.member.tags) {
+        return Err(OptionError::Together(NO_ROOM_FOR_KEEP_TAG));
     }
     if let (Some(http), Some(metrics)) = (settings.api.http, settings.api.metrics)
         && exclude_each_other(http, metrics)

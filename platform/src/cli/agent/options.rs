@@ -4,7 +4,6 @@
 //! Values are stored in the order of these tables. `--bind` has to come before `--advertise`, whose check needs it.
 
 use midge::Duration;
-use midge::config::tag;
 use midge::seal::Sealing;
 
 use super::values::{
@@ -202,12 +201,7 @@ const COUNCIL: &[Opt] = &[
     )
     .set(|settings, _, value| {
         settings.council.keeps_vote = value.is_on();
-        // With the tag `voter=keep`, other members recognize this voter at a new address. If the tag `voter` is already
-        // set, it stays as it is.
-        if !value.is_on() || tag(&settings.member.tags, "voter").is_some() {
-            return Ok(());
-        }
-        add_tag(&mut settings.member.tags, &Value { text: "voter=keep", ..*value })
+        Ok(())
     }),
     Opt::new("eligible-after MS",
         text!("as leader, let new members vote after MS; default 30000"),
