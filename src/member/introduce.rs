@@ -93,7 +93,12 @@ impl<const N: usize> Swim<N> {
             self.queue_reply(to, u16::MAX, Some(Form::Plain), Reply::Hello { echo: None });
         }
         if self.envelope.sealing().is_some() {
-            self.queue_reply(to, u16::MAX, Some(Form::Sealed), Reply::Hello { echo: None });
+            // The receiver may refuse the key in use. A failed member gets no other: its answer would revive it,
+            // although it cannot open the datagrams of this node.
+            let has_failed = self.find(to).is_some_and(|at| self.row(at).state == State::Failed);
+            let hello =
+                if has_failed { Reply::Hello { echo: None } } else { Reply::HellosUnderEachKey(0) };
+            self.queue_reply(to, u16::MAX, Some(Form::Sealed), hello);
         }
     }
 

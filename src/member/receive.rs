@@ -2,7 +2,7 @@
 
 use super::incarnation::State;
 use super::introduce::Sender;
-use super::row::{Arrival, Flags, Slot};
+use super::row::{Arrival, Flags, Row, Slot};
 use super::sealing::{self, Receiver};
 use super::state::introductions::Reply;
 use super::swim::Swim;
@@ -155,6 +155,12 @@ impl<const N: usize> Swim<N> {
         if self.is_repeated(known, &sender) {
             return Err(Reject::Unproven);
         }
+        // A member that refuses the key of this node completes no introduction, and answers no probe.
+        let seems_deaf =
+            |row: &Row| row.state == State::Suspect || row.is_live() && !row.session.is_known();
+        if known.is_some_and(|slot| seems_deaf(self.row(slot))) {
+            self.note_other_key(&sender);
+        }
         let member = match &hello {
             // If this node refuses the hello, it ignores the rest of the datagram, too.
             Some(hello) => self.receive_hello(&sender, &datagram.header, hello)?,
@@ -242,6 +248,7 @@ impl<const N: usize> Swim<N> {
                         self.add_verified(sender, &datagram.header);
                     }
                     if returns_own_token {
+                        self.note_other_key(sender);
                         self.receive_challenge(sender.address, challenge, sender.form());
                         self.introductions.last_unverified = Some(*sender.address);
                         self.retry_join_soon(seed);

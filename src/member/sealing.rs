@@ -10,6 +10,7 @@ use core::num::NonZeroU16;
 
 use super::introduce::Sender;
 use super::row::{Flags, Slot};
+use super::state::introductions::Reply;
 use super::swim::Swim;
 use crate::address::Address;
 use crate::event::Event;
@@ -176,27 +177,49 @@ impl<const N: usize> Swim<N> {
         self.now + OTHER_COUNCIL_TIME.max(self.setup.period.times(OTHER_COUNCIL_PERIODS))
     }
 
-    /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
-    /// but without the right key. A live member is no sign of that: it would have told this node of a council.
+    /// Notes a sealed datagram that this node cannot open. If it comes from a seed, this node may have replaced a member
+    /// of that seed's cluster, but without the right key. A live seed would have told this node of a council. Any other
+    /// sender may belong to an unrelated cluster, which once had a member at this address.
     pub(super) fn note_unreadable(&mut self, from: &Address) {
-        if !self.is_live(from) {
+        if self.is_awaited_seed(from) {
             self.introductions.unreadable_source = *from;
             self.introductions.has_unreadable_until = self.end_of_other_council_wait();
         }
     }
 
+    fn is_awaited_seed(&self, address: &Address) -> bool {
+        self.joining.seeds.contains(address) && !self.is_live(address)
+    }
+
     /// See [`Node::unreadable_source`](crate::Node::unreadable_source).
     pub(crate) fn unreadable_source(&self, now: Instant) -> Option<Address> {
         let source = self.introductions.unreadable_source;
-        (now < self.introductions.has_unreadable_until && !self.is_live(&source)).then_some(source)
+        (now < self.introductions.has_unreadable_until && self.is_awaited_seed(&source))
+            .then_some(source)
     }
 
-    /// Answers a hello that this node ignores or cannot open, if it comes from a live member. A founder without the right
-    /// key may have replaced that member. The answer keeps it from founding a second council.
+    /// Answers a hello that this node ignores or cannot open, if it comes from the address of this row. A founder without
+    /// the right key may have replaced that member. The answer keeps it from founding a second council.
     pub(super) fn answer_ignored_hello(&mut self, row: Option<Slot>) {
-        if let Some(slot) = row {
-            self.introduce_to(slot);
+        if let Some(slot) = row.filter(|slot| self.start_introduction(*slot)) {
+            let to = self.row(slot).address;
+            self.queue_reply(&to, u16::MAX, Some(Form::Sealed), Reply::Hello { echo: None });
         }
+    }
+
+    /// Notes the key of a sender that may refuse the key of this node, unless both seal with the same one.
+    pub(super) fn note_other_key(&mut self, sender: &Sender<'_>) {
+        if let Some((seal, (keyring, _))) = sender.seal.zip(self.keyring())
+            && seal.key != keyring.in_use()
+        {
+            self.introductions.other_key = Some(seal.key);
+            self.introductions.other_key_sender = *sender.address;
+        }
+    }
+
+    /// See [`Node::poll_other_key`](crate::Node::poll_other_key).
+    pub(crate) fn poll_other_key(&mut self) -> Option<(Address, Fingerprint)> {
+        Some((self.introductions.other_key_sender, self.introductions.other_key.take()?))
     }
 
     /// Whether `note_other_council` has noted a council, and the [wait](OTHER_COUNCIL_TIME) is not over.

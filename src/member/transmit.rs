@@ -14,7 +14,7 @@ use crate::seal::Sealing;
 use crate::time::Instant;
 use crate::wire::{
     Buckets, Builder, Challenge, Form, Header, Hello, Outgoing, Page, PageRequest, PingReq, Rumour,
-    Transmit, kind, probe,
+    Token, Transmit, kind, probe,
 };
 
 /// Room for the largest rumour: its flags, the IPv6 address of the member, the incarnation, and the IPv6 address of the
@@ -262,6 +262,11 @@ impl<const N: usize> Swim<N> {
         false
     }
 
+    fn encode_queued_hello(&mut self, out: &mut Outgoing<'_>, to: &Address, echo: Option<Token>) {
+        let owner = if echo.is_none() { self.owner_of_first_token(to) } else { *to };
+        self.encode_hello_with(out, to, self.token_for(&owner), echo);
+    }
+
     fn encode_reply(&mut self, out: &mut Outgoing<'_>) -> bool {
         // The queue has no room for a whole round.
         if self.introductions.replies.is_empty()
@@ -274,9 +279,18 @@ impl<const N: usize> Swim<N> {
         {
             out.form = form;
             match reply {
-                Reply::Hello { echo } => {
-                    let owner = if echo.is_none() { self.owner_of_first_token(&to) } else { to };
-                    self.encode_hello_with(out, &to, self.token_for(&owner), echo);
+                Reply::Hello { echo } => self.encode_queued_hello(out, &to, echo),
+                Reply::HellosUnderEachKey(offset) => {
+                    out.key_offset = offset;
+                    self.encode_queued_hello(out, &to, None);
+                    if self.keyring().is_some_and(|(keyring, _)| offset + 1 < keyring.count()) {
+                        self.queue_reply(
+                            &to,
+                            max_bytes,
+                            form,
+                            Reply::HellosUnderEachKey(offset + 1),
+                        );
+                    }
                 }
                 Reply::Challenge { echo, observed } => {
                     let token = self.token_for(&to);
@@ -322,8 +336,8 @@ impl<const N: usize> Swim<N> {
         &mut self,
         out: &mut Outgoing<'_>,
         to: &Address,
-        token: crate::wire::Token,
-        echo: Option<crate::wire::Token>,
+        token: Token,
+        echo: Option<Token>,
     ) {
         // With an echo, this hello answers a challenge. If this node has no row for the challenger, it asks for a hello
         // in return.

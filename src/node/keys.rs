@@ -58,9 +58,16 @@ impl<const N: usize> Node<N> {
         Some((source, key?))
     }
 
-    /// The source of a sealed datagram that this node could not open: it has no key or a wrong one, or the sender belongs
-    /// to another cluster. The result is `None` a minute after the last such datagram, or five periods if that is longer,
-    /// and if the source is a live member. Anybody can forge such a datagram.
+    /// Takes the address and the key of the last node that seals with another key than this node, and may refuse the key
+    /// of this node: it has answered a hello, is suspect, or has not completed its introduction. If that node does not
+    /// hear this one, the driver should try its key.
+    pub fn poll_other_key(&mut self) -> Option<(Address, Fingerprint)> {
+        self.protocols.swim.poll_other_key()
+    }
+
+    /// A seed whose sealed datagrams this node cannot open: it has no key or a wrong one, or the seed belongs to another
+    /// cluster. The result is `None` a minute after the last such datagram, or five periods if that is longer, and if the
+    /// seed is a live member. Anybody can forge such a datagram.
     ///
     /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
     #[must_use]

@@ -129,6 +129,15 @@ impl Keyring {
         &self.keys[usize::from(self.in_use)]
     }
 
+    /// The key that comes `offset` keys after the one that seals. The first key follows the last one.
+    pub(super) fn key_after_sealing_key(&self, offset: u8) -> &(Fingerprint, Key) {
+        &self.keys[(usize::from(self.in_use) + usize::from(offset)) % self.keys.len()]
+    }
+
+    pub(crate) fn count(&self) -> u8 {
+        self.keys.len() as u8
+    }
+
     /// The keys with this [id](Fingerprint::id). Different keys can have the same id.
     pub(super) fn with_id(&self, id: u8) -> impl Iterator<Item = &(Fingerprint, Key)> {
         self.keys.iter().filter(move |(fingerprint, _)| fingerprint.id() == id)

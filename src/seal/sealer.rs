@@ -63,10 +63,11 @@ pub(crate) struct Sealer {
 /// Only [`Sealer::new`] refers to these functions. So the linker leaves them out of programs that create no [`Sealer`].
 #[derive(Clone, Copy, Debug)]
 struct Functions {
-    seal: fn(&mut Sealer, &str, Option<&Address>, &mut [u8], usize) -> usize,
+    seal: Close,
     open: Open,
 }
 
+type Close = fn(&mut Sealer, &str, Option<&Address>, u8, &mut [u8], usize) -> usize;
 type Open = fn(&Keyring, &str, &Address, &[u8], &mut [u8; MTU_BYTES]) -> Option<(usize, Seal)>;
 
 impl Sealer {
@@ -88,26 +89,29 @@ impl Sealer {
     }
 
     /// Seals the plain datagram in the first `len` bytes of the buffer, and returns its new length. `to` is the
-    /// receiver's address, or `None` for an introduction. The buffer must have room for [`OVERHEAD_BYTES`] more bytes.
+    /// receiver's address, or `None` for an introduction. The key comes `key_offset` keys after the one in use. The
+    /// buffer must have room for [`OVERHEAD_BYTES`] more bytes.
     pub(crate) fn seal(
         &mut self,
         cluster: &str,
         to: Option<&Address>,
+        key_offset: u8,
         buffer: &mut [u8],
         len: usize,
     ) -> usize {
-        (self.functions.seal)(self, cluster, to, buffer, len)
+        (self.functions.seal)(self, cluster, to, key_offset, buffer, len)
     }
 
     fn seal_buffer(
         &mut self,
         cluster: &str,
         to: Option<&Address>,
+        key_offset: u8,
         buffer: &mut [u8],
         len: usize,
     ) -> usize {
         let nonce = self.next_nonce();
-        let (fingerprint, key) = self.keyring.sealing_key();
+        let (fingerprint, key) = self.keyring.key_after_sealing_key(key_offset);
         let marker = if to.is_none() { INTRODUCTION } else { 0 };
         let key_byte = fingerprint.id() | marker;
         let end = TEXT_AT + len - PLAIN_TEXT_AT;

@@ -30,7 +30,7 @@ fn sealer(key: u8, session: u8) -> Sealer {
 fn seal(sealer: &mut Sealer, to: Option<&Address>) -> Vec<u8> {
     let mut buffer = [0; MTU_BYTES];
     buffer[..PLAIN.len()].copy_from_slice(PLAIN);
-    let len = sealer.seal("default", to, &mut buffer, PLAIN.len());
+    let len = sealer.seal("default", to, 0, &mut buffer, PLAIN.len());
     buffer[..len].to_vec()
 }
 

@@ -119,12 +119,18 @@ impl Envelope {
     /// whatever `form` says.
     pub(crate) fn close(&mut self, datagram: &mut Outgoing<'_>, form: Form) -> usize {
         let is_introduction = datagram.is_introduction();
-        let Outgoing { to, builder, .. } = datagram;
+        let Outgoing { to, builder, key_offset, .. } = datagram;
         debug_assert!(!builder.repeats_kind, "the receiver would reject this datagram");
         match (&mut self.protection, form) {
             (Protection::Key(sealer), Form::Sealed) => {
                 let (buffer, len) = builder.buffer_and_len();
-                sealer.seal(&self.cluster, (!is_introduction).then_some(&*to), buffer, len)
+                sealer.seal(
+                    &self.cluster,
+                    (!is_introduction).then_some(&*to),
+                    *key_offset,
+                    buffer,
+                    len,
+                )
             }
             _ => {
                 header::write_checksum_in(self.crc, builder);
@@ -186,13 +192,15 @@ pub struct Outgoing<'a> {
     /// Whether a node with [`Sealing::Accept`] seals this datagram. `None`: it does so if the receiver has sent sealed
     /// datagrams. Other nodes ignore this field.
     pub(crate) form: Option<Form>,
+    /// The key for this datagram comes this many keys after the one in use.
+    pub(crate) key_offset: u8,
 }
 
 impl<'a> Outgoing<'a> {
     /// The last `seal_bytes` of the buffer stay free for the seal.
     fn new(buffer: &'a mut [u8; MTU_BYTES], seal_bytes: usize) -> Self {
         let builder = Builder::with_reserve(buffer, seal_bytes);
-        Self { to: Address::NONE, builder, form: None }
+        Self { to: Address::NONE, builder, form: None, key_offset: 0 }
     }
 
     /// Whether this datagram is an introduction. The seal of an introduction does not cover the address `to`, because

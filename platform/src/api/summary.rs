@@ -459,8 +459,8 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(
                 f,
-                "{source} may belong to one, but this node cannot open its sealed datagrams. If that node belongs to the \
-                 cluster, give both the same --key-file and --cluster; otherwise block its datagrams"
+                "the seed {source} may belong to one, but this node cannot open its sealed datagrams. If that node \
+                 belongs to the cluster, give both the same --key-file and --cluster; otherwise remove it from the seeds"
             )
         } else if away.peek().is_some() {
             f.write_str("its founders wait for ")?;

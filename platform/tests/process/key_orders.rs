@@ -20,14 +20,14 @@ use crate::harness::{
 use crate::mini::Mini;
 
 /// Agents that require sealing, each with a key file of its own.
-struct Cluster {
-    council: Council,
+pub(crate) struct Cluster {
+    pub(crate) council: Council,
     directory: Directory,
 }
 
 impl Cluster {
     /// Starts agents that all have the same key. `more` are further options.
-    fn start(count: usize, more: &[&str]) -> Self {
+    pub(crate) fn start(count: usize, more: &[&str]) -> Self {
         let directory = Directory::new();
         let key = new_key();
         (0..count).for_each(|agent| add_key(&directory.path(&format!("keys{agent}")), &key));
@@ -40,17 +40,17 @@ impl Cluster {
         cluster
     }
 
-    fn file(&self, agent: usize) -> PathBuf {
+    pub(crate) fn file(&self, agent: usize) -> PathBuf {
         self.directory.path(&format!("keys{agent}"))
     }
 
-    fn agents(&self) -> &[Agent] {
+    pub(crate) fn agents(&self) -> &[Agent] {
         &self.council.agents
     }
 
     /// Adds a new key to the key files of these agents, and waits until the agents have read it. Returns the
     /// fingerprint of the key.
-    fn add_key(&self, agents: &[usize]) -> String {
+    pub(crate) fn add_key(&self, agents: &[usize]) -> String {
         let key = new_key();
         let known = keys(&self.row(agents[0], agents[0]).expect("an answer"));
         for agent in agents {
@@ -69,13 +69,13 @@ impl Cluster {
     }
 
     /// What the agent `by` lists about the agent `about`.
-    fn row(&self, by: usize, about: usize) -> Result<Value, String> {
+    pub(crate) fn row(&self, by: usize, about: usize) -> Result<Value, String> {
         let rows = list(&self.agents()[by])?;
         rows.get(&format!("n{about}")).cloned().ok_or_else(|| format!("{rows:?}"))
     }
 
     /// Waits until each agent lists `count` members that require sealing and for which `is_right` holds.
-    fn wait_for_all(&self, count: usize, is_right: impl Fn(&Value) -> bool) {
+    pub(crate) fn wait_for_all(&self, count: usize, is_right: impl Fn(&Value) -> bool) {
         eventually("all members have the right keys", || {
             self.agents().iter().try_for_each(|agent| {
                 let rows = list(agent)?;
@@ -101,7 +101,7 @@ fn list(agent: &Agent) -> Result<BTreeMap<String, Value>, String> {
     Ok(rows.collect())
 }
 
-fn keys(row: &Value) -> Vec<String> {
+pub(crate) fn keys(row: &Value) -> Vec<String> {
     let keys = row["keys"].as_array().expect("keys");
     keys.iter().map(|key| key.as_str().expect("a fingerprint").into()).collect()
 }

@@ -27,6 +27,7 @@ mod hostile_http;
 mod inherited;
 mod join_cmd;
 mod keep_vote;
+mod key_groups;
 mod key_orders;
 mod late_network;
 mod lead;

@@ -58,7 +58,7 @@ fn only_nodes_with_the_key_take_part() {
     council.check_claims();
 }
 
-/// The founder has the address of a seed, as if it had replaced that machine.
+/// The two nodes are seeds of each other, as if the founder had replaced a member.
 #[test]
 fn founder_without_the_key_says_why_it_waits() {
     let directory = Directory::new();
@@ -66,8 +66,8 @@ fn founder_without_the_key_says_why_it_waits() {
     let join = vec![founder.bind.clone()];
     let more = vec![key_file(&directory, "key"), "--seal=require".into()];
     let sealed = Agent::start(&Options { join, more, ..Options::default() });
-    let council = Council::start(vec![founder]);
-    let why = format!("{} may belong to one, but this node cannot open", sealed.addr());
+    let council = Council::start(vec![Options { join: vec![sealed.addr().into()], ..founder }]);
+    let why = format!("the seed {} may belong to one, but this node cannot open", sealed.addr());
     eventually("the founder names the sealed node", || {
         let status = stdout(&council.agents[0].client(&["status"]));
         let words: Vec<_> = status.split_whitespace().collect();

@@ -36,10 +36,14 @@ pub(crate) struct Introductions {
     pub(crate) other_council_source: Address,
     /// The key of the last datagram that has set `has_other_council_until`; `None` if the datagram was plain.
     pub(crate) other_council_key: Option<Fingerprint>,
-    /// Until this instant, a sealed datagram that this node could not open counts as a sign of an existing cluster.
+    /// Until this instant, a seed's sealed datagram that this node could not open counts as a sign of an existing cluster.
     pub(crate) has_unreadable_until: Instant,
     /// The source of the last datagram that has set `has_unreadable_until`.
     pub(crate) unreadable_source: Address,
+    /// See [`Node::poll_other_key`](crate::Node::poll_other_key).
+    pub(crate) other_key: Option<Fingerprint>,
+    /// The node that has sealed with `other_key`.
+    pub(crate) other_key_sender: Address,
 }
 
 impl Introductions {
@@ -57,6 +61,8 @@ impl Introductions {
         other_council_key: None,
         has_unreadable_until: Instant::ZERO,
         unreadable_source: Address::NONE,
+        other_key: None,
+        other_key_sender: Address::NONE,
     };
 }
 
@@ -77,6 +83,8 @@ pub(crate) enum Reply {
     Hello {
         echo: Option<Token>,
     },
+    /// A hello without an echo under each key that is still to come, beginning this many keys after the one in use.
+    HellosUnderEachKey(u8),
     Challenge {
         echo: Option<Token>,
         observed: Option<Address>,

@@ -95,8 +95,8 @@ fn founder_that_uses_another_key_than_the_members_founds_no_second_council() {
 }
 
 /// Hosts 4 and 5 have no vote. Founders with empty disks take their addresses, with each other and host 3 as seeds. They
-/// have these `keys`, and the other members use key 2.
-fn with_replaced_seeds(period_ms: u32, sealing: Sealing, keys: &[u8]) -> Cluster {
+/// start after `off_ms`, and have these `keys`. The other members use key 2.
+fn with_replaced_seeds(period_ms: u32, off_ms: u64, sealing: Sealing, keys: &[u8]) -> Cluster {
     let mut cluster = Cluster { period_ms, ..Cluster::new() };
     (1..=3).for_each(|host| _ = cluster.start(host, None));
     cluster.found_at_once(0);
@@ -106,8 +106,9 @@ fn with_replaced_seeds(period_ms: u32, sealing: Sealing, keys: &[u8]) -> Cluster
         host.node.set_keys(keyring(&[2]), sealing, [host.address.octets()[15]; SESSION_BYTES]);
     }
     cluster.run(20 * u64::from(period_ms));
+    cluster.hosts.truncate(3);
+    cluster.run(off_ms);
     let mut others = core::mem::take(&mut cluster.hosts);
-    others.truncate(3);
     for host in [4, 5] {
         let at = cluster.start(host, None);
         let founder = &mut cluster.hosts[at].node;
@@ -126,9 +127,9 @@ fn with_replaced_seeds(period_ms: u32, sealing: Sealing, keys: &[u8]) -> Cluster
 
 #[test]
 fn founders_without_the_right_key_found_no_second_council() {
-    for period_ms in [1_000, 60_000] {
+    for (period_ms, off_ms) in [(1_000, 0), (60_000, 0), (10_000, 200_000)] {
         for keys in [&[][..], &[1]] {
-            let mut cluster = with_replaced_seeds(period_ms, Sealing::Require, keys);
+            let mut cluster = with_replaced_seeds(period_ms, off_ms, Sealing::Require, keys);
             cluster.run(10_000);
             assert!(cluster.hosts[3..].iter().all(|host| host.node.unreadable_source().is_some()));
             cluster.run(300_000);
@@ -145,7 +146,7 @@ fn mutant_that_ignores_sealed_datagrams_is_found() {
 /// Host 3 ignores the plain hellos of the founders until a probe has failed, which takes minutes.
 #[test]
 fn founders_without_a_key_join_members_that_accept_plain_datagrams() {
-    let mut cluster = with_replaced_seeds(60_000, Sealing::Accept, &[]);
+    let mut cluster = with_replaced_seeds(60_000, 0, Sealing::Accept, &[]);
     for _ in 0..900 {
         cluster.run(1_000);
         assert!(cluster.hosts[3..].iter().all(|host| !host.node.council().has_founded_alone()));
@@ -155,11 +156,26 @@ fn founders_without_a_key_join_members_that_accept_plain_datagrams() {
 
 #[test]
 fn founders_without_a_key_go_on_when_the_sealed_cluster_is_gone() {
-    let mut cluster = with_replaced_seeds(1_000, Sealing::Require, &[]);
+    let mut cluster = with_replaced_seeds(1_000, 0, Sealing::Require, &[]);
     cluster.run(30_000);
     cluster.hosts.drain(..3);
     cluster.run(50_000);
     assert_eq!(cluster.leader(), None);
     cluster.run(30_000);
     assert!(cluster.leader().is_some());
+}
+
+/// Host 4 has failed, and the founder of an unrelated cluster gets its address.
+#[test]
+fn founder_does_not_wait_for_a_sealed_cluster_that_is_not_among_its_seeds() {
+    let mut cluster = Cluster::sealed(2);
+    cluster.run(10_000);
+    cluster.remove(3);
+    cluster.run(20_000);
+    let founder = cluster.start_sealed_founder(4, &[1]);
+    cluster.hosts[0].cut = true;
+    cluster.hosts[1].cut = true;
+    cluster.run(8_000);
+    assert!(cluster.hosts[founder].events.contains(&Event::ForeignCluster { from: address(3) }));
+    assert_eq!(cluster.leader(), Some(founder));
 }

@@ -70,6 +70,7 @@ impl KeyOrders {
             (self.contact, self.search) = (Contact::default(), Search::default());
             return false;
         }
+        self.stranger.update(node);
         let before = core::mem::replace(&mut self.contact.live, live);
         if live < 2 {
             self.end_search(now, node, messages);
@@ -183,15 +184,19 @@ impl KeyOrders {
         }
     }
 
-    /// Seals with the next key if the node has been alone for a while.
+    /// Seals with the next key if the node has been alone for a while, or at once with the key of a stranger.
     fn try_next_key<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) -> bool {
         let status = node.status();
         let seed = status.seeds.first().copied();
         // Members that seal with another key may have announced a council. A founder without seeds knows of them only
         // by this announcement.
         let other = node.council_of_other_key();
+        // The trial of one stranger's key is not cut short for another one.
+        let may_change = self.contact.replaced_key.is_none() || now >= self.contact.next_trial;
+        let stranger = if may_change { self.stranger.try_alone(node) } else { None };
         let Some((keyring, _)) = node.keyring() else { return false };
-        let has_others = seed.is_some() || status.failed + status.suspect > 0 || other.is_some();
+        let has_others =
+            seed.is_some() || status.failed + status.suspect > 0 || other.or(stranger).is_some();
         if !has_others || keyring.fingerprints().count() < 2 {
             self.contact.next_trial = Instant::ZERO;
             if let Some(key) = self.contact.replaced_key.take() {
@@ -204,20 +209,21 @@ impl KeyOrders {
         if self.contact.next_trial == Instant::ZERO {
             self.contact.next_trial = now + TRIAL;
         }
-        if now < self.contact.next_trial {
+        if now < self.contact.next_trial && stranger.is_none() {
             return false;
         }
         self.contact.next_trial = now + TRIAL;
         self.contact.replaced_key.get_or_insert(keyring.in_use());
         let keys: Vec<_, KEYS> = keyring.fingerprints().collect();
         let in_use = keys.iter().position(|key| *key == keyring.in_use());
-        seal_with(node, keys[(in_use.unwrap_or(0) + 1) % keys.len()]);
+        let next = keys[(in_use.unwrap_or(0) + 1) % keys.len()];
+        seal_with(node, stranger.map_or(next, |(_, key)| key));
         if let Some(seed) = seed {
             // While nobody answers, the node sends hellos less and less often. After this call, it soon sends the next
             // one.
             let _ = node.join(now, seed);
         }
-        if let Some((source, _)) = other {
+        if let Some((source, _)) = stranger.or(other) {
             send_hello(now, node, source);
         }
         true

@@ -18,6 +18,7 @@ mod question;
 mod request;
 mod search;
 mod store;
+mod stranger;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +40,7 @@ pub(crate) use request::ask_all;
 use request::{ANSWER_TIMEOUT, answer_timeout, ask, read_answers};
 use search::Search;
 use store::Store;
+use stranger::Stranger;
 
 use super::reader::Reader;
 use super::{KeySource, Trouble, log_sealing};
@@ -84,6 +86,7 @@ pub(crate) struct KeyOrders {
     change: Option<Change>,
     contact: Contact,
     search: Search,
+    stranger: Stranger,
     reader: Reader,
     /// The keys that this node last read from the key file.
     in_file: Option<Keyring>,
@@ -113,6 +116,7 @@ impl KeyOrders {
             change: None,
             contact: Contact::default(),
             search: Search::default(),
+            stranger: Stranger::default(),
             reader: Reader::default(),
             in_file: None,
             logged: None,

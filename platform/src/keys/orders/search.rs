@@ -1,8 +1,8 @@
 //! Finds members that were cut off from this node, and have changed to another key since then.
 //!
-//! This node and the members that it reaches are a *group*. While other members are suspect or failed, a node of the
-//! group sometimes seals with another key for 3 s. If this brings further members back, all members get the newest
-//! [`Choice`] of keys. `docs/wire.md` 2.15 has the rules.
+//! This node and the members that it reaches are a *group*. While other members are suspect or failed, or a
+//! [stranger](super::stranger) is known, a node of the group sometimes seals with another key for 3 s. If this brings
+//! further members back, all members get the newest [`Choice`] of keys. `docs/wire.md` 2.15 has the rules.
 
 use heapless::Vec;
 use midge::limits::KEYS;
@@ -28,14 +28,46 @@ enum Step {
     /// This node asks the members of the group which keys they have. The list contains the keys that are in all answers
     /// so far.
     Asking(u32, Vec<Fingerprint, KEYS>),
-    /// This node seals with another key until this instant. The number says how many members were alive when
-    /// the trial began. If more become alive, the search has found further members.
-    Trying(Instant, u32),
+    /// This node seals with another key until this instant, or until it has reached the goal.
+    Trying(Instant, Goal),
     /// The search has found further members. This node asks all members for their choices, and keeps the newest one.
-    Reading(u32, Choice),
+    Reading(u32, Choice, Tally),
     /// This node sends the newest choice to the other members. It obeys the choice only after they have answered: their
     /// answers may still be sealed with a key that the choice removes.
     Sending(u32, Choice),
+}
+
+/// What a trial looks for.
+#[derive(Clone, Copy, Debug)]
+enum Goal {
+    /// More alive members than these, which were alive when the trial began.
+    MoreThan(u32),
+    /// This stranger as a live member.
+    Stranger(Address),
+}
+
+impl Goal {
+    fn is_reached<const N: usize>(self, node: &Node<N>) -> bool {
+        match self {
+            Self::MoreThan(alive) => node.status().alive > alive,
+            Self::Stranger(address) => is_live(node, address),
+        }
+    }
+}
+
+/// How many members each of two keys would shut out.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tally {
+    /// These members lack the key that this node used before the trial.
+    without_former_key: u32,
+    /// These have not answered, so they may lack the key on trial.
+    silent: u32,
+}
+
+impl Tally {
+    const fn prefers_trial_key(self) -> bool {
+        self.without_former_key > 0 && self.without_former_key >= self.silent
+    }
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +77,8 @@ pub(super) struct Search {
     due: Instant,
     /// The key that this node used before it began to try another one.
     pub(super) replaced_key: Option<Fingerprint>,
+    /// This node has known no leader since the end of the last `Asking`.
+    stays_without_leader: bool,
 }
 
 impl Search {
@@ -68,6 +102,19 @@ impl KeyOrders {
         seal_with(node, key);
     }
 
+    /// Begins a trial with the key of this stranger.
+    fn try_stranger<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        (address, key): (Address, Fingerprint),
+    ) {
+        self.stranger.forget(address);
+        self.start_trial(node, key);
+        send_hello(now, node, address);
+        self.search.step = Step::Trying(now + TRIAL, Goal::Stranger(address));
+    }
+
     /// Returns to the key that this node used before the trial, unless the choice names another one.
     pub(super) fn end_trial<const N: usize>(&mut self, node: &mut Node<N>) {
         if let Some(key) = self.search.replaced_key {
@@ -83,7 +130,7 @@ impl KeyOrders {
         node: &mut Node<N>,
         messages: &mut Messages,
     ) {
-        if let Step::Asking(call, _) | Step::Reading(call, _) | Step::Sending(call, _) =
+        if let Step::Asking(call, _) | Step::Reading(call, ..) | Step::Sending(call, _) =
             self.search.step
         {
             messages.end_call(now, call);
@@ -106,83 +153,121 @@ impl KeyOrders {
         // between alive and suspect. So suspect members count as away, too.
         let (alive, away) = (status.alive, status.suspect + status.failed);
         let Some((keyring, _)) = node.keyring() else { return false };
-        let keys: Vec<_, KEYS> = keyring.fingerprints().collect();
+        let own_keys: Vec<_, KEYS> = keyring.fingerprints().collect();
         let in_use = keyring.in_use();
+        let stranger = self.stranger.get(node);
+        let has_live_stranger = stranger.is_some_and(|(address, _)| is_live(node, address));
+        let misses_members = away > 0 || other_council(node).is_some();
+        let lacks_leader = node.leader(now, None).leader.is_none();
+        self.search.stays_without_leader &= lacks_leader;
         match core::mem::take(&mut self.search.step) {
             Step::Nothing => {
-                let may_find_others = away > 0 || other_council(node).is_some();
-                if !may_find_others || keys.len() < 2 {
+                if !misses_members && stranger.is_none() || own_keys.len() < 2 {
                     self.search.due = Instant::ZERO;
                     return false;
                 }
-                let is_due = self.search.due > Instant::ZERO && now >= self.search.due;
+                // In a larger group, each node waits longer, so that the group searches about every `INTERVAL`.
+                let pause = INTERVAL.times(alive);
+                let is_early = (has_live_stranger || lacks_leader && stranger.is_some())
+                    && self.stranger.may_hurry(now, pause);
+                if let Some(stranger) = stranger.filter(|_| is_early && lacks_leader) {
+                    // The group may be about to found a council, or to elect a leader, beside that of the stranger.
+                    self.try_stranger(now, node, stranger);
+                    return true;
+                }
+                let is_due = is_early || self.search.due > Instant::ZERO && now >= self.search.due;
                 if is_due || self.search.due == Instant::ZERO {
-                    // In a larger group, each node waits longer, so that the group searches about every `INTERVAL`.
-                    let percent = u64::from(50 + random() % 100) * u64::from(alive);
-                    self.search.due =
-                        now + Duration::from_millis(INTERVAL.as_millis() / 100 * percent);
+                    self.search.due = now + pause.scale(50 + random() % 100, 100);
                 }
                 if !is_due {
                     return false;
                 }
                 let is_asked = |member: &Member<'_>| member.state == State::Alive;
                 if let Ok(call) = ask(now, node, messages, &Question::Report, &is_asked) {
-                    self.search.step = Step::Asking(call, keys);
+                    self.search.step = Step::Asking(call, own_keys);
                 }
             }
             Step::Asking(call, mut keys) => {
                 let is_over =
-                    read_answers(now, node, messages, call, &mut |_, answer| match answer {
-                        Ok(report) => keys.retain(|key| report.keys.contains(key)),
-                        // This member can never answer: it is a midge-mini or an agent of the first release. It must
-                        // not prevent the search.
-                        Err(Failure::TooOld) => {}
+                    read_answers(now, node, messages, call, &mut |from, answer| match answer {
+                        Ok(report) => {
+                            self.stranger.forget(from);
+                            keys.retain(|key| report.keys.contains(key));
+                        }
+                        // This member can never answer: it is a midge-mini or an agent of the first release. It must not
+                        // prevent the search.
+                        Err(Failure::TooOld) => self.stranger.forget(from),
+                        // Like the stranger, this member may refuse the key in use.
+                        Err(_) if has_live_stranger => {}
                         Err(_) => keys.clear(),
                     });
                 if !is_over {
                     self.search.step = Step::Asking(call, keys);
                     return false;
                 }
+                // A member without the new key must not keep this node from the voters that have it.
+                if core::mem::replace(&mut self.search.stays_without_leader, lacks_leader) {
+                    keys = own_keys;
+                }
                 keys.retain(|key| *key != in_use);
-                if keys.is_empty() {
+                if let Some(stranger @ (address, key)) = self.stranger.get(node) {
+                    if keys.contains(&key) {
+                        self.try_stranger(now, node, stranger);
+                        return true;
+                    }
+                    self.stranger.forget(address);
+                }
+                if keys.is_empty() || !misses_members {
                     return false;
                 }
                 self.start_trial(node, keys[random() as usize % keys.len()]);
                 if let Some(to) = member_to_greet(node, random()) {
                     send_hello(now, node, to);
                 }
-                self.search.step = Step::Trying(now + TRIAL, alive);
+                self.search.step = Step::Trying(now + TRIAL, Goal::MoreThan(alive));
             }
-            Step::Trying(until, alive_before) if alive > alive_before => {
+            Step::Trying(until, goal) if goal.is_reached(node) => {
                 match ask_all(now, node, messages, &Question::Report) {
-                    Ok(call) => self.search.step = Step::Reading(call, self.choice.clone()),
+                    Ok(call) => {
+                        self.search.step =
+                            Step::Reading(call, self.choice.clone(), Tally::default())
+                    }
                     // There is no room for a request now.
                     Err(_) => {
-                        self.search.step = Step::Trying(until.max(now + RETRY), alive_before);
+                        self.search.step = Step::Trying(until.max(now + RETRY), goal);
                         return false;
                     }
                 }
             }
-            Step::Trying(until, alive_before) if now < until => {
-                self.search.step = Step::Trying(until, alive_before);
+            Step::Trying(until, goal) if now < until => {
+                self.search.step = Step::Trying(until, goal);
                 return false;
             }
             Step::Trying(..) => self.end_trial(node),
-            Step::Reading(call, mut newest) => {
-                let own = self.newest();
-                let is_over = read_answers(now, node, messages, call, &mut |_, answer| {
-                    if let Ok(report) = answer
-                        && report.choice.version > newest.version
-                        && report.choice.version.can_be_adopted(own)
-                    {
-                        newest = report.choice;
-                    }
-                });
+            Step::Reading(call, mut newest, mut tally) => {
+                let (own, former_key) = (self.newest(), self.search.replaced_key);
+                let is_over =
+                    read_answers(now, node, messages, call, &mut |_, answer| match answer {
+                        Ok(report) => {
+                            let lacks_key =
+                                former_key.is_some_and(|key| !report.keys.contains(&key));
+                            tally.without_former_key += u32::from(lacks_key);
+                            if report.choice.version > newest.version
+                                && report.choice.version.can_be_adopted(own)
+                            {
+                                newest = report.choice;
+                            }
+                        }
+                        Err(Failure::TooOld) => {}
+                        Err(_) => tally.silent += 1,
+                    });
                 if !is_over {
-                    self.search.step = Step::Reading(call, newest);
+                    self.search.step = Step::Reading(call, newest, tally);
                     return false;
                 }
                 if newest.version <= self.choice.version {
+                    // If the choice names a key, this node returns to that one in any case.
+                    self.search.replaced_key.take_if(|_| tally.prefers_trial_key());
                     self.end_trial(node);
                     return true;
                 }
@@ -202,6 +287,10 @@ impl KeyOrders {
         }
         true
     }
+}
+
+fn is_live<const N: usize>(node: &Node<N>, address: Address) -> bool {
+    node.member(address).is_some_and(|member| member.is_live())
 }
 
 /// Chooses the member to which a search sends a hello: a failed member, or else the result of `other_council`. One
@@ -279,7 +368,7 @@ pub(super) mod tests {
         let other =
             node.keyring().expect("it has keys").0.fingerprints().find(|key| *key != before);
         orders.start_trial(&mut node, other.expect("two keys"));
-        orders.search.step = Step::Trying(now, 2);
+        orders.search.step = Step::Trying(now, Goal::MoreThan(2));
         orders.search.due = now;
         let later = now + Duration::from_secs(1);
         let _ = orders.ask_for_newer_choice(later, &mut node, &mut messages);
