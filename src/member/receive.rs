@@ -159,7 +159,7 @@ impl<const N: usize> Swim<N> {
         let seems_deaf =
             |row: &Row| row.state == State::Suspect || row.is_live() && !row.session.is_known();
         if known.is_some_and(|slot| seems_deaf(self.row(slot))) {
-            self.note_other_key(&sender);
+            self.note_other_key(address, seal.as_ref());
         }
         let member = match &hello {
             // If this node refuses the hello, it ignores the rest of the datagram, too.
@@ -248,7 +248,7 @@ impl<const N: usize> Swim<N> {
                         self.add_verified(sender, &datagram.header);
                     }
                     if returns_own_token {
-                        self.note_other_key(sender);
+                        self.note_other_key(sender.address, sender.seal.as_ref());
                         self.receive_challenge(sender.address, challenge, sender.form());
                         self.introductions.last_unverified = Some(*sender.address);
                         self.retry_join_soon(seed);

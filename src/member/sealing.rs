@@ -208,12 +208,12 @@ impl<const N: usize> Swim<N> {
     }
 
     /// Notes the key of a sender that may refuse the key of this node, unless both seal with the same one.
-    pub(super) fn note_other_key(&mut self, sender: &Sender<'_>) {
-        if let Some((seal, (keyring, _))) = sender.seal.zip(self.keyring())
+    pub(super) fn note_other_key(&mut self, from: &Address, seal: Option<&Seal>) {
+        if let Some((seal, (keyring, _))) = seal.zip(self.keyring())
             && seal.key != keyring.in_use()
         {
             self.introductions.other_key = Some(seal.key);
-            self.introductions.other_key_sender = *sender.address;
+            self.introductions.other_key_sender = *from;
         }
     }
 
