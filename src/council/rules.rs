@@ -263,7 +263,7 @@ pub enum Rule {
     AwaitProbes,
     /// So does one with a silent seed, or with an introduction that is not complete.
     AwaitHellos,
-    /// A founder waits while it cannot open the sealed datagrams of a seed.
+    /// A founder waits while it cannot open sealed datagrams that may come from its cluster.
     AwaitKey,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,

@@ -177,24 +177,27 @@ impl<const N: usize> Swim<N> {
         self.now + OTHER_COUNCIL_TIME.max(self.setup.period.times(OTHER_COUNCIL_PERIODS))
     }
 
-    /// Notes a sealed datagram that this node cannot open. If it comes from a seed, this node may have replaced a member
-    /// of that seed's cluster, but without the right key. A live seed would have told this node of a council. Any other
-    /// sender may belong to an unrelated cluster, which once had a member at this address.
+    /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
+    /// but without the right key.
     pub(super) fn note_unreadable(&mut self, from: &Address) {
-        if self.is_awaited_seed(from) {
+        if self.may_be_of_own_cluster(from) {
             self.introductions.unreadable_source = *from;
             self.introductions.has_unreadable_until = self.end_of_other_council_wait();
         }
     }
 
-    fn is_awaited_seed(&self, address: &Address) -> bool {
-        self.joining.seeds.contains(address) && !self.is_live(address)
+    /// The seeds and the members of this node say which cluster it belongs to. If it has some, any other sender may belong
+    /// to an unrelated cluster, which once had a member at this address. A live seed would have told of a council.
+    fn may_be_of_own_cluster(&self, sender: &Address) -> bool {
+        let seeds = &self.joining.seeds;
+        seeds.contains(sender) && !self.is_live(sender)
+            || seeds.is_empty() && !self.has_live_peers()
     }
 
     /// See [`Node::unreadable_source`](crate::Node::unreadable_source).
     pub(crate) fn unreadable_source(&self, now: Instant) -> Option<Address> {
         let source = self.introductions.unreadable_source;
-        (now < self.introductions.has_unreadable_until && self.is_awaited_seed(&source))
+        (now < self.introductions.has_unreadable_until && self.may_be_of_own_cluster(&source))
             .then_some(source)
     }
 

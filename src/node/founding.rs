@@ -205,7 +205,7 @@ fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool
         && protocols.council.follows(Rule::AwaitProbes)
 }
 
-/// Whether a seed may belong to a sealed cluster that this node cannot join.
+/// Whether this node may belong to a sealed cluster that it cannot join.
 fn may_lack_key<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
     protocols.swim.unreadable_source(now).is_some() && protocols.council.follows(Rule::AwaitKey)
 }

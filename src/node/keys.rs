@@ -65,9 +65,9 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.poll_other_key()
     }
 
-    /// A seed whose sealed datagrams this node cannot open: it has no key or a wrong one, or the seed belongs to another
-    /// cluster. The result is `None` a minute after the last such datagram, or five periods if that is longer, and if the
-    /// seed is a live member. Anybody can forge such a datagram.
+    /// A node whose sealed datagrams this node cannot open: it has no key or a wrong one, or the sender belongs to another
+    /// cluster. Only a seed that is no live member counts, or any sender if this node is alone and has no seeds. The result
+    /// is `None` a minute after the last such datagram, or five periods if that is longer. Anybody can forge one.
     ///
     /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
     #[must_use]

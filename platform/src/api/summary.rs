@@ -459,8 +459,9 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(
                 f,
-                "the seed {source} may belong to one, but this node cannot open its sealed datagrams. If that node \
-                 belongs to the cluster, give both the same --key-file and --cluster; otherwise remove it from the seeds"
+                "{source} may belong to one, but this node cannot open its sealed datagrams. If that node \
+                 belongs to the cluster, give both the same --key-file and --cluster; otherwise give this node only \
+                 other seeds"
             )
         } else if away.peek().is_some() {
             f.write_str("its founders wait for ")?;

@@ -67,7 +67,7 @@ fn founder_without_the_key_says_why_it_waits() {
     let more = vec![key_file(&directory, "key"), "--seal=require".into()];
     let sealed = Agent::start(&Options { join, more, ..Options::default() });
     let council = Council::start(vec![Options { join: vec![sealed.addr().into()], ..founder }]);
-    let why = format!("the seed {} may belong to one, but this node cannot open", sealed.addr());
+    let why = format!("{} may belong to one, but this node cannot open", sealed.addr());
     eventually("the founder names the sealed node", || {
         let status = stdout(&council.agents[0].client(&["status"]));
         let words: Vec<_> = status.split_whitespace().collect();

@@ -36,7 +36,7 @@ pub(crate) struct Introductions {
     pub(crate) other_council_source: Address,
     /// The key of the last datagram that has set `has_other_council_until`; `None` if the datagram was plain.
     pub(crate) other_council_key: Option<Fingerprint>,
-    /// Until this instant, a seed's sealed datagram that this node could not open counts as a sign of an existing cluster.
+    /// Until this instant, a sealed datagram that this node could not open counts as a sign of an existing cluster.
     pub(crate) has_unreadable_until: Instant,
     /// The source of the last datagram that has set `has_unreadable_until`.
     pub(crate) unreadable_source: Address,

@@ -165,17 +165,22 @@ fn founders_without_a_key_go_on_when_the_sealed_cluster_is_gone() {
     assert!(cluster.leader().is_some());
 }
 
-/// Host 4 has failed, and the founder of an unrelated cluster gets its address.
+/// Host 4 has failed, and a founder with another key and without seeds gets its address. It may be the founder of an
+/// unrelated cluster, which shows when a member joins it.
 #[test]
-fn founder_does_not_wait_for_a_sealed_cluster_that_is_not_among_its_seeds() {
+fn founder_without_seeds_waits_for_a_sealed_cluster_only_while_it_is_alone() {
     let mut cluster = Cluster::sealed(2);
     cluster.run(10_000);
     cluster.remove(3);
     cluster.run(20_000);
     let founder = cluster.start_sealed_founder(4, &[1]);
+    cluster.run(90_000);
+    assert!(!cluster.hosts[founder].node.council().has_council());
+    // Host 3 alone cannot lead, and still sends hellos to the founder.
     cluster.hosts[0].cut = true;
     cluster.hosts[1].cut = true;
-    cluster.run(8_000);
-    assert!(cluster.hosts[founder].events.contains(&Event::ForeignCluster { from: address(3) }));
-    assert_eq!(cluster.leader(), Some(founder));
+    let (member, now) = (cluster.start_sealed_founder(5, &[1]), cluster.now);
+    cluster.hosts[member].node.join(now, address(4)).unwrap();
+    cluster.run(10_000);
+    assert!(cluster.leader().is_some_and(|leader| leader >= founder));
 }
