@@ -119,7 +119,9 @@ impl<const N: usize> Swim<N> {
         let is_accepted = received.seal.is_some() || self.accepts_plain(from, known);
         // The datagram may announce a council whose nodes use another key, or none. This node may be unable to join
         // that council, but must not found a second one.
-        if datagram.has(kind::BEACON) && (received.seal.is_some() || !is_accepted) {
+        // Few datagrams have an announcement, but a ping shows that its sender expects a member at this address.
+        let is_probe = !is_accepted && datagram.has(kind::PING) && !self.is_live(address);
+        if is_probe || datagram.has(kind::BEACON) && (received.seal.is_some() || !is_accepted) {
             self.note_other_council(from, received.seal.as_ref());
         }
         if !is_accepted {

@@ -34,6 +34,10 @@ const PERIODS_WITHOUT_A_KEY: u32 = 2;
 /// forgets a source after a minute, so a longer wait could end without a report.
 const LONGEST_WITHOUT_A_KEY: Duration = Duration::from_secs(30);
 
+/// A node may repeat an introduction after a period, and after this time at the latest. Voters without a session ignore
+/// each other, so a lost hello would otherwise delay an election for a whole period.
+const LONGEST_INTRODUCTION_PAUSE: Duration = Duration::from_secs(1);
+
 /// Handles datagrams after their decryption.
 pub(crate) trait Receiver<const N: usize> {
     /// The membership, which has the keys.
@@ -260,20 +264,21 @@ impl<const N: usize> Swim<N> {
         self.envelope.sealing() == Some(Sealing::Require) && !self.row(slot).session.is_known()
     }
 
-    /// Introduces this node to a live member, at most once a period.
+    /// Introduces this node to a live member, [unless it has just done so](Self::start_introduction).
     pub(super) fn introduce_to(&mut self, slot: Slot) {
         if self.row(slot).is_live() && self.start_introduction(slot) {
             self.queue_datagram(slot, Flags::INTRODUCE);
         }
     }
 
-    /// Returns `true` at the first call for this member in each period. Then the caller has to send a hello, because
-    /// all further calls in this period return `false`.
+    /// Returns `true` at the first call for this member in each period or [second](LONGEST_INTRODUCTION_PAUSE). Then the
+    /// caller has to send a hello, because all further calls in this time return `false`.
     pub(super) fn start_introduction(&mut self, slot: Slot) -> bool {
+        let pause = self.setup.period.min(LONGEST_INTRODUCTION_PAUSE);
         // The top bit is always set, because a `NonZeroU16` cannot be 0.
-        let period = NonZeroU16::new(self.setup.period_number(self.now) | 0x8000);
+        let interval = NonZeroU16::new(self.setup.interval_number(self.now, pause) | 0x8000);
         let row = self.row_mut(slot);
-        core::mem::replace(&mut row.session.introduced, period) != period
+        core::mem::replace(&mut row.session.introduced, interval) != interval
     }
 
     /// Whether the sealed datagram may be a recording: it has arrived before, or comes too late.

@@ -31,8 +31,8 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.keyring()
     }
 
-    /// Whether this node has ignored a plain (not sealed) council announcement within the last minute, or five periods
-    /// if that is longer. The result is `false` if an announcement that was sealed with another key has arrived since.
+    /// Whether this node has ignored a plain (not sealed) council announcement or probe within the last minute, or five
+    /// periods if that is longer. The result is `false` if an announcement that was sealed with another key has arrived since.
     /// While the result is `true`, this node founds no council.
     #[must_use]
     pub fn has_plain_council(&self) -> bool {

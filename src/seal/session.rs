@@ -21,7 +21,7 @@ pub(crate) struct Session {
     /// The state or the incarnation of the member has changed since its last sealed datagram. So it may have restarted
     /// without its key. If its clock is behind, no new epoch shows that.
     pub(crate) may_be_over: bool,
-    /// The last period in which this node introduced itself to the member. The node does so at most once a period.
+    /// The last interval in which this node introduced itself to the member: a period, or a second if that is shorter.
     pub(crate) introduced: Option<core::num::NonZeroU16>,
 }
 

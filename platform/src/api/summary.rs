@@ -445,7 +445,7 @@ impl<const N: usize> Summary<'_, N> {
         } else if let Some(source) = self.node.plain_council_source() {
             write!(
                 f,
-                "{source} announces one, but sends without a key, so this node ignores it. If that node belongs to the \
+                "{source} may belong to one, but sends without a key, so this node ignores it. If that node belongs to the \
                  cluster, give it the key, or start this one with --seal accept until all nodes have the key; \
                  otherwise block its datagrams"
             )

@@ -51,6 +51,11 @@ impl Setup {
 
     /// The number of the present protocol period, counted from the start; it wraps.
     pub(crate) fn period_number(&self, now: Instant) -> u16 {
-        (self.uptime(now).as_micros() / self.period.as_micros().max(1)) as u16
+        self.interval_number(now, self.period)
+    }
+
+    /// The same for intervals of this length.
+    pub(crate) fn interval_number(&self, now: Instant, length: Duration) -> u16 {
+        (self.uptime(now).as_micros() / length.as_micros().max(1)) as u16
     }
 }

@@ -184,3 +184,41 @@ fn founder_without_seeds_waits_for_a_sealed_cluster_only_while_it_is_alone() {
     cluster.run(10_000);
     assert!(cluster.leader().is_some_and(|leader| leader >= founder));
 }
+
+/// The members have not noticed that host 4 has failed, so they send it no hellos. Only a few probes have an announcement.
+#[test]
+fn sealed_founder_waits_after_the_first_probe_of_a_plain_member() {
+    for delay_ms in (0..3_000).step_by(500) {
+        let mut cluster = Cluster::founded(3);
+        cluster.run(10_000 + delay_ms);
+        cluster.remove(3);
+        let founder = cluster.start_sealed_founder(4, &[1]);
+        let probes = |cluster: &Cluster| {
+            cluster.hosts[..3].iter().map(|host| host.node.stats().probes_failed).sum::<u32>()
+        };
+        let before = probes(&cluster);
+        while probes(&cluster) == before {
+            cluster.run(10);
+        }
+        assert!(cluster.hosts[founder].node.has_plain_council());
+    }
+}
+
+/// The voters get their key while the network loses all datagrams, so their first hellos are lost.
+#[test]
+fn lost_hellos_do_not_delay_an_election_for_a_long_period() {
+    let mut cluster = Cluster { period_ms: 60_000, ..Cluster::new() };
+    (1..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.found_at_once(0);
+    cluster.run(125_000);
+    for host in &mut cluster.hosts {
+        let session = [host.address.octets()[15]; SESSION_BYTES];
+        host.node.set_keys(keyring(&[1]), Sealing::Require, session);
+        host.cut = true;
+    }
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), None);
+    cluster.hosts.iter_mut().for_each(|host| host.cut = false);
+    cluster.run(10_000);
+    assert!(cluster.leader().is_some());
+}
