@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::electing::{Council, hosts, voters_at};
-use crate::harness::{Agent, Directory, Options, eventually};
+use crate::harness::{Agent, Directory, Options, eventually, replace_file};
 
 /// A *claim command* is the program of `--bootstrap-cmd`, which reads and writes the claim. This one writes a claim if
 /// there is none, or if `MIDGE_EVENT_REPLACES` names the present one. The lock keeps two nodes from writing at the same
@@ -95,7 +95,7 @@ fi"#;
     }
 
     pub(crate) fn put_claim(&self, claim: &str) {
-        fs::write(self.directory.path("store.claim"), format!("{claim}\n")).unwrap();
+        replace_file(self.directory.path("store.claim"), format!("{claim}\n"));
     }
 
     pub(crate) fn remove_claim(&self) {

@@ -227,6 +227,14 @@ pub(crate) fn add_key(path: &Path, key: &str) {
     file.write_all(key.as_bytes()).expect("a disk with room");
 }
 
+/// Writes a file that a running agent or its command may read at any moment. `fs::write` first empties the file, and an
+/// empty file can have a meaning of its own, such as a missing claim.
+pub(crate) fn replace_file(path: impl AsRef<Path>, content: impl AsRef<[u8]>) {
+    let draft = path.as_ref().with_extension("draft");
+    fs::write(&draft, content).expect("a disk with room");
+    fs::rename(draft, path).expect("the draft exists");
+}
+
 /// A directory that is removed when dropped.
 pub(crate) struct Directory(PathBuf);
 

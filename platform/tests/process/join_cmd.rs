@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, voter};
-use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
+use crate::harness::{Agent, Directory, Options, eventually, replace_file, wait_for_one_view};
 
 fn with_join_cmd(command: String) -> Options {
     Options { more: vec!["--join-cmd".into(), command], ..Options::default() }
@@ -94,7 +94,7 @@ fn agents_meet_although_their_first_lists_were_empty() {
     for agent in &agents {
         agent.wait_for_log(&["event=joined members=1"]);
     }
-    fs::write(&list, format!("{}\n{}\n", agents[0].addr(), agents[1].addr())).unwrap();
+    replace_file(&list, format!("{}\n{}\n", agents[0].addr(), agents[1].addr()));
     for agent in &agents {
         agent.get("/v1/status?sleep").unwrap();
     }
@@ -155,7 +155,7 @@ fn voters_without_a_leader_run_the_command_again_soon() {
     let join = format!("--join-cmd=sh -c 'cat {}; echo >>{}'", list.display(), runs.display());
     let list_agents = |council: &Council| {
         let addresses: Vec<_> = council.agents.iter().map(Agent::addr).collect();
-        fs::write(&list, addresses.join("\n")).unwrap();
+        replace_file(&list, addresses.join("\n"));
     };
     fs::write(&list, "").unwrap();
     let mut council = Council::found(3, &["--state-dir=STATE", "--keep-vote", &join]);
@@ -188,7 +188,7 @@ fn leader_goes_on_running_the_command() {
     council.restart(&[0, 1, 2]);
     council.leader_after(first.token);
     let other = Agent::start(&Options::default());
-    fs::write(&list, other.addr()).unwrap();
+    replace_file(&list, other.addr());
     other.wait_for_state(council.agents[0].addr(), "alive");
 }
 
@@ -221,7 +221,7 @@ fn only_voter_that_leaves_right_after_its_start_finds_a_successor_by_the_command
     council.restart(&[0]);
     council.agents[0].signal(Signal::SIGINT);
     council.agents[0].wait_for_log(&["event=command_failed option=join-cmd"]);
-    fs::write(&list, member.addr()).unwrap();
+    replace_file(&list, member.addr());
     member.wait_for_log(&["event=leader ", "self=true"]);
 }
 
@@ -244,9 +244,8 @@ impl ReturningVoter {
 
     /// Replaces the script. It can keep files in its working directory.
     fn set_script(&self, script: &str) {
-        let (new, here) = (self.directory.path("new"), self.directory.path("."));
-        fs::write(&new, format!("cd {}\n{script}", here.display())).unwrap();
-        fs::rename(new, self.directory.path("script")).unwrap();
+        let here = self.directory.path(".");
+        replace_file(self.directory.path("script"), format!("cd {}\n{script}", here.display()));
     }
 
     /// Suspends the voter for longer than its lease. Afterwards, the script runs `first`, and prints the address of the
@@ -291,7 +290,7 @@ fn elected_node_waits_for_the_command_of_a_member_without_a_vote() {
     council.join(vec![voter(&[&format!("--join-cmd=sh {}", script.display())])]);
     council.leader_after(0);
     wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
-    let change = || fs::write(&script, format!("sleep 4; echo {}", other.addr())).unwrap();
+    let change = || replace_file(&script, format!("sleep 4; echo {}", other.addr()));
     council.assert_meets_a_member_before_it_leads(change);
 }
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
 
 use crate::electing::{Council, voter};
-use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
+use crate::harness::{Agent, Directory, Options, eventually, replace_file, wait_for_one_view};
 use crate::nameserver::{Manner, Nameserver};
 
 /// A join file, and a port at which no machine answers.
@@ -31,8 +31,7 @@ impl List {
     }
 
     fn write(&self, text: &str) {
-        fs::write(self.directory.path("new"), text).unwrap();
-        fs::rename(self.directory.path("new"), self.path()).unwrap();
+        replace_file(self.path(), text);
     }
 
     /// Lists 600 machines that are off, with this entry in the middle. `host` names the machine at an address.

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery};
 use crate::electing::{Council, hosts, voters_at};
-use crate::harness::{Agent, eventually, released, request, run};
+use crate::harness::{Agent, eventually, released, replace_file, request, run};
 use crate::removed_claim::new_node;
 use crate::scaled_to_zero::{join_next_cluster, leave, voter_and_member};
 
@@ -74,7 +74,7 @@ fn lost_voter_gives_way_to_the_mark_that_a_new_machine_reads() {
     let store = Store::new(&format!("{MAY_FAIL}; sleep 0.3{REPLACING_COMMAND}"));
     let (mut council, marked) = recover_on_the_member(&store);
     let lost = council.agents[0].addr().to_string();
-    fs::write(store.program().with_extension("fails"), &lost).unwrap();
+    replace_file(store.program().with_extension("fails"), &lost);
     council.agents[1].crash();
     council.restart_apart(1);
     council.join(new_node(&store, &lost));
@@ -136,7 +136,7 @@ fn new_voter_writes_the_mark_that_is_missing() {
     let recovered = council.agents[1].addr().to_string();
     council.agents[0].crash();
     council.wait_for_possible_recovery(1);
-    fs::write(store.program().with_extension("fails"), &recovered).unwrap();
+    replace_file(store.program().with_extension("fails"), &recovered);
     run(&council.agents[1], &["recover", "--force"]);
     let token = council.leader_after(token).token;
     council.join(new_node(&store, &recovered));
@@ -274,7 +274,7 @@ fn founder_that_hears_of_the_end_founds_the_next_cluster() {
     let token = council.leader_after(0).token;
     council.agents[1].wait_for_log(&["bootstrap_claim="]);
     let marker = store.program().with_extension("fails");
-    fs::write(&marker, council.agents[0].addr()).unwrap();
+    replace_file(&marker, council.agents[0].addr());
     let marked = claim_of_recovery(&store.claim(), 5, token + (1 << 40));
     store.put_claim(&marked);
     council.agents[0].signal(Signal::SIGSTOP);
@@ -306,7 +306,7 @@ fn member_of_a_lost_cluster_does_not_prevent_the_founding_after_an_end() {
 fn member_reads_a_claim_again_that_still_shows_a_removal() {
     let store = store_that_can_fail();
     let mut council = voter_and_member(&store);
-    fs::write(store.program().with_extension("fails"), council.agents[0].addr()).unwrap();
+    replace_file(store.program().with_extension("fails"), council.agents[0].addr());
     council.agents[1].crash();
     store.remove_claim();
     let trace = store.trace_of("bootstrap_restore", &council.agents[1]);

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, now_us};
-use crate::harness::{Agent, Options, eventually, released, run, stdout};
+use crate::harness::{Agent, Options, eventually, released, replace_file, run, stdout};
 use crate::marked_claim::{cluster_id, own_claim};
 use crate::scaled_to_zero::{join_next_cluster, leave_all, wait_for_three_voters};
 
@@ -289,7 +289,7 @@ fn new_node_takes_a_claim_that_was_given_to_a_forgotten_cluster() {
     fs::write(store.hanging_marker(), "").unwrap();
     store.put_claim(&format!("{}00000000", &claim[..8]));
     council.join(new_node(&store, council.agents[0].addr()));
-    fs::write(store.hanging_marker(), council.agents[3].addr()).unwrap();
+    replace_file(store.hanging_marker(), council.agents[3].addr());
     council.leader_after(token);
     assert_ne!(store.claim()[..8], claim[..8]);
     council.check_claims();
@@ -302,7 +302,7 @@ fn cluster_survives_a_voter_that_has_read_an_unused_claim() {
     let mut council = store.found();
     let (token, id) = (council.leader_after(0).token, cluster_id(&council.agents[0]));
     council.agents.iter_mut().for_each(Agent::crash);
-    fs::write(store.hanging_marker(), council.agents[0].addr()).unwrap();
+    replace_file(store.hanging_marker(), council.agents[0].addr());
     council.restart(&[0, 1, 2]);
     council.agents[0].wait_for_log(&["former_cluster=ended"]);
     fs::remove_file(store.hanging_marker()).unwrap();
@@ -319,7 +319,7 @@ fn two_voters_lead_again_although_one_has_read_an_unused_claim() {
     let mut council = store.found();
     let token = council.leader_after(0).token;
     council.agents.iter_mut().for_each(Agent::crash);
-    fs::write(store.hanging_marker(), council.agents[0].addr()).unwrap();
+    replace_file(store.hanging_marker(), council.agents[0].addr());
     council.restart(&[0, 1]);
     council.agents[0].wait_for_log(&["former_cluster=ended"]);
     fs::remove_file(store.hanging_marker()).unwrap();

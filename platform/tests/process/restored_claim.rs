@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::claim_store::{REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, wait_for_probes};
-use crate::harness::{Agent, eventually, midge, run};
+use crate::harness::{Agent, eventually, midge, replace_file, run};
 use crate::scaled_to_zero::{leave, leave_all};
 
 /// A claim from long ago, whose founder no node knows.
@@ -103,7 +103,7 @@ fn voters_remember_the_age_of_their_cluster_when_they_restart() {
     let mut council = store.found();
     let mut token = council.leader_after(0).token;
     let claim = format!("ended-8000000100000000-{token:016x}");
-    fs::write(store.program(), "exit 1").unwrap();
+    replace_file(store.program(), "exit 1");
     for _ in 0..2 {
         // Each restart raises the term.
         council.agents.iter_mut().for_each(Agent::crash);
@@ -111,7 +111,7 @@ fn voters_remember_the_age_of_their_cluster_when_they_restart() {
         token = council.leader_after(token).token;
     }
     store.put_claim(&claim);
-    fs::write(store.program(), REPLACING_COMMAND).unwrap();
+    replace_file(store.program(), REPLACING_COMMAND);
     eventually("a node has founded the next cluster", || {
         if store.claim().contains(" ended-") { Ok(()) } else { Err(store.claim()) }
     });

@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, Directory, Options, eventually, released, run};
+use crate::harness::{Agent, Directory, Options, eventually, released, replace_file, run};
 use crate::marked_claim::own_claim;
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -260,13 +260,13 @@ fn lost_voters_that_were_paused_until_the_recovered_cluster_had_ended_join_the_n
 fn lost_voters_end_their_cluster_when_the_store_answers_late() {
     let store = Store::new(REPLACING_COMMAND);
     let (mut council, token) = recover_and_end(&store, Agent::crash);
-    fs::write(store.program(), "exit 1").unwrap();
+    replace_file(store.program(), "exit 1");
     council.restart(&LOST);
     eventually("a lost voter leads without the claim", || {
         let logs = LOST.map(|at| council.agents[at].log()).concat();
         if logs.contains("bootstrap_claim=unknown") { Ok(()) } else { Err(logs) }
     });
-    fs::write(store.program(), REPLACING_COMMAND).unwrap();
+    replace_file(store.program(), REPLACING_COMMAND);
     // Only the next cluster has greater tokens than the recovered one.
     council.leader_after(token);
     assert!(store.claim().contains(" ended-"), "{}", store.claim());
