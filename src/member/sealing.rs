@@ -6,11 +6,12 @@
 //! receiver has sent to the sender's address. Without this proof, the receiver at most asks for it, with a hello or a
 //! challenge.
 
+use core::iter;
 use core::num::NonZeroU16;
 
 use super::introduce::Sender;
 use super::row::{Flags, Slot};
-use super::state::introductions::Reply;
+use super::state::introductions::{ClusterSign, Reply};
 use super::swim::Swim;
 use crate::address::Address;
 use crate::event::Event;
@@ -172,21 +173,24 @@ impl<const N: usize> Swim<N> {
         let key = seal.map(|seal| seal.key);
         if key != Some(keyring.in_use()) {
             self.introductions.other_council_key = key;
-            self.introductions.other_council_source = *from;
-            self.introductions.has_other_council_until = self.end_of_other_council_wait();
+            self.introductions.other_council = self.sign_from(from);
         }
     }
 
-    fn end_of_other_council_wait(&self) -> Instant {
-        self.now + OTHER_COUNCIL_TIME.max(self.setup.period.times(OTHER_COUNCIL_PERIODS))
+    fn sign_from(&self, source: &Address) -> ClusterSign {
+        let wait = OTHER_COUNCIL_TIME.max(self.setup.period.times(OTHER_COUNCIL_PERIODS));
+        ClusterSign { source: *source, until: self.now + wait }
     }
 
     /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
     /// but without the right key.
     pub(super) fn note_unreadable(&mut self, from: &Address) {
         if self.may_be_of_own_cluster(from) {
-            self.introductions.unreadable_source = *from;
-            self.introductions.has_unreadable_until = self.end_of_other_council_wait();
+            if self.now >= self.introductions.unreadable.until {
+                self.joining.forget_unreadable();
+            }
+            self.joining.record_unreadable(from);
+            self.introductions.unreadable = self.sign_from(from);
         }
     }
 
@@ -200,9 +204,13 @@ impl<const N: usize> Swim<N> {
 
     /// See [`Node::unreadable_source`](crate::Node::unreadable_source).
     pub(crate) fn unreadable_source(&self, now: Instant) -> Option<Address> {
-        let source = self.introductions.unreadable_source;
-        (now < self.introductions.has_unreadable_until && self.may_be_of_own_cluster(&source))
-            .then_some(source)
+        let last = &self.introductions.unreadable;
+        if now >= last.until {
+            return None;
+        }
+        // The last source may have become a member. Then an earlier one still counts.
+        let mut sources = iter::once(&last.source).chain(self.joining.unreadable_seeds());
+        sources.find(|source| self.may_be_of_own_cluster(source)).copied()
     }
 
     /// Answers a hello that this node ignores or cannot open, if it comes from the address of this row. A founder without
@@ -219,26 +227,25 @@ impl<const N: usize> Swim<N> {
         if let Some((seal, (keyring, _))) = seal.zip(self.keyring())
             && seal.key != keyring.in_use()
         {
-            self.introductions.other_key = Some(seal.key);
-            self.introductions.other_key_sender = *from;
+            self.introductions.other_key = Some((*from, seal.key));
         }
     }
 
     /// See [`Node::poll_other_key`](crate::Node::poll_other_key).
     pub(crate) fn poll_other_key(&mut self) -> Option<(Address, Fingerprint)> {
-        Some((self.introductions.other_key_sender, self.introductions.other_key.take()?))
+        self.introductions.other_key.take()
     }
 
     /// Whether `note_other_council` has noted a council, and the [wait](OTHER_COUNCIL_TIME) is not over.
     pub(crate) fn has_other_council(&self, now: Instant) -> bool {
-        now < self.introductions.has_other_council_until
+        now < self.introductions.other_council.until
     }
 
     /// The source and the key of the last datagram that `note_other_council` has noted, until the
     /// [wait](OTHER_COUNCIL_TIME) is over. The key is `None` if the datagram was plain.
     pub(crate) fn other_council(&self, now: Instant) -> Option<(Address, Option<Fingerprint>)> {
         let known = &self.introductions;
-        self.has_other_council(now).then_some((known.other_council_source, known.other_council_key))
+        self.has_other_council(now).then_some((known.other_council.source, known.other_council_key))
     }
 
     pub(super) fn form_of(&self, out: &Outgoing<'_>) -> Form {

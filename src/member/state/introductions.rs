@@ -29,21 +29,15 @@ pub(crate) struct Introductions {
     /// Whether an earlier life at this address may have had the incarnation of this node. A node without a clock begins
     /// each life with the same incarnation.
     pub(crate) may_repeat_incarnation: bool,
-    /// Until this instant, this node founds no council, because a datagram has announced an existing one. The datagram
-    /// was plain, or sealed with another key than the datagrams of this node.
-    pub(crate) has_other_council_until: Instant,
-    /// The source of the last datagram that has set `has_other_council_until`.
-    pub(crate) other_council_source: Address,
-    /// The key of the last datagram that has set `has_other_council_until`; `None` if the datagram was plain.
+    /// The last datagram that has shown an existing council, and was plain or sealed with another key than the datagrams
+    /// of this node.
+    pub(crate) other_council: ClusterSign,
+    /// The key of that datagram; `None` if it was plain.
     pub(crate) other_council_key: Option<Fingerprint>,
-    /// Until this instant, a sealed datagram that this node could not open counts as a sign of an existing cluster.
-    pub(crate) has_unreadable_until: Instant,
-    /// The source of the last datagram that has set `has_unreadable_until`.
-    pub(crate) unreadable_source: Address,
+    /// The last sealed datagram that this node could not open, if it may be from the cluster of this node.
+    pub(crate) unreadable: ClusterSign,
     /// See [`Node::poll_other_key`](crate::Node::poll_other_key).
-    pub(crate) other_key: Option<Fingerprint>,
-    /// The node that has sealed with `other_key`.
-    pub(crate) other_key_sender: Address,
+    pub(crate) other_key: Option<(Address, Fingerprint)>,
 }
 
 impl Introductions {
@@ -56,14 +50,23 @@ impl Introductions {
         last_to_stop: None,
         refute_other_node_after: Instant::ZERO,
         may_repeat_incarnation: false,
-        has_other_council_until: Instant::ZERO,
-        other_council_source: Address::NONE,
+        other_council: ClusterSign::NONE,
         other_council_key: None,
-        has_unreadable_until: Instant::ZERO,
-        unreadable_source: Address::NONE,
+        unreadable: ClusterSign::NONE,
         other_key: None,
-        other_key_sender: Address::NONE,
     };
+}
+
+/// A datagram from a cluster that this node may be unable to join. It delays the founding of a council.
+#[derive(Debug)]
+pub(crate) struct ClusterSign {
+    pub(crate) source: Address,
+    /// When the delay ends.
+    pub(crate) until: Instant,
+}
+
+impl ClusterSign {
+    const NONE: Self = Self { source: Address::NONE, until: Instant::ZERO };
 }
 
 #[derive(Clone, Copy, Debug)]

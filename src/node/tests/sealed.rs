@@ -138,6 +138,25 @@ fn founders_without_the_right_key_found_no_second_council() {
     }
 }
 
+/// Host 5 starts late, and with another key. Then it gets the key of the founder.
+#[test]
+fn founder_still_waits_for_an_unreadable_seed_when_another_one_becomes_a_member() {
+    let mut cluster = with_replaced_seeds(60_000, 0, Sealing::Require, &[1]);
+    cluster.hosts[4].cut = true;
+    cluster.run(10_000);
+    assert_eq!(cluster.hosts[3].node.unreadable_source(), Some(address(3)));
+    cluster.hosts[..3].iter_mut().for_each(|host| host.cut = true);
+    cluster.hosts[4].node.set_keys(keyring(&[3]), Sealing::Require, [0; SESSION_BYTES]);
+    cluster.hosts[4].cut = false;
+    cluster.run(20_000);
+    assert_eq!(cluster.hosts[3].node.unreadable_source(), Some(address(5)));
+    cluster.hosts[4].node.set_keys(keyring(&[1]), Sealing::Require, [0; SESSION_BYTES]);
+    cluster.run(25_000);
+    assert!(cluster.hosts[3].node.member(address(5)).is_some_and(|member| member.is_live()));
+    assert_eq!(cluster.hosts[3].node.unreadable_source(), Some(address(3)));
+    assert!(!cluster.hosts[3].node.council().has_council());
+}
+
 #[test]
 fn mutant_that_ignores_sealed_datagrams_is_found() {
     assert_needed(Rule::AwaitKey, founders_without_the_right_key_found_no_second_council);
