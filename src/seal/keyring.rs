@@ -125,12 +125,12 @@ impl Keyring {
     }
 
     pub(super) fn sealing_key(&self) -> &(Fingerprint, Key) {
-        // A keyring is never empty, and `in_use` is the index of one of its keys.
-        &self.keys[usize::from(self.in_use)]
+        self.key_after_sealing_key(0)
     }
 
     /// The key that comes `offset` keys after the one that seals. The first key follows the last one.
     pub(super) fn key_after_sealing_key(&self, offset: u8) -> &(Fingerprint, Key) {
+        // A keyring is never empty.
         &self.keys[(usize::from(self.in_use) + usize::from(offset)) % self.keys.len()]
     }
 

@@ -148,145 +148,204 @@ impl KeyOrders {
         node: &mut Node<N>,
         messages: &mut Messages,
     ) -> bool {
-        let status = node.status();
-        // A member that has removed the group's key may never be declared failed: its state changes again and again
-        // between alive and suspect. So suspect members count as away, too.
-        let (alive, away) = (status.alive, status.suspect + status.failed);
-        let Some((keyring, _)) = node.keyring() else { return false };
-        let own_keys: Vec<_, KEYS> = keyring.fingerprints().collect();
-        let in_use = keyring.in_use();
-        let stranger = self.stranger.get(node);
-        let has_live_stranger = stranger.is_some_and(|(address, _)| is_live(node, address));
-        let misses_members = away > 0 || other_council(node).is_some();
-        let lacks_leader = node.leader(now, None).leader.is_none();
-        self.search.stays_without_leader &= lacks_leader;
+        // This asks for the leader only while the answer matters.
+        self.search.stays_without_leader =
+            self.search.stays_without_leader && lacks_leader(now, node);
         match core::mem::take(&mut self.search.step) {
-            Step::Nothing => {
-                if !misses_members && stranger.is_none() || own_keys.len() < 2 {
-                    self.search.due = Instant::ZERO;
-                    return false;
-                }
-                // In a larger group, each node waits longer, so that the group searches about every `INTERVAL`.
-                let pause = INTERVAL.times(alive);
-                let is_early = (has_live_stranger || lacks_leader && stranger.is_some())
-                    && self.stranger.may_hurry(now, pause);
-                if let Some(stranger) = stranger.filter(|_| is_early && lacks_leader) {
-                    // The group may be about to found a council, or to elect a leader, beside that of the stranger.
-                    self.try_stranger(now, node, stranger);
-                    return true;
-                }
-                let is_due = is_early || self.search.due > Instant::ZERO && now >= self.search.due;
-                if is_due || self.search.due == Instant::ZERO {
-                    self.search.due = now + pause.scale(50 + random() % 100, 100);
-                }
-                if !is_due {
-                    return false;
-                }
-                let is_asked = |member: &Member<'_>| member.state == State::Alive;
-                if let Ok(call) = ask(now, node, messages, &Question::Report, &is_asked) {
-                    self.search.step = Step::Asking(call, own_keys);
-                }
-            }
-            Step::Asking(call, mut keys) => {
-                let is_over =
-                    read_answers(now, node, messages, call, &mut |from, answer| match answer {
-                        Ok(report) => {
-                            self.stranger.forget(from);
-                            keys.retain(|key| report.keys.contains(key));
-                        }
-                        // This member can never answer: it is a midge-mini or an agent of the first release. It must not
-                        // prevent the search.
-                        Err(Failure::TooOld) => self.stranger.forget(from),
-                        // Like the stranger, this member may refuse the key in use.
-                        Err(_) if has_live_stranger => {}
-                        Err(_) => keys.clear(),
-                    });
-                if !is_over {
-                    self.search.step = Step::Asking(call, keys);
-                    return false;
-                }
-                // A member without the new key must not keep this node from the voters that have it.
-                if core::mem::replace(&mut self.search.stays_without_leader, lacks_leader) {
-                    keys = own_keys;
-                }
-                keys.retain(|key| *key != in_use);
-                if let Some(stranger @ (address, key)) = self.stranger.get(node) {
-                    if keys.contains(&key) {
-                        self.try_stranger(now, node, stranger);
-                        return true;
-                    }
-                    self.stranger.forget(address);
-                }
-                if keys.is_empty() || !misses_members {
-                    return false;
-                }
-                self.start_trial(node, keys[random() as usize % keys.len()]);
-                if let Some(to) = member_to_greet(node, random()) {
-                    send_hello(now, node, to);
-                }
-                self.search.step = Step::Trying(now + TRIAL, Goal::MoreThan(alive));
-            }
-            Step::Trying(until, goal) if goal.is_reached(node) => {
-                match ask_all(now, node, messages, &Question::Report) {
-                    Ok(call) => {
-                        self.search.step =
-                            Step::Reading(call, self.choice.clone(), Tally::default())
-                    }
-                    // There is no room for a request now.
-                    Err(_) => {
-                        self.search.step = Step::Trying(until.max(now + RETRY), goal);
-                        return false;
-                    }
-                }
-            }
-            Step::Trying(until, goal) if now < until => {
-                self.search.step = Step::Trying(until, goal);
-                return false;
-            }
-            Step::Trying(..) => self.end_trial(node),
-            Step::Reading(call, mut newest, mut tally) => {
-                let (own, former_key) = (self.newest(), self.search.replaced_key);
-                let is_over =
-                    read_answers(now, node, messages, call, &mut |_, answer| match answer {
-                        Ok(report) => {
-                            let lacks_key =
-                                former_key.is_some_and(|key| !report.keys.contains(&key));
-                            tally.without_former_key += u32::from(lacks_key);
-                            if report.choice.version > newest.version
-                                && report.choice.version.can_be_adopted(own)
-                            {
-                                newest = report.choice;
-                            }
-                        }
-                        Err(Failure::TooOld) => {}
-                        Err(_) => tally.silent += 1,
-                    });
-                if !is_over {
-                    self.search.step = Step::Reading(call, newest, tally);
-                    return false;
-                }
-                if newest.version <= self.choice.version {
-                    // If the choice names a key, this node returns to that one in any case.
-                    self.search.replaced_key.take_if(|_| tally.prefers_trial_key());
-                    self.end_trial(node);
-                    return true;
-                }
-                let question = Question::Adopt(newest.clone());
-                match send_to_others(now, node, messages, &question) {
-                    Ok(call) => self.search.step = Step::Sending(call, newest),
-                    Err(_) => self.adopt(now, newest),
-                }
+            Step::Nothing => self.begin_search(now, node, messages),
+            Step::Asking(call, keys) => self.read_keys(now, node, messages, call, keys),
+            Step::Trying(until, goal) => self.continue_trial(now, node, messages, until, goal),
+            Step::Reading(call, newest, tally) => {
+                self.read_choices(now, node, messages, call, newest, tally)
             }
             Step::Sending(call, newest) => {
-                if !read_answers(now, node, messages, call, &mut |_, _| {}) {
+                let is_over = read_answers(now, node, messages, call, &mut |_, _| {});
+                if is_over {
+                    self.adopt(now, newest);
+                } else {
                     self.search.step = Step::Sending(call, newest);
-                    return false;
                 }
-                self.adopt(now, newest);
+                is_over
             }
+        }
+    }
+
+    /// Begins a search if one is due. Like the other steps, it returns whether there is something to send.
+    fn begin_search<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        messages: &mut Messages,
+    ) -> bool {
+        let (keys, stranger) = (own_keys(node), self.stranger.get(node));
+        if keys.len() < 2 || stranger.is_none() && !misses_members(node) {
+            self.search.due = Instant::ZERO;
+            return false;
+        }
+        // In a larger group, each node waits longer, so that the group searches about every `INTERVAL`.
+        let pause = INTERVAL.times(node.status().alive);
+        let urgent = stranger.filter(|_| lacks_leader(now, node));
+        let is_early = (urgent.is_some() || self.has_live_stranger(node))
+            && self.stranger.may_hurry(now, pause);
+        if let Some(stranger) = urgent.filter(|_| is_early) {
+            // The group may be about to found a council, or to elect a leader, beside that of the stranger.
+            self.try_stranger(now, node, stranger);
+            return true;
+        }
+        let is_due = is_early || self.search.due > Instant::ZERO && now >= self.search.due;
+        if is_due || self.search.due == Instant::ZERO {
+            self.search.due = now + pause.scale(50 + random() % 100, 100);
+        }
+        let is_asked = |member: &Member<'_>| member.state == State::Alive;
+        if is_due && let Ok(call) = ask(now, node, messages, &Question::Report, &is_asked) {
+            self.search.step = Step::Asking(call, keys);
+        }
+        is_due
+    }
+
+    fn has_live_stranger<const N: usize>(&self, node: &Node<N>) -> bool {
+        self.stranger.get(node).is_some_and(|(address, _)| is_live(node, address))
+    }
+
+    /// The step [`Asking`](Step::Asking). After the last answer, this node tries a key that the whole group has.
+    fn read_keys<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        messages: &mut Messages,
+        call: u32,
+        mut keys: Vec<Fingerprint, KEYS>,
+    ) -> bool {
+        let has_live_stranger = self.has_live_stranger(node);
+        let is_over = read_answers(now, node, messages, call, &mut |from, answer| match answer {
+            Ok(report) => {
+                self.stranger.forget(from);
+                keys.retain(|key| report.keys.contains(key));
+            }
+            // This member can never answer: it is a midge-mini or an agent of the first release. It must not prevent the
+            // search.
+            Err(Failure::TooOld) => self.stranger.forget(from),
+            // Like the stranger, this member may refuse the key in use.
+            Err(_) if has_live_stranger => {}
+            Err(_) => keys.clear(),
+        });
+        if !is_over {
+            self.search.step = Step::Asking(call, keys);
+            return false;
+        }
+        // A member without the new key must not keep this node from the voters that have it.
+        if core::mem::replace(&mut self.search.stays_without_leader, lacks_leader(now, node)) {
+            keys = own_keys(node);
+        }
+        keys.retain(|key| node.keyring().is_some_and(|(keyring, _)| *key != keyring.in_use()));
+        self.try_one_of(now, node, &keys)
+    }
+
+    /// Begins a trial with the key of the stranger if that is among the `keys`, or else with a random one.
+    fn try_one_of<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        keys: &[Fingerprint],
+    ) -> bool {
+        if let Some(stranger @ (address, key)) = self.stranger.get(node) {
+            if keys.contains(&key) {
+                self.try_stranger(now, node, stranger);
+                return true;
+            }
+            self.stranger.forget(address);
+        }
+        if keys.is_empty() || !misses_members(node) {
+            return false;
+        }
+        let goal = Goal::MoreThan(node.status().alive);
+        self.start_trial(node, keys[random() as usize % keys.len()]);
+        if let Some(to) = member_to_greet(node, random()) {
+            send_hello(now, node, to);
+        }
+        self.search.step = Step::Trying(now + TRIAL, goal);
+        true
+    }
+
+    /// The step [`Trying`](Step::Trying).
+    fn continue_trial<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        messages: &mut Messages,
+        mut until: Instant,
+        goal: Goal,
+    ) -> bool {
+        if goal.is_reached(node) {
+            if let Ok(call) = ask_all(now, node, messages, &Question::Report) {
+                self.search.step = Step::Reading(call, self.choice.clone(), Tally::default());
+                return true;
+            }
+            // There is no room for a request now.
+            until = until.max(now + RETRY);
+        }
+        if now < until {
+            self.search.step = Step::Trying(until, goal);
+            return false;
+        }
+        self.end_trial(node);
+        true
+    }
+
+    /// The step [`Reading`](Step::Reading). After the last answer, this node sends a newer choice, or ends its trial.
+    fn read_choices<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &mut Node<N>,
+        messages: &mut Messages,
+        call: u32,
+        mut newest: Choice,
+        mut tally: Tally,
+    ) -> bool {
+        let (own, former_key) = (self.newest(), self.search.replaced_key);
+        let is_over = read_answers(now, node, messages, call, &mut |_, answer| match answer {
+            Ok(report) => {
+                let lacks_key = former_key.is_some_and(|key| !report.keys.contains(&key));
+                tally.without_former_key += u32::from(lacks_key);
+                let version = report.choice.version;
+                if version > newest.version && version.can_be_adopted(own) {
+                    newest = report.choice;
+                }
+            }
+            Err(Failure::TooOld) => {}
+            Err(_) => tally.silent += 1,
+        });
+        if !is_over {
+            self.search.step = Step::Reading(call, newest, tally);
+            return false;
+        }
+        if newest.version <= self.choice.version {
+            // If the choice names a key, this node returns to that one in any case.
+            self.search.replaced_key.take_if(|_| tally.prefers_trial_key());
+            self.end_trial(node);
+            return true;
+        }
+        match send_to_others(now, node, messages, &Question::Adopt(newest.clone())) {
+            Ok(call) => self.search.step = Step::Sending(call, newest),
+            Err(_) => self.adopt(now, newest),
         }
         true
     }
+}
+
+fn own_keys<const N: usize>(node: &Node<N>) -> Vec<Fingerprint, KEYS> {
+    node.keyring().map(|(keyring, _)| keyring.fingerprints().collect()).unwrap_or_default()
+}
+
+fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
+    node.leader(now, None).leader.is_none()
+}
+
+/// A member that has removed the group's key may never be declared failed: its state changes again and again between
+/// alive and suspect. So suspect members count as missing, too.
+fn misses_members<const N: usize>(node: &Node<N>) -> bool {
+    let status = node.status();
+    status.suspect + status.failed > 0 || other_council(node).is_some()
 }
 
 fn is_live<const N: usize>(node: &Node<N>, address: Address) -> bool {
