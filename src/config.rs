@@ -7,7 +7,7 @@ use crate::council::Record;
 use crate::id::NodeId;
 use crate::limits::{EPOCH_END, MEMBERS_MAX, PROTOCOLS};
 use crate::names;
-pub use crate::names::{are_tags, tag};
+pub use crate::names::{are_tags, has_keep_tag, tag};
 use crate::wire::PROTOCOL;
 pub use crate::wire::introduction::{short_name, shortened};
 use crate::words::line;

@@ -8,7 +8,7 @@ use heapless::Vec;
 
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::config::tag;
+use crate::config::has_keep_tag;
 use crate::council::{Body, Message, Rule, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::member::Swim;
@@ -57,7 +57,7 @@ impl<const N: usize> Protocols<N> {
 }
 
 /// Finds a voter that has moved, and returns it with its new address. Exactly one live member must have its id. This
-/// member must have the tag `voter=keep`, or be the leader. If `voter` has another value, the tag is `keep-vote=yes`.
+/// member must have [the tag that keeps a vote](has_keep_tag), or be the leader.
 pub(super) fn find_moved<const N: usize>(
     swim: &Swim<N>,
     voter: &Voter,
@@ -68,10 +68,8 @@ pub(super) fn find_moved<const N: usize>(
     }
     let members = swim.members(0).map(|(_, member)| member);
     let mut same_id = members.filter(|member| member.is_live() && member.id == voter.id);
-    let moved = same_id.next().filter(|member| {
-        tag(member.tags, "voter") == Some("keep")
-            || tag(member.tags, "keep-vote") == Some("yes")
-            || leader == Some(member.address)
-    })?;
+    let moved = same_id
+        .next()
+        .filter(|member| has_keep_tag(member.tags) || leader == Some(member.address))?;
     same_id.next().is_none().then_some(Voter { id: voter.id, address: moved.address })
 }

@@ -80,9 +80,9 @@ impl<const N: usize> Api<'_, N> {
             // On a node without tags, `set_tags` would accept an empty tag, because the new list would be empty, too.
             return Err(ConfigError::Tags);
         }
-        let (present, mut space) = (self.node.status().own.tags, [[0; TAGS_BYTES]; 2]);
-        let tags = changed_tags(present, tag, is_removed, self.voting.keeps_vote, &mut space);
-        self.node.set_tags(self.now, tags.ok_or(ConfigError::Tags)?)
+        let present = self.node.status().own.tags;
+        let tags = changed_tags(present, tag, is_removed, self.voting.keeps_vote);
+        self.node.set_tags(self.now, &tags.ok_or(ConfigError::Tags)?)
     }
 
     /// Sets the log level of the agent.

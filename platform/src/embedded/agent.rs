@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use midge::config::validate_tags;
-use midge::limits::TAGS_BYTES;
 use midge::message::Kind;
 
 use super::builder::Builder;
@@ -170,11 +169,9 @@ impl Agent {
     fn change_tag(&self, change: TagChange) -> Result<(), TagError> {
         let state = self.0.state().filter(|state| state.ending.is_none() && state.ended.is_none());
         let mut state = state.ok_or(TagError::Ended)?;
-        let mut space = [[0; TAGS_BYTES]; 2];
-        let tags =
-            changed_tags(&state.tags, &change.tag, change.is_removed, state.keeps_vote, &mut space);
+        let tags = changed_tags(&state.tags, &change.tag, change.is_removed, state.keeps_vote);
         let tags = tags.filter(|tags| validate_tags(tags).is_ok()).ok_or(TagError::Invalid)?;
-        state.tags = tags.to_owned();
+        state.tags = tags.as_str().into();
         state.tag_changes.push(change);
         drop(state);
         self.0.wake_loop();

@@ -102,7 +102,6 @@ impl LoopSide {
             // This fails only if the node is leaving, or if a client of the API has just taken the room for this tag.
             let _ = api.change_tag(&change.tag, change.is_removed);
         }
-        state.keeps_vote = api.voting.keeps_vote;
         let own = api.node.status().own;
         if state.tags != own.tags {
             state.tags = own.tags.into();
