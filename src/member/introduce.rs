@@ -43,7 +43,7 @@ pub(super) struct Sender<'a> {
 impl Sender<'_> {
     /// The form of an answer to this sender.
     pub(super) fn form(&self) -> Form {
-        if self.seal.is_some() { Form::Sealed } else { Form::Plain }
+        self.seal.map_or(Form::Plain, |seal| Form::Sealed { key_offset: seal.key_offset })
     }
 }
 
@@ -92,13 +92,18 @@ impl<const N: usize> Swim<N> {
         if self.envelope.sealing() != Some(Sealing::Require) {
             self.queue_reply(to, u16::MAX, Some(Form::Plain), Reply::Hello { echo: None });
         }
-        if self.envelope.sealing().is_some() {
-            // The receiver may refuse the key in use. A failed member gets no other: its answer would revive it,
-            // although it cannot open the datagrams of this node.
-            let has_failed = self.find(to).is_some_and(|at| self.row(at).state == State::Failed);
-            let hello =
-                if has_failed { Reply::Hello { echo: None } } else { Reply::HellosUnderEachKey(0) };
-            self.queue_reply(to, u16::MAX, Some(Form::Sealed), hello);
+        self.queue_hellos(to, 0);
+    }
+
+    /// Queues a sealed hello under the key at this offset, and under each later one. Does nothing without such a key.
+    pub(super) fn queue_hellos(&mut self, to: &Address, key_offset: u8) {
+        if key_offset < self.key_count() {
+            self.queue_reply(
+                to,
+                u16::MAX,
+                Some(Form::Sealed { key_offset }),
+                Reply::HellosUnderEachKey,
+            );
         }
     }
 

@@ -34,6 +34,7 @@ mod join;
 mod known_seeds;
 mod list;
 mod marks;
+mod member_keys;
 mod news;
 mod notify;
 mod order;

@@ -2,7 +2,7 @@
 
 use super::incarnation::State;
 use super::introduce::Sender;
-use super::row::{Arrival, Flags, Row, Slot};
+use super::row::{Arrival, Flags, Slot};
 use super::sealing::{self, Receiver};
 use super::state::introductions::Reply;
 use super::swim::Swim;
@@ -117,15 +117,12 @@ impl<const N: usize> Swim<N> {
         let address = datagram.header.advertised.as_ref().unwrap_or(from);
         let known = self.find(address);
         let is_accepted = received.seal.is_some() || self.accepts_plain(from, known);
-        // The datagram may announce a council whose nodes use another key, or none. This node may be unable to join
-        // that council, but must not found a second one.
-        // Few datagrams have an announcement, but a ping shows that its sender expects a member at this address.
-        let is_probe = !is_accepted && datagram.has(kind::PING) && !self.is_live(address);
-        if is_probe || datagram.has(kind::BEACON) && (received.seal.is_some() || !is_accepted) {
-            self.note_other_council(from, received.seal.as_ref());
-        }
         if !is_accepted {
-            self.answer_ignored_hello(known.filter(|_| datagram.has(kind::HELLO)));
+            // Few datagrams have an announcement, but a ping shows that its sender expects a member at this address.
+            if datagram.has(kind::BEACON) || datagram.has(kind::PING) && !self.is_live(address) {
+                self.note_plain_council(from);
+            }
+            self.answer_ignored_datagram(known.filter(|_| datagram.has(kind::HELLO)));
             return Err(Reject::Version);
         }
         // A member with the key answers a plain hello with a plain challenge, too.
@@ -156,12 +153,6 @@ impl<const N: usize> Swim<N> {
         }
         if self.is_repeated(known, &sender) {
             return Err(Reject::Unproven);
-        }
-        // A member that refuses the key of this node completes no introduction, and answers no probe.
-        let seems_deaf =
-            |row: &Row| row.state == State::Suspect || row.is_live() && !row.session.is_known();
-        if known.is_some_and(|slot| seems_deaf(self.row(slot))) {
-            self.note_other_key(address, seal.as_ref());
         }
         let member = match &hello {
             // If this node refuses the hello, it ignores the rest of the datagram, too.
@@ -250,7 +241,6 @@ impl<const N: usize> Swim<N> {
                         self.add_verified(sender, &datagram.header);
                     }
                     if returns_own_token {
-                        self.note_other_key(sender.address, sender.seal.as_ref());
                         self.receive_challenge(sender.address, challenge, sender.form());
                         self.introductions.last_unverified = Some(*sender.address);
                         self.retry_join_soon(seed);

@@ -9,17 +9,16 @@
 use core::iter;
 use core::num::NonZeroU16;
 
+use super::incarnation::State;
 use super::introduce::Sender;
-use super::row::{Flags, Slot};
-use super::state::introductions::{ClusterSign, Reply};
+use super::row::{Flags, Row, Slot};
+use super::state::introductions::ClusterSign;
 use super::swim::Swim;
 use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{
-    Fingerprint, Keyring, SESSION_BYTES, Seal, Sealer, Sealing, Session, is_introduction,
-};
+use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, is_introduction};
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
 
@@ -94,11 +93,13 @@ fn receive_sealed<const N: usize>(
                 swim.note_unreadable(&from);
                 // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
                 // other datagram, the reason can also be that it was sent to a former address of this node. So only
-                // introductions are reported.
-                if is_introduction(bytes) {
+                // introductions are reported. A member that works with this node may greet it under further keys.
+                let known = swim.find(&from);
+                let is_working = |row: &Row| row.state == State::Alive && row.session.is_known();
+                if is_introduction(bytes) && !known.is_some_and(|slot| is_working(swim.row(slot))) {
                     swim.notices.report_foreign_cluster(now, &from);
-                    swim.answer_ignored_hello(swim.find(&from));
                 }
+                swim.answer_ignored_datagram(known);
             }
             Err(reject)
         }
@@ -108,6 +109,7 @@ fn receive_sealed<const N: usize>(
 impl<const N: usize> Swim<N> {
     /// See [`Node::set_keys`](crate::Node::set_keys).
     pub fn set_keys(&mut self, keyring: Keyring, sealing: Sealing, session: [u8; SESSION_BYTES]) {
+        self.update_key_offsets(&keyring);
         match self.envelope.sealer_mut() {
             Some(sealer) => (sealer.keyring, sealer.sealing) = (keyring, sealing),
             None => self.envelope.set_sealer(Sealer::new(keyring, sealing, session)),
@@ -165,16 +167,10 @@ impl<const N: usize> Swim<N> {
         self.notices.report_source(self.now, from, delay, Event::NotSealed { from: *from });
     }
 
-    /// Notes that a datagram announces a council, unless it is sealed with the same key as this node's datagrams. The
-    /// sender of a plain datagram, or of one with another key, may ignore this node. So this node may be unable to join
-    /// that council, but must not found a second one.
-    pub(super) fn note_other_council(&mut self, from: &Address, seal: Option<&Seal>) {
-        let Some((keyring, _)) = self.keyring() else { return };
-        let key = seal.map(|seal| seal.key);
-        if key != Some(keyring.in_use()) {
-            self.introductions.other_council_key = key;
-            self.introductions.other_council = self.sign_from(from);
-        }
+    /// Notes that a plain datagram, which this node ignores, shows a council. This node cannot join that council, but must
+    /// not found a second one.
+    pub(super) fn note_plain_council(&mut self, from: &Address) {
+        self.introductions.plain_council = self.sign_from(from);
     }
 
     fn sign_from(&self, source: &Address) -> ClusterSign {
@@ -213,45 +209,30 @@ impl<const N: usize> Swim<N> {
         sources.find(|source| self.may_be_of_own_cluster(source)).copied()
     }
 
-    /// Answers a hello that this node ignores or cannot open, if it comes from the address of this row. A founder without
-    /// the right key may have replaced that member. The answer keeps it from founding a second council.
-    pub(super) fn answer_ignored_hello(&mut self, row: Option<Slot>) {
+    /// Answers a hello that this node ignores, or a datagram that it cannot open, if that comes from the address of this
+    /// row. The member may have another key that both nodes share. Or a founder without the right key has replaced it, and
+    /// the answer keeps that node from founding a second council.
+    pub(super) fn answer_ignored_datagram(&mut self, row: Option<Slot>) {
         if let Some(slot) = row.filter(|slot| self.start_introduction(*slot)) {
             let to = self.row(slot).address;
-            self.queue_reply(&to, u16::MAX, Some(Form::Sealed), Reply::Hello { echo: None });
+            self.queue_hellos(&to, 0);
         }
     }
 
-    /// Notes the key of a sender that may refuse the key of this node, unless both seal with the same one.
-    pub(super) fn note_other_key(&mut self, from: &Address, seal: Option<&Seal>) {
-        if let Some((seal, (keyring, _))) = seal.zip(self.keyring())
-            && seal.key != keyring.in_use()
-        {
-            self.introductions.other_key = Some((*from, seal.key));
-        }
-    }
-
-    /// See [`Node::poll_other_key`](crate::Node::poll_other_key).
-    pub(crate) fn poll_other_key(&mut self) -> Option<(Address, Fingerprint)> {
-        self.introductions.other_key.take()
-    }
-
-    /// Whether `note_other_council` has noted a council, and the [wait](OTHER_COUNCIL_TIME) is not over.
-    pub(crate) fn has_other_council(&self, now: Instant) -> bool {
-        now < self.introductions.other_council.until
-    }
-
-    /// The source and the key of the last datagram that `note_other_council` has noted, until the
-    /// [wait](OTHER_COUNCIL_TIME) is over. The key is `None` if the datagram was plain.
-    pub(crate) fn other_council(&self, now: Instant) -> Option<(Address, Option<Fingerprint>)> {
-        let known = &self.introductions;
-        self.has_other_council(now).then_some((known.other_council.source, known.other_council_key))
+    /// The source of the last datagram that `note_plain_council` has noted, until the [wait](OTHER_COUNCIL_TIME) is over.
+    pub(crate) fn plain_council_source(&self, now: Instant) -> Option<&Address> {
+        let last = &self.introductions.plain_council;
+        (now < last.until).then_some(&last.source)
     }
 
     pub(super) fn form_of(&self, out: &Outgoing<'_>) -> Form {
         match (self.envelope.sealing(), out.form) {
-            (Some(Sealing::Accept), Some(form)) => form,
-            _ if self.seals_to(&out.to) => Form::Sealed,
+            (Some(Sealing::Accept), Some(form)) | (Some(_), Some(form @ Form::Sealed { .. })) => {
+                form
+            }
+            _ if self.seals_to(&out.to) => {
+                Form::Sealed { key_offset: self.key_offset_for(&out.to) }
+            }
             _ => Form::Plain,
         }
     }
@@ -351,6 +332,7 @@ impl<const N: usize> Swim<N> {
             self.end_probe_of_session(slot);
         }
         self.row_mut(slot).session.record(seal);
+        self.note_key(slot, seal);
     }
 
     /// This node has accepted a plain datagram of this member. If the member may have restarted without its key, this

@@ -161,6 +161,10 @@ impl<const N: usize> Table<N> {
         })
     }
 
+    pub(crate) fn rows_mut(&mut self) -> impl Iterator<Item = &mut Row> {
+        self.rows.iter_mut().take(usize::from(self.used))
+    }
+
     /// The name and the tags of a member, in UTF-8; empty until they are known.
     pub(crate) fn texts(&self, slot: Slot) -> (&[u8], &[u8]) {
         self.texts.get(self.row(slot))

@@ -193,6 +193,10 @@ impl<const N: usize> Swim<N> {
             // sealed hello. If the member has the key, it answers the hello, and both nodes seal from then on.
             self.introduce_to(slot);
         }
+        if self.row(slot).session.key_offset != 0 {
+            // The member may accept the key in use by now.
+            self.introduce_to(slot);
+        }
         if self.probing.probe.stage == Stage::Direct {
             self.probing.probe.sent = Some(self.now);
         }
@@ -214,8 +218,9 @@ impl<const N: usize> Swim<N> {
             if !flags.is_only(Flags::INTRODUCE) {
                 self.queue_datagram(slot, Flags::default());
             }
-            out.form = Some(Form::Sealed);
+            out.form = Some(Form::KEY_IN_USE);
             self.encode_hello(out, &address);
+            self.queue_hellos(&address, 1);
             return true;
         }
         row.flags.clear(Flags::SEND_ACK);
@@ -280,16 +285,10 @@ impl<const N: usize> Swim<N> {
             out.form = form;
             match reply {
                 Reply::Hello { echo } => self.encode_queued_hello(out, &to, echo),
-                Reply::HellosUnderEachKey(offset) => {
-                    out.key_offset = offset;
+                Reply::HellosUnderEachKey => {
                     self.encode_queued_hello(out, &to, None);
-                    if self.keyring().is_some_and(|(keyring, _)| offset + 1 < keyring.count()) {
-                        self.queue_reply(
-                            &to,
-                            max_bytes,
-                            form,
-                            Reply::HellosUnderEachKey(offset + 1),
-                        );
+                    if let Some(Form::Sealed { key_offset }) = form {
+                        self.queue_hellos(&to, key_offset + 1);
                     }
                 }
                 Reply::Challenge { echo, observed } => {

@@ -137,7 +137,7 @@ impl Founders {
             || has_begun
                 && matches!(self, Self::Alone(_))
                 && announcements.is_founder_cut_off(protocols)
-            || protocols.swim.has_other_council(now)
+            || protocols.swim.plain_council_source(now).is_some()
             || !has_begun && !matches!(self, Self::Claimant(..)) && may_lack_key(protocols, now);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
         let is_going = protocols.swim.status().leaving

@@ -2,11 +2,12 @@
 
 use super::Node;
 use crate::address::Address;
-use crate::seal::{Fingerprint, Keyring, SESSION_BYTES, Sealing};
+use crate::seal::{Keyring, SESSION_BYTES, Sealing};
 
 impl<const N: usize> Node<N> {
     /// Sets the keys of this node, and which datagrams it accepts. Call this before [`init`](Self::init). Otherwise,
-    /// the node sends its first datagrams unsealed. A second `init` keeps the keys.
+    /// the node sends its first datagrams unsealed. A second `init` keeps the keys. The node seals with the
+    /// [key in use](Keyring::in_use), but with another one to a member that refuses that key.
     ///
     /// `session` has to be random, from the operating system or a hardware generator. Only the first call uses it.
     pub fn set_keys(&mut self, keyring: Keyring, sealing: Sealing, session: [u8; SESSION_BYTES]) {
@@ -32,8 +33,7 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether this node has ignored a plain (not sealed) council announcement or probe within the last minute, or five
-    /// periods if that is longer. The result is `false` if an announcement that was sealed with another key has arrived since.
-    /// While the result is `true`, this node founds no council.
+    /// periods if that is longer. While the result is `true`, this node founds no council.
     #[must_use]
     pub fn has_plain_council(&self) -> bool {
         self.plain_council_source().is_some()
@@ -43,26 +43,13 @@ impl<const N: usize> Node<N> {
     /// [`has_plain_council`](Self::has_plain_council) returns `false`. Anybody can forge such an announcement.
     #[must_use]
     pub fn plain_council_source(&self) -> Option<Address> {
-        let council = self.protocols.swim.other_council(self.now);
-        council.filter(|(_, key)| key.is_none()).map(|(source, _)| source)
+        self.protocols.swim.plain_council_source(self.now).copied()
     }
 
-    /// Returns the source and the key of the last council announcement that was sealed with another key than this node
-    /// uses. Returns `None` if there was none [recently](Self::has_plain_council), or if a plain one has arrived since.
-    ///
-    /// While there is a result, this node founds no council. The sender may refuse the key of this node. If the driver
-    /// has other keys, it should try them.
-    #[must_use]
-    pub fn council_of_other_key(&self) -> Option<(Address, Fingerprint)> {
-        let (source, key) = self.protocols.swim.other_council(self.now)?;
-        Some((source, key?))
-    }
-
-    /// Takes the address and the key of the last node that seals with another key than this node, and may refuse the key
-    /// of this node: it has answered a hello, is suspect, or has not completed its introduction. If that node does not
-    /// hear this one, the driver should try its key.
-    pub fn poll_other_key(&mut self) -> Option<(Address, Fingerprint)> {
-        self.protocols.swim.poll_other_key()
+    /// Takes the address of the last member that seems to refuse the key in use. This node seals to that member with
+    /// another key, which both have. One of the two may have missed a change of the keys.
+    pub fn poll_member_with_other_key(&mut self) -> Option<Address> {
+        self.protocols.swim.poll_member_with_other_key()
     }
 
     /// A node whose sealed datagrams this node cannot open: it has no key or a wrong one, or the sender belongs to another

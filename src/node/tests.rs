@@ -36,6 +36,7 @@ mod leases_elsewhere;
 mod lost_recoveries;
 mod lost_voters;
 mod lost_votes;
+mod member_keys;
 mod merged_drift;
 mod merges;
 mod messages;

@@ -103,7 +103,7 @@ impl Keyring {
     /// The fingerprint of the key that seals.
     #[must_use]
     pub fn in_use(&self) -> Fingerprint {
-        self.sealing_key().0
+        self.key_at(0).0
     }
 
     /// Decrypts a recorded datagram, for tools such as `midge decode`. `to` is the address of the datagram's receiver.
@@ -124,23 +124,19 @@ impl Keyring {
         Some(len)
     }
 
-    pub(super) fn sealing_key(&self) -> &(Fingerprint, Key) {
-        self.key_after_sealing_key(0)
-    }
-
     /// The key that comes `offset` keys after the one that seals. The first key follows the last one.
-    pub(super) fn key_after_sealing_key(&self, offset: u8) -> &(Fingerprint, Key) {
+    pub(crate) fn key_at(&self, offset: u8) -> &(Fingerprint, Key) {
         // A keyring is never empty.
         &self.keys[(usize::from(self.in_use) + usize::from(offset)) % self.keys.len()]
     }
 
-    pub(crate) fn count(&self) -> u8 {
-        self.keys.len() as u8
+    /// The argument of [`key_at`](Self::key_at) for this key; `None` if the keyring does not have it.
+    pub(crate) fn offset_of(&self, key: Fingerprint) -> Option<u8> {
+        (0..self.count()).find(|offset| self.key_at(*offset).0 == key)
     }
 
-    /// The keys with this [id](Fingerprint::id). Different keys can have the same id.
-    pub(super) fn with_id(&self, id: u8) -> impl Iterator<Item = &(Fingerprint, Key)> {
-        self.keys.iter().filter(move |(fingerprint, _)| fingerprint.id() == id)
+    pub(crate) fn count(&self) -> u8 {
+        self.keys.len() as u8
     }
 
     pub(super) fn cipher(&self) -> &'static dyn Cipher {

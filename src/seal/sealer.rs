@@ -4,8 +4,8 @@ use core::num::NonZeroU64;
 
 use heapless::Vec;
 
-use super::cipher::{Cipher, KEY_BYTES, NONCE_BYTES, TAG_BYTES};
-use super::key::{Fingerprint, Key, Purpose, derive};
+use super::cipher::{KEY_BYTES, NONCE_BYTES, TAG_BYTES};
+use super::key::{Purpose, derive};
 use super::keyring::{Keyring, Sealing};
 use crate::address::Address;
 use crate::limits::{CLUSTER_NAME_BYTES, MTU_BYTES};
@@ -46,8 +46,8 @@ pub(crate) struct Seal {
     pub(crate) session: NonZeroU64,
     pub(crate) counter: u32,
     pub(crate) is_introduction: bool,
-    /// The key that has opened the datagram.
-    pub(crate) key: Fingerprint,
+    /// The [offset](Keyring::key_at) of the key that has opened the datagram.
+    pub(crate) key_offset: u8,
 }
 
 /// Seals the datagrams of a node, and opens those of others.
@@ -111,7 +111,7 @@ impl Sealer {
         len: usize,
     ) -> usize {
         let nonce = self.next_nonce();
-        let (fingerprint, key) = self.keyring.key_after_sealing_key(key_offset);
+        let (fingerprint, key) = self.keyring.key_at(key_offset);
         let marker = if to.is_none() { INTRODUCTION } else { 0 };
         let key_byte = fingerprint.id() | marker;
         let end = TEXT_AT + len - PLAIN_TEXT_AT;
@@ -133,7 +133,7 @@ impl Sealer {
     /// A nonce that this node has not used before.
     fn next_nonce(&mut self) -> [u8; NONCE_BYTES] {
         if self.counter == u32::MAX {
-            let (_, key) = self.keyring.sealing_key();
+            let (_, key) = self.keyring.key_at(0);
             let next = derive(self.keyring.cipher(), key, &self.session, Purpose::Session);
             self.renew_session(next);
         }
@@ -165,13 +165,14 @@ pub(super) fn open_with(
     text: &mut [u8; MTU_BYTES],
 ) -> Option<(usize, Seal)> {
     let id = bytes.get(1)? & !INTRODUCTION;
-    let cipher = keyring.cipher();
-    keyring.with_id(id).find_map(|key| open(cipher, key, cluster, own, bytes, text))
+    // Different keys can have the same id.
+    let mut offsets = (0..keyring.count()).filter(|offset| keyring.key_at(*offset).0.id() == id);
+    offsets.find_map(|offset| open(keyring, offset, cluster, own, bytes, text))
 }
 
 fn open(
-    cipher: &dyn Cipher,
-    (fingerprint, key): &(Fingerprint, Key),
+    keyring: &Keyring,
+    key_offset: u8,
     cluster: &str,
     own: &Address,
     bytes: &[u8],
@@ -190,7 +191,8 @@ fn open(
     let len = PLAIN_TEXT_AT + sealed.len();
     let opened = text.get_mut(PLAIN_TEXT_AT..len)?;
     opened.copy_from_slice(sealed);
-    if !cipher.decrypt(key.bytes(), &nonce, &associated, opened, tag) {
+    let (_, key) = keyring.key_at(key_offset);
+    if !keyring.cipher().decrypt(key.bytes(), &nonce, &associated, opened, tag) {
         return None;
     }
     text[0] = VERSION;
@@ -200,7 +202,7 @@ fn open(
         session: NonZeroU64::new(session).unwrap_or(NonZeroU64::MIN),
         counter: u32::from_le_bytes([c0, c1, c2, c3]),
         is_introduction,
-        key: *fingerprint,
+        key_offset,
     };
     Some((len, seal))
 }

@@ -1,6 +1,6 @@
 //! Recognises recordings, which are datagrams that an attacker sends again. `docs/wire.md` 2.14 has the rules.
 
-use core::num::NonZeroU64;
+use core::num::{NonZeroU16, NonZeroU64};
 
 use super::sealer::Seal;
 
@@ -22,7 +22,12 @@ pub(crate) struct Session {
     /// without its key. If its clock is behind, no new epoch shows that.
     pub(crate) may_be_over: bool,
     /// The last interval in which this node introduced itself to the member: a period, or a second if that is shorter.
-    pub(crate) introduced: Option<core::num::NonZeroU16>,
+    pub(crate) introduced: Option<NonZeroU16>,
+    /// The [offset](super::Keyring::key_at) of the key for datagrams to the member. It is 0 unless the member seems to
+    /// refuse the key in use.
+    pub(crate) key_offset: u8,
+    /// The last second in which the member has sealed with the key that this node uses.
+    pub(crate) used_own_key: Option<NonZeroU16>,
 }
 
 impl Session {
@@ -33,6 +38,8 @@ impl Session {
         seals_all: false,
         may_be_over: false,
         introduced: None,
+        key_offset: 0,
+        used_own_key: None,
     };
 
     pub(crate) const fn is_known(&self) -> bool {

@@ -178,7 +178,7 @@ fn debug_output_does_not_contain_a_key() {
 fn session_accepts_each_datagram_once_and_in_almost_any_order() {
     let seal = |session, counter| {
         let session = core::num::NonZeroU64::new(session).unwrap();
-        Seal { session, counter, is_introduction: false, key: Fingerprint(1) }
+        Seal { session, counter, is_introduction: false, key_offset: 0 }
     };
     let mut session = Session::NONE;
     assert!(!session.has(&seal(1, 1)));

@@ -119,15 +119,15 @@ impl Envelope {
     /// whatever `form` says.
     pub(crate) fn close(&mut self, datagram: &mut Outgoing<'_>, form: Form) -> usize {
         let is_introduction = datagram.is_introduction();
-        let Outgoing { to, builder, key_offset, .. } = datagram;
+        let Outgoing { to, builder, .. } = datagram;
         debug_assert!(!builder.repeats_kind, "the receiver would reject this datagram");
         match (&mut self.protection, form) {
-            (Protection::Key(sealer), Form::Sealed) => {
+            (Protection::Key(sealer), Form::Sealed { key_offset }) => {
                 let (buffer, len) = builder.buffer_and_len();
                 sealer.seal(
                     &self.cluster,
                     (!is_introduction).then_some(&*to),
-                    *key_offset,
+                    key_offset,
                     buffer,
                     len,
                 )
@@ -159,7 +159,14 @@ fn check_length(bytes: &[u8]) -> Result<(), Reject> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     Plain,
-    Sealed,
+    /// Sealed with the key at this [offset](crate::seal::Keyring::key_at).
+    Sealed {
+        key_offset: u8,
+    },
+}
+
+impl Form {
+    pub(crate) const KEY_IN_USE: Self = Self::Sealed { key_offset: 0 };
 }
 
 /// A received datagram, after decryption.
@@ -189,18 +196,15 @@ pub(crate) fn is_sealed(bytes: &[u8]) -> bool {
 pub struct Outgoing<'a> {
     pub(crate) to: Address,
     pub(crate) builder: Builder<'a>,
-    /// Whether a node with [`Sealing::Accept`] seals this datagram. `None`: it does so if the receiver has sent sealed
-    /// datagrams. Other nodes ignore this field.
+    /// `None` = the usual form for the receiver. A node ignores a form that it does not accept itself.
     pub(crate) form: Option<Form>,
-    /// The key for this datagram comes this many keys after the one in use.
-    pub(crate) key_offset: u8,
 }
 
 impl<'a> Outgoing<'a> {
     /// The last `seal_bytes` of the buffer stay free for the seal.
     fn new(buffer: &'a mut [u8; MTU_BYTES], seal_bytes: usize) -> Self {
         let builder = Builder::with_reserve(buffer, seal_bytes);
-        Self { to: Address::NONE, builder, form: None, key_offset: 0 }
+        Self { to: Address::NONE, builder, form: None }
     }
 
     /// Whether this datagram is an introduction. The seal of an introduction does not cover the address `to`, because

@@ -308,7 +308,7 @@ impl<const N: usize> Api<'_, N> {
                 } else {
                     let member = Title(member.name, member.address);
                     page.display(&format_args!(
-                        "away: {member} applies the change when it is back\n"
+                        "away: {member} applies the change when it is back; its key file needs the key in use\n"
                     ));
                 }
             });
@@ -376,6 +376,7 @@ impl fmt::Display for Why {
         f.write_str(match self.0 {
             Objection::Lacks => "lacks the key",
             Objection::Seals => "seals with this key",
+            Objection::NoCommonKey => "would have no key in common with some members",
             Objection::CannotStore => "cannot write to its state directory",
             Objection::Refuses => {
                 "refuses this change, because its last change has a much lower or higher number"
@@ -411,7 +412,7 @@ impl<const N: usize> fmt::Display for Advice<'_, '_, N> {
                 "Add the key to each key file that lacks it, and send SIGHUP to the agent there. ",
             )?;
         }
-        if has(Objection::Seals) {
+        if has(Objection::Seals) || has(Objection::NoCommonKey) {
             f.write_str("First run midge key use with another key. ")?;
         }
         f.write_str(

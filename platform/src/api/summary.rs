@@ -449,11 +449,6 @@ impl<const N: usize> Summary<'_, N> {
                  cluster, give it the key, or start this one with --seal accept until all nodes have the key; \
                  otherwise block its datagrams"
             )
-        } else if let Some((source, key)) = self.node.council_of_other_key() {
-            write!(
-                f,
-                "{source} announces one that uses the key {key}; this node tries its keys in turn"
-            )
         } else if let Some(source) =
             self.node.unreadable_source().filter(|_| self.voting.founding_claim == 0)
         {

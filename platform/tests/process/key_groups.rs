@@ -1,10 +1,10 @@
-//! Nodes that start together meet each other under a key that the cluster refuses. They have the right key, too.
+//! Some nodes seal with a key that the others refuse or lack. Both groups have another key in common.
 
 use std::fs;
 
 use crate::electing::{hosts, voters_at};
 use crate::harness::{Options, add_key, eventually, new_key, run, wait_for_one_view};
-use crate::key_orders::{Cluster, keys};
+use crate::key_orders::{Cluster, keys, refused};
 
 impl Cluster {
     /// Makes all live members seal with the key `second`, and refuse the other one.
@@ -48,11 +48,10 @@ fn founders_join_a_cluster_that_has_removed_their_first_key() {
 #[test]
 fn founders_join_a_cluster_that_does_not_have_their_first_key_yet() {
     let mut cluster = Cluster::start(3, &[]);
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
     add_key(&cluster.file(3), &new_key());
     add_key(&cluster.file(3), &fs::read_to_string(cluster.file(0)).expect("a key file"));
     cluster.start_founders(3);
-    cluster.wait_for_all(6, |row| row["keys"][0] == first);
+    cluster.wait_for_all(6, |_| true);
     cluster.council.check_claims();
 }
 
@@ -84,4 +83,23 @@ fn member_without_the_new_key_keeps_no_other_one_outside() {
         let row = cluster.row(2, 2)?;
         if keys(&row) == [second.clone()] { Ok(()) } else { Err(row.to_string()) }
     });
+}
+
+#[test]
+fn voter_that_returns_without_the_key_in_use_keeps_its_vote() {
+    let mut cluster = Cluster::start(3, &[]);
+    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
+    let second = cluster.add_key(&[0, 1]);
+    cluster.crash(&[2]);
+    run(&cluster.agents()[0], &["key", "use", &second]);
+    cluster.council.restart(&[2]);
+    cluster.agents()[2].wait_for_log(&[&format!("key={second}"), "the key file does not have it"]);
+    cluster.wait_for_all(3, |_| true);
+    cluster.council.wait_for_three_live_voters();
+    refused(&cluster.agents()[0], &["key", "remove", &first], &["n2 ", "seals with this key"]);
+    let token = cluster.council.leader_after(0).token;
+    cluster.crash(&[1]);
+    cluster.council.restart(&[0]);
+    cluster.council.leader_after(token);
+    cluster.council.check_claims();
 }

@@ -113,7 +113,7 @@ fn seals_with(key: &str) -> impl Fn(&Value) -> bool {
 }
 
 /// Runs a command that has to fail with these parts in its message.
-fn refused(agent: &Agent, arguments: &[&str], parts: &[&str]) -> Output {
+pub(crate) fn refused(agent: &Agent, arguments: &[&str], parts: &[&str]) -> Output {
     let output = agent.client(arguments);
     let text = stderr(&output);
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {}{text}", stdout(&output));

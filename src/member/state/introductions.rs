@@ -5,7 +5,6 @@ use heapless::Deque;
 use crate::address::Address;
 use crate::limits::REPLIES;
 use crate::member::row::Slot;
-use crate::seal::Fingerprint;
 use crate::time::Instant;
 use crate::wire::{Form, Refused, Token};
 
@@ -29,15 +28,12 @@ pub(crate) struct Introductions {
     /// Whether an earlier life at this address may have had the incarnation of this node. A node without a clock begins
     /// each life with the same incarnation.
     pub(crate) may_repeat_incarnation: bool,
-    /// The last datagram that has shown an existing council, and was plain or sealed with another key than the datagrams
-    /// of this node.
-    pub(crate) other_council: ClusterSign,
-    /// The key of that datagram; `None` if it was plain.
-    pub(crate) other_council_key: Option<Fingerprint>,
+    /// The last plain datagram that this node has ignored, and that has shown an existing council.
+    pub(crate) plain_council: ClusterSign,
     /// The last sealed datagram that this node could not open, if it may be from the cluster of this node.
     pub(crate) unreadable: ClusterSign,
-    /// See [`Node::poll_other_key`](crate::Node::poll_other_key).
-    pub(crate) other_key: Option<(Address, Fingerprint)>,
+    /// The member that has most recently begun to get another key than the one in use.
+    pub(crate) last_with_other_key: Option<Slot>,
 }
 
 impl Introductions {
@@ -50,10 +46,9 @@ impl Introductions {
         last_to_stop: None,
         refute_other_node_after: Instant::ZERO,
         may_repeat_incarnation: false,
-        other_council: ClusterSign::NONE,
-        other_council_key: None,
+        plain_council: ClusterSign::NONE,
         unreadable: ClusterSign::NONE,
-        other_key: None,
+        last_with_other_key: None,
     };
 }
 
@@ -75,8 +70,7 @@ pub(crate) struct QueuedReply {
     /// A longer reply is not sent. A challenge or a refusal must not be longer than the datagram that it answers.
     /// Otherwise, an attacker could amplify traffic with a forged source address.
     pub(crate) max_bytes: u16,
-    /// Whether the reply is sealed or plain; `None` = like other datagrams to the same address. Only a node with
-    /// `Sealing::Accept` has this choice, and other nodes ignore the field.
+    /// See [`Outgoing::form`](crate::wire::Outgoing::form).
     pub(crate) form: Option<Form>,
     pub(crate) reply: Reply,
 }
@@ -86,8 +80,8 @@ pub(crate) enum Reply {
     Hello {
         echo: Option<Token>,
     },
-    /// A hello without an echo under each key that is still to come, beginning this many keys after the one in use.
-    HellosUnderEachKey(u8),
+    /// A hello without an echo under the key of the reply's form, and under each later one.
+    HellosUnderEachKey,
     Challenge {
         echo: Option<Token>,
         observed: Option<Address>,

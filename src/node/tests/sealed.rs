@@ -4,7 +4,7 @@ use super::*;
 use crate::seal::{Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
 
 /// A keyring with these keys. A node with this keyring seals with the first key.
-fn keyring(keys: &[u8]) -> Keyring {
+pub(super) fn keyring(keys: &[u8]) -> Keyring {
     let mut keys = keys.iter().map(|key| Key::new([*key; 32]));
     let mut keyring = Keyring::new(&XChaCha20Poly1305, keys.next().unwrap());
     keys.for_each(|key| keyring.add(key).unwrap());
@@ -82,16 +82,7 @@ fn founder_that_uses_another_key_than_the_members_founds_no_second_council() {
     cluster.run(120_000);
     // `leader` panics if two nodes lead.
     assert_eq!(cluster.leader(), Some(0));
-    let (source, key) = cluster.hosts[founder].node.council_of_other_key().unwrap();
-    assert!((1..=3).any(|host| source == address(host)), "{source}");
-    assert!(!cluster.hosts[founder].node.has_plain_council());
-    // A driver would make the founder seal with the key of that council. Here, the test does so.
-    let mut keyring = keyring(&[1, 2]);
-    assert!(keyring.seal_with(key));
-    cluster.hosts[founder].node.set_keys(keyring, Sealing::Require, [0; SESSION_BYTES]);
-    cluster.run(5_000);
     assert_eq!(cluster.hosts[founder].node.status().alive, 4);
-    assert_eq!(cluster.leader(), Some(0));
 }
 
 /// Hosts 4 and 5 have no vote. Founders with empty disks take their addresses, with each other and host 3 as seeds. They

@@ -8,6 +8,7 @@
 
 use heapless::Vec;
 use midge::config::tag;
+use midge::limits::KEYS;
 use midge::message::Failure;
 use midge::seal::Fingerprint;
 use midge::{Address, Instant, Member};
@@ -64,6 +65,8 @@ pub(crate) enum Objection {
     Lacks,
     /// It seals with the key that is to be removed.
     Seals,
+    /// It would have no key in common with the members that have answered before it.
+    NoCommonKey,
     /// It cannot write to its state directory.
     CannotStore,
     /// It has ignored the new choice, because its own versions are much earlier or much later than those of this agent.
@@ -145,6 +148,8 @@ pub(crate) struct Change {
     latest: Version,
     /// At least one member has the key, or knows that it was removed.
     is_key_known: bool,
+    /// The keys that would remain on all members that have agreed to the removal; `None` until one has agreed.
+    common_keys: Option<Vec<Fingerprint, KEYS>>,
     stored: u32,
     pub(crate) objections: Objections,
 }
@@ -171,6 +176,7 @@ impl Change {
             newest: Choice::NONE,
             latest: Version::NONE,
             is_key_known: false,
+            common_keys: None,
             stored: 0,
             objections: Objections::default(),
         }
@@ -217,10 +223,24 @@ impl Change {
             Wish::Remove(_) if report.keys.first() == Some(&key) => {
                 self.objections.add(member, Objection::Seals);
             }
-            _ => {}
+            Wish::Remove(_) => self.keep_common_key(member, &report.keys),
+            Wish::Use(_) => {}
         }
         if chosen > self.newest.version && is_credible {
             self.newest = report.choice;
+        }
+    }
+
+    /// Members that seal with different keys may reach each other only under the key that is to be removed.
+    fn keep_common_key(&mut self, member: Address, keys: &[Fingerprint]) {
+        let is_common = |key: &Fingerprint| {
+            *key != self.wish.key() && self.common_keys.as_ref().is_none_or(|all| all.contains(key))
+        };
+        let common: Vec<_, KEYS> = keys.iter().copied().filter(is_common).collect();
+        if common.is_empty() {
+            self.objections.add(member, Objection::NoCommonKey);
+        } else {
+            self.common_keys = Some(common);
         }
     }
 
@@ -280,6 +300,7 @@ mod tests {
     const NOW: Instant = Instant::from_micros(1);
     const OLD: Fingerprint = Fingerprint(1);
     const NEW: Fingerprint = Fingerprint(2);
+    const THIRD: Fingerprint = Fingerprint(3);
 
     fn member(host: u8) -> Address {
         Address::v4([10, 0, 0, host], 6434)
@@ -317,6 +338,8 @@ mod tests {
             (Wish::Use(NEW), [has(&[OLD, NEW]), removed.clone()], Some(End::Removed)),
             (Wish::Remove(OLD), [has(&[NEW, OLD]), has(&[NEW])], None),
             (Wish::Remove(OLD), [has(&[NEW, OLD]), has(&[OLD, NEW])], Some(End::Refused)),
+            (Wish::Remove(OLD), [has(&[NEW, OLD]), has(&[THIRD, OLD])], Some(End::Refused)),
+            (Wish::Remove(OLD), [has(&[NEW, OLD]), has(&[THIRD, OLD, NEW])], None),
             (Wish::Remove(OLD), [has(&[NEW, OLD]), silent], Some(End::Refused)),
             (Wish::Remove(OLD), [has(&[NEW]), has(&[NEW])], Some(End::Unknown)),
             // No member has the key, but one knows that it was removed. The operator can repeat the removal, because

@@ -9,16 +9,13 @@
 //! - [`request`]: sends a question to members, and reads their answers
 //! - [`change`]: gives all members a new choice when an operator asks for it
 //! - [`contact`]: gets the latest choice after this node was away
-//! - [`search`]: finds members that were cut off from this node, and have changed to another key since then
 
 mod change;
 mod choice;
 mod contact;
 mod question;
 mod request;
-mod search;
 mod store;
-mod stranger;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +24,7 @@ use std::os::fd::BorrowedFd;
 use heapless::Vec;
 use log::Level;
 use midge::message::{Kind, RequestId};
-use midge::seal::{Fingerprint, Keyring, SESSION_BYTES};
+use midge::seal::{Keyring, SESSION_BYTES};
 use midge::{Duration, Instant, Member, Node};
 use nix::errno::Errno;
 
@@ -38,9 +35,7 @@ use contact::Contact;
 pub use question::{Question, Report};
 pub(crate) use request::ask_all;
 use request::{ANSWER_TIMEOUT, answer_timeout, ask, read_answers};
-use search::Search;
 use store::Store;
-use stranger::Stranger;
 
 use super::reader::Reader;
 use super::{KeySource, Trouble, log_sealing};
@@ -85,13 +80,9 @@ pub(crate) struct KeyOrders {
     last_number: u32,
     change: Option<Change>,
     contact: Contact,
-    search: Search,
-    stranger: Stranger,
     reader: Reader,
     /// The keys that this node last read from the key file.
     in_file: Option<Keyring>,
-    /// The version and the key that the log named last.
-    logged: Option<(Version, Fingerprint)>,
 }
 
 impl KeyOrders {
@@ -115,11 +106,8 @@ impl KeyOrders {
             last_number: 0,
             change: None,
             contact: Contact::default(),
-            search: Search::default(),
-            stranger: Stranger::default(),
             reader: Reader::default(),
             in_file: None,
-            logged: None,
         }
     }
 
@@ -159,10 +147,8 @@ impl KeyOrders {
             None => {}
             Some(Ok(keyring)) => {
                 self.in_file = Some(keyring.clone());
-                self.contact.replaced_key = None;
                 // `set_keys` ignores these zeros, because the node already has a session.
                 node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
-                self.logged = None;
                 self.apply(node);
                 log_sealing(node);
             }
@@ -172,16 +158,12 @@ impl KeyOrders {
 
     /// Makes the keys of the node obey the choice.
     fn apply<const N: usize>(&mut self, node: &mut Node<N>) {
-        self.search.replaced_key = None;
         let Some((keyring, sealing)) = node.keyring() else { return };
         let mut keyring = keyring.clone();
         let has_key = self.choice.apply(&mut keyring);
         let (version, in_use) = (self.choice.version.number(), keyring.in_use());
         // `set_keys` ignores these zeros, because the node already has a session.
         node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
-        if !self.update_logged(in_use) {
-            return;
-        }
         match self.choice.in_use {
             Some(key) if !has_key => {
                 let note = "the cluster seals with this key, and the key file does not have it: add it, then \
@@ -193,13 +175,6 @@ impl KeyOrders {
             }
             _ => {}
         }
-    }
-
-    /// Returns whether the log has to name the choice and the key `in_use`. Returns `false` if the log named the same
-    /// two last, even if the node has tried another key in the meantime.
-    fn update_logged(&mut self, in_use: Fingerprint) -> bool {
-        let news = Some((self.choice.version, in_use));
-        core::mem::replace(&mut self.logged, news) != news
     }
 
     /// Whether this node has keys.
@@ -237,10 +212,7 @@ impl KeyOrders {
         }
         let can_answer = self.questions.iter().any(|(_, version, _)| self.is_settled(*version));
         let retry = if can_answer { now + RETRY } else { Instant::FAR_FUTURE };
-        // During a search, `ask_for_newer_choice` ignores the time at which `contact` is due.
-        let contact = self.contact.poll_timeout();
-        let contact = if self.search.is_active() { Instant::FAR_FUTURE } else { contact };
-        contact.min(self.search.poll_timeout()).min(retry)
+        self.contact.poll_timeout().min(retry)
     }
 
     /// Goes on with everything that is under way. Returns whether there is something to send, or to tell a client.
@@ -384,18 +356,12 @@ impl KeyOrders {
             // the keys of the key file again.
             node.set_keys(keyring.clone(), sealing, [0; SESSION_BYTES]);
         }
-        // `end_trial` also makes the keys obey the new choice.
-        self.end_trial(node);
+        self.apply(node);
     }
 
     fn report<const N: usize>(&self, now: Instant, node: &Node<N>) -> Option<Report> {
         let (keyring, sealing) = node.keyring()?;
-        // While this node tries another key for a few seconds, it reports the key that it will use after the trial. If
-        // it reported the key on trial as in use, an operator could not remove that key.
-        let replaced = [self.contact.replaced_key, self.search.replaced_key];
-        let after_trial = [self.choice.in_use].into_iter().chain(replaced).flatten();
-        let in_use = after_trial.into_iter().find(|key| keyring.has(*key));
-        let in_use = in_use.unwrap_or(keyring.in_use());
+        let in_use = keyring.in_use();
         let others = keyring.fingerprints().filter(|key| *key != in_use);
         Some(Report {
             sealing,

@@ -1,38 +1,13 @@
 use std::os::fd::AsFd;
 
-use midge::Address;
 use midge::limits::MTU_BYTES;
 use midge::seal::{Key, Sealing, XChaCha20Poly1305};
+use midge::{Address, Config};
 
 use super::*;
 use crate::messages::Kinds;
 
 const NOW: Instant = Instant::from_micros(1);
-
-/// A node sometimes seals with another key for a short time, to find members that use this key. If the node reported
-/// this key as in use, an operator could not remove the key.
-#[test]
-fn node_reports_its_usual_key_while_it_tries_another_one() {
-    let mut node = Box::new(Node::<4>::EMPTY);
-    let [first, second] = [1, 2].map(|key| Key::new([key; 32]));
-    let [a, b] = [&first, &second].map(|key| key.fingerprint(&XChaCha20Poly1305));
-    let mut keyring = Keyring::new(&XChaCha20Poly1305, first);
-    keyring.add(second).expect("room");
-    node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
-    let in_use = |node: &Node<4>| node.keyring().expect("keys").0.in_use();
-    let mut orders = KeyOrders::new(None, helper::fork, Token(0));
-    for (choice, [chosen, other]) in [(None, [a, b]), (Some(b), [b, a])] {
-        orders.choice.in_use = choice;
-        orders.apply(&mut node);
-        orders.start_trial(&mut node, other);
-        assert_eq!(in_use(&node), other);
-        let report = orders.report(NOW, &node).expect("keys");
-        assert_eq!(report.keys, [chosen, other]);
-        orders.end_trial(&mut node);
-        assert_eq!(in_use(&node), chosen);
-        assert!(!orders.update_logged(chosen), "the log has named this key already");
-    }
-}
 
 /// A node answers `Question::Adopt` only after it has stored the new choice of keys. While the state directory hangs,
 /// these questions wait. They must not use up the room for messages.
@@ -47,7 +22,11 @@ fn messages_arrive_while_the_state_directory_hangs() {
     let (poll, directory) = (Poll::new().unwrap(), std::fs::File::open("/proc/self").unwrap());
     let directory = Some(directory.as_fd());
     let (own, mut now) = (Address::v4([10, 0, 0, 1], 6434), NOW);
-    let mut node = search::tests::start(own, &[1], now);
+    let mut node = Box::new(Node::EMPTY);
+    let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
+    node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
+    let config = Config { epoch: 1_700_000_000_000, id: 7, ..Config::new("n", own) };
+    node.init(&config, [1; 32], 1, now).expect("a valid configuration");
     let mut messages = Box::new(Messages::EMPTY);
     let mut orders = KeyOrders::new(Some(source), hang, Token(0));
     orders.start(directory, &mut node, &mut messages);

@@ -1,0 +1,77 @@
+//! Chooses the key for each member, so that two nodes work together if they have any key in common. Section 2.14 of
+//! `docs/wire.md` has the rules, under "Several keys".
+//!
+//! A node seals with its key in use, unless the member refuses that key. It finds this out with a hello under each of its
+//! keys, because each answer comes under the key of the hello. This file names a key by its *offset*: how many keys it
+//! comes after the one in use.
+
+use core::num::NonZeroU16;
+
+use super::row::{Row, Slot};
+use super::swim::Swim;
+use crate::address::Address;
+use crate::seal::{Keyring, Seal};
+use crate::time::Duration;
+
+impl<const N: usize> Swim<N> {
+    /// The offset of the key for datagrams to this address.
+    pub(super) fn key_offset_for(&self, to: &Address) -> u8 {
+        self.find(to).map_or(0, |slot| self.row(slot).session.key_offset)
+    }
+
+    pub(super) fn key_count(&self) -> u8 {
+        self.keyring().map_or(0, |(keyring, _)| keyring.count())
+    }
+
+    /// Sends a live member a hello under each key, because it may refuse the one that it gets. Does nothing if this node
+    /// has no other key, or [has just introduced itself](Self::start_introduction).
+    pub(crate) fn try_other_keys(&mut self, member: &Address) {
+        if self.key_count() > 1
+            && let Some(slot) = self.find(member)
+        {
+            self.introduce_to(slot);
+        }
+    }
+
+    /// Learns from a verified datagram which key its sender accepts: a node accepts each key with which it seals.
+    pub(super) fn note_key(&mut self, slot: Slot, seal: &Seal) {
+        let second = self.setup.interval_number(self.now, Duration::from_secs(1));
+        // The top bit is always set, because a `NonZeroU16` cannot be 0.
+        let stamp = |second: u16| NonZeroU16::new(second | 0x8000);
+        let row = self.row_mut(slot);
+        let session = &mut row.session;
+        if seal.key_offset == 0 {
+            (session.key_offset, session.used_own_key) = (0, stamp(second));
+            return;
+        }
+        // Other datagrams show only which key the member prefers. If they counted, two nodes could copy an old key from
+        // each other for ever. A member that accepts several keys answers the hellos under all of them.
+        let accepts_own_key =
+            [stamp(second), stamp(second.wrapping_sub(1))].contains(&session.used_own_key);
+        if seal.is_introduction
+            && !accepts_own_key
+            && core::mem::replace(&mut session.key_offset, seal.key_offset) == 0
+        {
+            self.introductions.last_with_other_key = Some(slot);
+        }
+    }
+
+    /// Call this before the `new` keys replace the present ones. Each member keeps its key if this node does.
+    pub(super) fn update_key_offsets(&mut self, new: &Keyring) {
+        let Some(old) = self.envelope.sealer().map(|sealer| &sealer.keyring) else { return };
+        for Row { session, .. } in self.table.rows_mut() {
+            if session.key_offset != 0 {
+                session.key_offset = new.offset_of(old.key_at(session.key_offset).0).unwrap_or(0);
+            }
+            if old.in_use() != new.in_use() {
+                session.used_own_key = None;
+            }
+        }
+    }
+
+    /// See [`Node::poll_member_with_other_key`](crate::Node::poll_member_with_other_key).
+    pub(crate) fn poll_member_with_other_key(&mut self) -> Option<Address> {
+        let slot = self.introductions.last_with_other_key.take()?;
+        Some(self.row(slot)).filter(|row| row.is_live()).map(|row| row.address)
+    }
+}
