@@ -265,8 +265,6 @@ pub enum Rule {
     AwaitHellos,
     /// A founder waits while it cannot open sealed datagrams that may come from its cluster.
     AwaitKey,
-    /// In an inquiry, a node greets silent members under each of its keys.
-    InquireUnderEachKey,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.

@@ -255,30 +255,53 @@ impl<const N: usize> Swim<N> {
         if sender.source == sender.address {
             return 0;
         }
-        self.table.keyed_hash(sender.source) as u32 | 1
+        self.hash_of_source(sender.source)
     }
 
-    /// Answers a challenge, with which another node asks this node to introduce itself.
-    pub(super) fn receive_challenge(&mut self, from: &Address, challenge: &Challenge, form: Form) {
-        // If the challenge answers a hello that did not advertise its own source address, `observed` is that source
-        // address.
-        if challenge.observed.is_some() {
-            if !self.has_sent_token(challenge.echo, from) {
-                // This node has not sent that hello, so another node advertises this node's address.
-                let address = self.own_row().address;
-                self.report_address_conflict(&address);
-                return;
-            }
-            self.introductions.sends_advertised = true;
+    fn hash_of_source(&self, source: &Address) -> u32 {
+        self.table.keyed_hash(source) as u32 | 1
+    }
+
+    /// The member that has this address, or else a live one that has introduced itself from there. Use this only for a
+    /// datagram that this node cannot open, because it may read the whole table.
+    pub(super) fn find_source(&self, source: &Address) -> Option<Slot> {
+        self.find(source).or_else(|| {
+            let hash = self.hash_of_source(source);
+            let mut rows = self.table.rows_from(0);
+            rows.find(|(_, row)| row.source_hash == hash && row.is_live()).map(|(slot, _)| slot)
+        })
+    }
+
+    /// Handles the challenge of a member that this node knows by its source address.
+    pub(super) fn receive_challenge(&mut self, from: &Address, challenge: &Challenge) {
+        if challenge.observed.is_some() && !self.has_sent_token(challenge.echo, from) {
+            // This node has not sent the hello, so another node advertises this node's address.
+            let address = self.own_row().address;
+            self.report_address_conflict(&address);
+        } else {
+            self.answer_challenge(from, challenge, Form::Plain, true);
         }
+    }
+
+    /// Answers a challenge, with which another node asks this node to introduce itself. If the answer `is_limited`, it is
+    /// one of the [`HELLOS_PER_PERIOD`].
+    pub(super) fn answer_challenge(
+        &mut self,
+        from: &Address,
+        challenge: &Challenge,
+        form: Form,
+        is_limited: bool,
+    ) {
+        // The challenge has this field if the hello came from another address than the advertised one.
+        self.introductions.sends_advertised |= challenge.observed.is_some();
         // An unknown node has had no chance to tell of its council. The seed gets further hellos.
         if self.find(from).is_some()
             && let Some(at) = self.seed_of_token(challenge.echo)
         {
             self.joining.record_reply(at);
         }
-        if self.introductions.hellos < HELLOS_PER_PERIOD {
-            self.introductions.hellos += 1;
+        if !is_limited || self.introductions.hellos < HELLOS_PER_PERIOD {
+            self.introductions.hellos += u8::from(is_limited);
             self.send_proof(from, challenge.token, form);
         }
     }

@@ -5,13 +5,18 @@
 //! keys, because each answer comes under the key of the hello. This file names a key by its *offset*: how many keys it
 //! comes after the one in use.
 
-use core::num::NonZeroU16;
+use core::num::{NonZeroU8, NonZeroU16};
 
 use super::row::{Row, Slot};
 use super::swim::Swim;
 use crate::address::Address;
 use crate::seal::{Keyring, Seal};
 use crate::time::Duration;
+
+/// A request counts as unanswered after two of these ticks. So the next heartbeat or round of an inquiry shows that.
+const REQUEST_TICK: Duration = Duration::from_millis(125);
+/// The count of ticks begins anew after this many, so that it fits into a `NonZeroU8`.
+const TICKS: u16 = 255;
 
 impl<const N: usize> Swim<N> {
     /// The offset of the key for datagrams to this address.
@@ -23,12 +28,17 @@ impl<const N: usize> Swim<N> {
         self.keyring().map_or(0, |(keyring, _)| keyring.count())
     }
 
-    /// Sends a live member a hello under each key, because it may refuse the one that it gets. Does nothing if this node
-    /// has no other key, or [has just introduced itself](Self::start_introduction).
-    pub(crate) fn try_other_keys(&mut self, member: &Address) {
-        if self.key_count() > 1
-            && let Some(slot) = self.find(member)
-        {
+    /// Call this for each sealed request to a member. If an earlier request is still without an answer, the member may
+    /// refuse the key that it gets. Then this node greets it under each key. The member itself cannot always do so: it may
+    /// have forgotten this node, or not know its source address.
+    pub(super) fn note_request(&mut self, slot: Slot) {
+        if self.key_count() < 2 {
+            return;
+        }
+        let tick = self.setup.interval_number(self.now, REQUEST_TICK) % TICKS;
+        let stamp = NonZeroU8::MIN.saturating_add(tick as u8);
+        let since = *self.row_mut(slot).session.unanswered_since.get_or_insert(stamp);
+        if (TICKS + u16::from(stamp.get()) - u16::from(since.get())) % TICKS >= 2 {
             self.introduce_to(slot);
         }
     }

@@ -17,7 +17,7 @@
 //! - `rumour`: decides which rumours this node believes; `update`: changes rows
 //! - `suspect`: suspicions about other members; `refute`: suspicions about this node
 //! - `introduce`: how a new node proves that it receives datagrams at its address
-//! - `sealing`: sealed datagrams, and the sessions of members
+//! - `sealing`: sealed datagrams, and the sessions of members; `member_keys`: the key for each member
 //! - `join`: joins through seeds, and reconnects to failed members
 //! - `known_seeds`: tells a founder which seeds have answered
 //! - `probe`: the probe cycle; `relay`: pings that this node sends for another member

@@ -74,8 +74,6 @@ impl<const N: usize> Swim<N> {
         self.probing.probe.stage = Stage::Indirect;
         self.probing.probe.ping_queued = true;
         self.probing.probe.sent = None;
-        let target = self.probing.probe.target;
-        self.try_other_keys(&target);
         self.add_helper_if_useful(self.health.last_sender);
         let len = self.table.order.len();
         let start = self.random.rng.below(len as u32) as usize;

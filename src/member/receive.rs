@@ -111,7 +111,7 @@ impl<const N: usize> Swim<N> {
         self.check_source(from)?;
         if received.seal.is_none() && is_sealed(received.bytes) {
             self.notices.report_rarely(self.now, Event::NoKey { from: *from });
-            self.note_unreadable(from);
+            self.note_unreadable(from, self.find_source(from));
         }
         let datagram = self.envelope.open(&received)?;
         let address = datagram.header.advertised.as_ref().unwrap_or(from);
@@ -241,7 +241,10 @@ impl<const N: usize> Swim<N> {
                         self.add_verified(sender, &datagram.header);
                     }
                     if returns_own_token {
-                        self.receive_challenge(sender.address, challenge, sender.form());
+                        // A sealed challenge of a member cannot be forged or repeated, so its answer needs no limit.
+                        let is_limited =
+                            !(proves_address && known.is_some() && sender.seal.is_some());
+                        self.answer_challenge(sender.address, challenge, sender.form(), is_limited);
                         self.introductions.last_unverified = Some(*sender.address);
                         self.retry_join_soon(seed);
                     }
@@ -296,6 +299,9 @@ impl<const N: usize> Swim<N> {
         self.record_session(slot, sender);
         self.receive_header(slot, header);
         self.receive_condition(slot, datagram.condition);
+        if !datagram.is_request() {
+            self.row_mut(slot).session.unanswered_since = None;
+        }
         if !datagram.has(kind::CHALLENGE) {
             self.note_datagram(slot);
         }
@@ -361,7 +367,7 @@ impl<const N: usize> Swim<N> {
                 // The member may have sent the challenge to the source address of this node's datagrams. So the
                 // challenge does not show that the member can reach this node's advertised address.
                 row.last_received = None;
-                self.receive_challenge(from, challenge, Form::Plain);
+                self.receive_challenge(from, challenge);
             }
             Section::PageRequest(request) => {
                 if self.count_request(slot, COST_OF_PAGE) {

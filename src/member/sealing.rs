@@ -90,11 +90,11 @@ fn receive_sealed<const N: usize>(
             swim.now = now;
             swim.count_reject(reject);
             if reject == Reject::Checksum {
-                swim.note_unreadable(&from);
+                let known = swim.find_source(&from);
+                swim.note_unreadable(&from, known);
                 // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
                 // other datagram, the reason can also be that it was sent to a former address of this node. So only
                 // introductions are reported. A member that works with this node may greet it under further keys.
-                let known = swim.find(&from);
                 let is_working = |row: &Row| row.state == State::Alive && row.session.is_known();
                 if is_introduction(bytes) && !known.is_some_and(|slot| is_working(swim.row(slot))) {
                     swim.notices.report_foreign_cluster(now, &from);
@@ -179,9 +179,9 @@ impl<const N: usize> Swim<N> {
     }
 
     /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
-    /// but without the right key.
-    pub(super) fn note_unreadable(&mut self, from: &Address) {
-        if self.may_be_of_own_cluster(from) {
+    /// but without the right key. `known` is the sender's row.
+    pub(super) fn note_unreadable(&mut self, from: &Address, known: Option<Slot>) {
+        if self.may_be_of_own_cluster(from, known) {
             if self.now >= self.introductions.unreadable.until {
                 self.joining.forget_unreadable();
             }
@@ -191,11 +191,14 @@ impl<const N: usize> Swim<N> {
     }
 
     /// The seeds and the members of this node say which cluster it belongs to. If it has some, any other sender may belong
-    /// to an unrelated cluster, which once had a member at this address. A live seed would have told of a council.
-    fn may_be_of_own_cluster(&self, sender: &Address) -> bool {
+    /// to an unrelated cluster, which once had a member at this address. But a seed that seems silent may send from
+    /// another address. A live member would have told of a council.
+    fn may_be_of_own_cluster(&self, source: &Address, known: Option<Slot>) -> bool {
         let seeds = &self.joining.seeds;
-        seeds.contains(sender) && !self.is_live(sender)
-            || seeds.is_empty() && !self.has_live_peers()
+        !known.is_some_and(|slot| self.row(slot).is_live())
+            && (seeds.contains(source)
+                || self.silent_seeds().next().is_some()
+                || seeds.is_empty() && !self.has_live_peers())
     }
 
     /// See [`Node::unreadable_source`](crate::Node::unreadable_source).
@@ -206,7 +209,7 @@ impl<const N: usize> Swim<N> {
         }
         // The last source may have become a member. Then an earlier one still counts.
         let mut sources = iter::once(&last.source).chain(self.joining.unreadable_seeds());
-        sources.find(|source| self.may_be_of_own_cluster(source)).copied()
+        sources.find(|source| self.may_be_of_own_cluster(source, self.find_source(source))).copied()
     }
 
     /// Answers a hello that this node ignores, or a datagram that it cannot open, if that comes from the address of this

@@ -105,9 +105,13 @@ impl<const N: usize> Swim<N> {
         let form = self.form_of(&out);
         if form != Form::Plain
             && !out.is_introduction()
-            && let Some(slot) = self.find(&out.to).filter(|slot| self.needs_introduction(*slot))
+            && let Some(slot) = self.find(&out.to)
         {
-            self.introduce_to(slot);
+            if self.needs_introduction(slot) {
+                self.introduce_to(slot);
+            } else if out.expects_answer() {
+                self.note_request(slot);
+            }
         }
         let len = self.envelope.close(&mut out, form);
         self.stats.datagrams_out = self.stats.datagrams_out.wrapping_add(1);

@@ -183,14 +183,6 @@ impl InquiryRounds {
             // A seeker goes on reporting without being asked, because the questions may be lost.
             protocols.swim.set_mark(address, Mark::Inquirer, false);
         }
-        let asked_since = self.marks_since;
-        let has_answered =
-            protocols.swim.last_received(address).is_some_and(|at| at >= asked_since);
-        let is_silent = !has_answered && now >= asked_since + INTERVAL;
-        if is_silent && protocols.council.follows(Rule::InquireUnderEachKey) {
-            // The member may belong to a recovered council, which has changed its key and forgotten this node.
-            protocols.swim.try_other_keys(&address);
-        }
         encode_inquiry(protocols, address, &inquiry, out)
     }
 

@@ -53,8 +53,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// A node whose sealed datagrams this node cannot open: it has no key or a wrong one, or the sender belongs to another
-    /// cluster. Only a seed that is no live member counts, or any sender if this node is alone and has no seeds. The result
-    /// is `None` a minute after the last such datagram, or five periods if that is longer. Anybody can forge one.
+    /// cluster. A live member does not count. Another node than a seed counts only while a seed is silent, or while this
+    /// node is alone and has no seeds. The result is `None` a minute after the last such datagram, or five periods if that is longer. Anybody can forge one.
     ///
     /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
     #[must_use]

@@ -143,6 +143,8 @@ struct Cluster {
     distant: List<(u8, Duration)>,
     /// Pairs of distant hosts that are close to each other.
     near: List<[u8; 2]>,
+    /// The hosts whose datagrams come from another address: that of the host plus this number. Nobody receives there.
+    other_sources: List<(u8, u8)>,
     /// Datagrams that have not arrived yet: time of arrival, sender, receiver, bytes.
     travelling: List<(Instant, Address, Address, List<u8>)>,
     /// The hosts whose nodes speak only the protocol of the first release.
@@ -168,6 +170,7 @@ impl Cluster {
             deaf: List::new(),
             distant: List::new(),
             near: List::new(),
+            other_sources: List::new(),
             travelling: List::new(),
             first_release: List::new(),
             diskless: List::new(),
@@ -297,6 +300,8 @@ impl Cluster {
                 {
                     continue;
                 }
+                let other = self.other_sources.iter().find(|(host, _)| *host == ends[0]);
+                let from = other.map_or(from, |(host, distance)| address(host + distance));
                 let is_receiver = |host: &&mut Host| host.address == to && !host.cut;
                 if let Some(host) = self.hosts.iter_mut().find(is_receiver) {
                     let _ = host.node.handle_datagram(now, from, &bytes);

@@ -1,6 +1,6 @@
 //! Recognises recordings, which are datagrams that an attacker sends again. `docs/wire.md` 2.14 has the rules.
 
-use core::num::{NonZeroU16, NonZeroU64};
+use core::num::{NonZeroU8, NonZeroU16, NonZeroU64};
 
 use super::sealer::Seal;
 
@@ -28,6 +28,8 @@ pub(crate) struct Session {
     pub(crate) key_offset: u8,
     /// The last second in which the member has sealed with the key that this node uses.
     pub(crate) used_own_key: Option<NonZeroU16>,
+    /// The tick of the first request that the member has not answered. Only a node with several keys sets it.
+    pub(crate) unanswered_since: Option<NonZeroU8>,
 }
 
 impl Session {
@@ -40,6 +42,7 @@ impl Session {
         introduced: None,
         key_offset: 0,
         used_own_key: None,
+        unanswered_since: None,
     };
 
     pub(crate) const fn is_known(&self) -> bool {

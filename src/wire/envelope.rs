@@ -8,7 +8,8 @@ use heapless::String;
 use super::codec::{Builder, Flaw, Reader};
 use super::header::{self, ClusterCrc, Condition, Header};
 use super::kind::{
-    APPEND_ACK, CHALLENGE, CONSTANTS, COUNCIL, HELLO, MESSAGE_ACK, PRE_VOTE, REFUSED, bit_of,
+    APPEND, APPEND_ACK, ASK, CHALLENGE, CONSTANTS, COUNCIL, HELLO, INQUIRY, LOCK_REQUEST,
+    MESSAGE_ACK, MESSAGE_CONNECT, PING, PRE_VOTE, REFUSED, VOTE, bit_of,
 };
 use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
@@ -18,6 +19,9 @@ use crate::seal::{OVERHEAD_BYTES, Seal, Sealer, Sealing, VERSION_SEALED};
 
 /// Section types from this one on belong to parts such as the council, not to membership.
 const OTHER_PARTS: u32 = 32;
+
+/// The section types that ask for an answer, and are no answer themselves.
+const REQUESTS: [u8; 7] = [PING, PRE_VOTE, VOTE, APPEND, ASK, LOCK_REQUEST, MESSAGE_CONNECT];
 
 /// The cluster name and the keys of a node, which protect its datagrams.
 #[derive(Debug)]
@@ -213,6 +217,11 @@ impl<'a> Outgoing<'a> {
         [HELLO, CHALLENGE, REFUSED].iter().any(|kind| self.builder.has(*kind))
     }
 
+    /// Whether the receiver has to answer. The nodes of an inquiry ask and answer with the same section.
+    pub(crate) fn expects_answer(&self) -> bool {
+        REQUESTS.iter().chain(&[INQUIRY]).any(|kind| self.builder.has(*kind))
+    }
+
     /// Starts the datagram anew: removes all content, and writes this header.
     pub(crate) fn start(&mut self, to: &Address, header: &Header, condition: Condition) {
         self.to = *to;
@@ -270,6 +279,11 @@ impl<'a> Datagram<'a> {
     /// `kind` must be below 64.
     pub(crate) const fn has(&self, kind: u8) -> bool {
         self.kinds & bit_of(kind) != 0
+    }
+
+    /// Whether the sender asks for an answer. Such a datagram does not show that the sender hears this node.
+    pub(crate) fn is_request(&self) -> bool {
+        REQUESTS.iter().any(|kind| self.has(*kind))
     }
 
     /// Whether a section is about votes or heartbeats, and all others belong to the council, too.

@@ -456,7 +456,7 @@ impl<const N: usize> Summary<'_, N> {
                 f,
                 "{source} may belong to one, but this node cannot open its sealed datagrams. If that node \
                  belongs to the cluster, give both the same --key-file and --cluster; otherwise give this node only \
-                 other seeds"
+                 seeds that answer"
             )
         } else if away.peek().is_some() {
             f.write_str("its founders wait for ")?;

@@ -77,6 +77,32 @@ fn leader_stays_when_it_changes_to_a_key_that_its_followers_lack() {
     assert_eq!(refused(&cluster), before);
 }
 
+/// The followers cannot tell who sends the datagrams that they cannot open.
+#[test]
+fn leader_with_another_source_address_stays_when_it_changes_to_a_key_that_its_followers_lack() {
+    let mut cluster = Cluster::with_keys(20_000, &[&[1, 2], &[1], &[1]]);
+    cluster.other_sources = std::vec![(1, 100)];
+    cluster.run_with_leader(0, 1_000);
+    cluster.give_keys(0, &[2, 1]);
+    cluster.run_with_leader(0, 30_000);
+}
+
+/// The first answer to a hello begins a session, and so makes the token of that hello invalid.
+#[test]
+fn nodes_with_other_source_addresses_report_no_conflict() {
+    for keys in [&[1_u8][..], &[1, 2]] {
+        let mut cluster = Cluster::new();
+        cluster.other_sources = (1..=5).map(|host| (host, 100)).collect();
+        for at in 0..5 {
+            cluster.start(at as u8 + 1, None);
+            cluster.give_keys(at, keys);
+        }
+        cluster.run(30_000);
+        assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 5));
+        assert!(!cluster.has_event(|event| matches!(event, Event::AddressConflict { .. })));
+    }
+}
+
 #[test]
 fn members_return_to_the_key_in_use_when_they_all_accept_it() {
     let mut cluster = Cluster::with_keys(1_000, &[&[2, 1], &[1], &[3, 1], &[4, 1], &[1, 2]]);
@@ -130,12 +156,4 @@ fn paused_voters_do_not_lead_beside_a_recovered_council_that_has_removed_their_k
         cluster.run_with_leader(leader, 60_000);
         assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 5));
     }
-}
-
-#[test]
-fn mutant_whose_inquiry_tries_no_other_key_is_found() {
-    assert_needed(
-        Rule::InquireUnderEachKey,
-        paused_voters_do_not_lead_beside_a_recovered_council_that_has_removed_their_key,
-    );
 }

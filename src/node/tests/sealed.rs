@@ -129,6 +129,30 @@ fn founders_without_the_right_key_found_no_second_council() {
     }
 }
 
+#[test]
+fn founders_without_the_right_key_wait_for_a_seed_that_sends_from_another_address() {
+    for keys in [&[][..], &[1]] {
+        let mut cluster = with_replaced_seeds(1_000, 20_000, Sealing::Require, keys);
+        cluster.other_sources = (1..=5).map(|host| (host, 100)).collect();
+        cluster.run(300_000);
+        assert!(cluster.hosts[3..].iter().all(|host| !host.node.council().has_council()));
+    }
+}
+
+/// Each hello under key 3 is unreadable for the founder, but comes from a member. The seed at host 9 is off.
+#[test]
+fn founder_does_not_wait_for_a_member_with_a_further_key_and_another_source_address() {
+    let mut cluster = Cluster::new();
+    cluster.other_sources = std::vec![(2, 100)];
+    let (founder, member) = (cluster.start_sealed_founder(1, &[1]), cluster.start(2, None));
+    cluster.hosts[member].node.set_keys(keyring(&[3, 1]), Sealing::Require, [2; SESSION_BYTES]);
+    for seed in [2, 9] {
+        cluster.hosts[founder].node.join(cluster.now, address(seed)).unwrap();
+    }
+    cluster.run(45_000);
+    assert_eq!(cluster.leader(), Some(founder));
+}
+
 /// Host 5 starts late, and with another key. Then it gets the key of the founder.
 #[test]
 fn founder_still_waits_for_an_unreadable_seed_when_another_one_becomes_a_member() {

@@ -102,7 +102,9 @@ impl Choice {
         let has_key = self.in_use.is_none_or(|key| keyring.seal_with(key));
         if self.has_removed(keyring.in_use()) {
             let other = keyring.fingerprints().find(|key| !self.has_removed(*key));
-            other.map(|key| keyring.seal_with(key));
+            // A node needs keys. Other nodes with the same keys may have them in another order, so all of them stay.
+            let Some(other) = other else { return has_key };
+            keyring.seal_with(other);
         }
         for key in &self.removed {
             keyring.remove(*key);
@@ -207,8 +209,8 @@ mod tests {
             (None, &[1], true, 2, &[2, 3]),
             (Some(9), &[], false, 1, &[1, 2, 3]),
             (Some(9), &[1, 2], false, 3, &[3]),
-            // The choice removes all keys. The first one stays anyway, because a node always needs a key that seals.
-            (Some(9), &[1, 2, 3], false, 1, &[1]),
+            // The choice removes all keys. They stay anyway.
+            (Some(9), &[1, 2, 3], false, 1, &[1, 2, 3]),
         ] {
             let mut keyring = keyring(&[1, 2, 3]);
             assert_eq!(choice(chosen, removed).apply(&mut keyring), has_key);

@@ -142,13 +142,11 @@ impl KeyOrders {
 
     /// Gives the node the keys of the key file, if a helper has read it.
     fn take_file<const N: usize>(&mut self, poll: &Poll, node: &mut Node<N>) {
-        let Some(KeySource { path, sealing, .. }) = self.source else { return };
+        let Some(KeySource { path, .. }) = self.source else { return };
         match self.reader.run(path, self.start_helper, poll, self.token) {
             None => {}
             Some(Ok(keyring)) => {
-                self.in_file = Some(keyring.clone());
-                // `set_keys` ignores these zeros, because the node already has a session.
-                node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
+                self.in_file = Some(keyring);
                 self.apply(node);
                 log_sealing(node);
             }
@@ -156,10 +154,12 @@ impl KeyOrders {
         }
     }
 
-    /// Makes the keys of the node obey the choice.
-    fn apply<const N: usize>(&mut self, node: &mut Node<N>) {
-        let Some((keyring, sealing)) = node.keyring() else { return };
-        let mut keyring = keyring.clone();
+    /// Gives the node the keys of the key file, as the choice orders them. The node gets them in one step, because it
+    /// remembers for each member which of them fits.
+    fn apply<const N: usize>(&self, node: &mut Node<N>) {
+        let (Some(mut keyring), Some((_, sealing))) = (self.in_file.clone(), node.keyring()) else {
+            return;
+        };
         let has_key = self.choice.apply(&mut keyring);
         let (version, in_use) = (self.choice.version.number(), keyring.in_use());
         // `set_keys` ignores these zeros, because the node already has a session.
@@ -348,14 +348,7 @@ impl KeyOrders {
             say(Level::Warn, format_args!("note=\"{note}: {}\"", Reason(error)));
             return;
         }
-        let before = core::mem::replace(&mut self.choice, choice);
-        if before.removed.iter().any(|key| !self.choice.has_removed(*key))
-            && let (Some(keyring), Some((_, sealing))) = (&self.in_file, node.keyring())
-        {
-            // The new choice accepts a key that the earlier one had removed. The node has deleted this key, so it takes
-            // the keys of the key file again.
-            node.set_keys(keyring.clone(), sealing, [0; SESSION_BYTES]);
-        }
+        self.choice = choice;
         self.apply(node);
     }
 
