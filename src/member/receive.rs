@@ -33,6 +33,8 @@ pub struct FromMember<'a> {
 }
 
 impl<const N: usize> Receiver<N> for Swim<N> {
+    const CAN_FOUND: bool = false;
+
     fn swim(&mut self) -> &mut Self {
         self
     }
@@ -111,7 +113,6 @@ impl<const N: usize> Swim<N> {
         self.check_source(from)?;
         if received.seal.is_none() && is_sealed(received.bytes) {
             self.notices.report_rarely(self.now, Event::NoKey { from: *from });
-            self.note_unreadable(from, self.find_source(from));
         }
         let datagram = self.envelope.open(&received)?;
         let address = datagram.header.advertised.as_ref().unwrap_or(from);

@@ -40,6 +40,9 @@ const LONGEST_INTRODUCTION_PAUSE: Duration = Duration::from_secs(1);
 
 /// Handles datagrams after their decryption.
 pub(crate) trait Receiver<const N: usize> {
+    /// Whether the receiver can found a council. Only then does it matter who sends datagrams that it cannot open.
+    const CAN_FOUND: bool = true;
+
     /// The membership, which has the keys.
     fn swim(&mut self) -> &mut Swim<N>;
 
@@ -54,8 +57,8 @@ pub(crate) trait Receiver<const N: usize> {
 
 /// Decrypts a datagram if it is sealed, and hands it to the receiver.
 #[inline]
-pub(crate) fn receive<const N: usize>(
-    receiver: &mut impl Receiver<N>,
+pub(crate) fn receive<const N: usize, R: Receiver<N>>(
+    receiver: &mut R,
     now: Instant,
     from: Address,
     bytes: &[u8],
@@ -63,13 +66,18 @@ pub(crate) fn receive<const N: usize>(
     if is_sealed(bytes) && receiver.swim().envelope.sealing().is_some() {
         return receive_sealed(receiver, now, from, bytes);
     }
-    receiver.handle_received(now, from, Received::plain(bytes))
+    let result = receiver.handle_received(now, from, Received::plain(bytes));
+    if R::CAN_FOUND && is_sealed(bytes) && result == Err(Reject::Version) {
+        let swim = receiver.swim();
+        swim.note_unreadable(&from, swim.find_source(&from));
+    }
+    result
 }
 
 /// This is a separate function, because only sealed datagrams need the stack for `text`.
 #[inline(never)]
-fn receive_sealed<const N: usize>(
-    receiver: &mut impl Receiver<N>,
+fn receive_sealed<const N: usize, R: Receiver<N>>(
+    receiver: &mut R,
     now: Instant,
     from: Address,
     bytes: &[u8],
@@ -91,7 +99,9 @@ fn receive_sealed<const N: usize>(
             swim.count_reject(reject);
             if reject == Reject::Checksum {
                 let known = swim.find_source(&from);
-                swim.note_unreadable(&from, known);
+                if R::CAN_FOUND {
+                    swim.note_unreadable(&from, known);
+                }
                 // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
                 // other datagram, the reason can also be that it was sent to a former address of this node. So only
                 // introductions are reported. A member that works with this node may greet it under further keys.
@@ -180,7 +190,7 @@ impl<const N: usize> Swim<N> {
 
     /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
     /// but without the right key. `known` is the sender's row.
-    pub(super) fn note_unreadable(&mut self, from: &Address, known: Option<Slot>) {
+    fn note_unreadable(&mut self, from: &Address, known: Option<Slot>) {
         if self.may_be_of_own_cluster(from, known) {
             if self.now >= self.introductions.unreadable.until {
                 self.joining.forget_unreadable();
