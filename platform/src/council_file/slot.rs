@@ -141,8 +141,9 @@ pub enum Refusal {
 }
 
 /// What to do if the file cannot be repaired.
-const WITHOUT_VOTE: &str = "Move it away to start this node without its vote. If the node was the only voter, there \
-                            is no leader until you run `midge recover --force`. If it has no other members, \
+const WITHOUT_VOTE: &str = "Move it away to start this node without its vote. If the only voter or most voters lose \
+                            this file, there is no leader until you run `midge recover --force`, and nodes with an \
+                            option for founding may found another cluster. If this node has no other members, \
                             found a new cluster: remove the founding claim, if there is one, and start it with \
                             its usual option for founding";
 

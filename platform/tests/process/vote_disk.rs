@@ -275,6 +275,7 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
     write(&damaged);
     let piece = "`council` in it is damaged, or not from midge. Move it away";
     refused(&state, &address, "test", piece);
+    refused(&state, &address, "test", "most voters lose this file, there is no leader until");
     for (bytes, piece) in [
         (&b""[..], "damaged, or not from midge"),
         (&good[..4_000], "damaged, or not from midge"),
