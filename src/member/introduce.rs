@@ -279,19 +279,12 @@ impl<const N: usize> Swim<N> {
             let address = self.own_row().address;
             self.report_address_conflict(&address);
         } else {
-            self.answer_challenge(from, challenge, Form::Plain, true);
+            self.answer_challenge(from, challenge, Form::Plain);
         }
     }
 
-    /// Answers a challenge, with which another node asks this node to introduce itself. If the answer `is_limited`, it is
-    /// one of the [`HELLOS_PER_PERIOD`].
-    pub(super) fn answer_challenge(
-        &mut self,
-        from: &Address,
-        challenge: &Challenge,
-        form: Form,
-        is_limited: bool,
-    ) {
+    /// Answers a challenge, with which another node asks this node to introduce itself.
+    pub(super) fn answer_challenge(&mut self, from: &Address, challenge: &Challenge, form: Form) {
         // The challenge has this field if the hello came from another address than the advertised one.
         self.introductions.sends_advertised |= challenge.observed.is_some();
         // An unknown node has had no chance to tell of its council. The seed gets further hellos.
@@ -300,8 +293,8 @@ impl<const N: usize> Swim<N> {
         {
             self.joining.record_reply(at);
         }
-        if !is_limited || self.introductions.hellos < HELLOS_PER_PERIOD {
-            self.introductions.hellos += u8::from(is_limited);
+        if self.introductions.hellos < HELLOS_PER_PERIOD {
+            self.introductions.hellos += 1;
             self.send_proof(from, challenge.token, form);
         }
     }

@@ -242,10 +242,7 @@ impl<const N: usize> Swim<N> {
                         self.add_verified(sender, &datagram.header);
                     }
                     if returns_own_token {
-                        // A sealed challenge of a member cannot be forged or repeated, so its answer needs no limit.
-                        let is_limited =
-                            !(proves_address && known.is_some() && sender.seal.is_some());
-                        self.answer_challenge(sender.address, challenge, sender.form(), is_limited);
+                        self.answer_challenge(sender.address, challenge, sender.form());
                         self.introductions.last_unverified = Some(*sender.address);
                         self.retry_join_soon(seed);
                     }
