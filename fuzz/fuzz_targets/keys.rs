@@ -130,9 +130,10 @@ fn apply_choice(input: &mut Input<'_>) {
     assert_eq!(choice.apply(&mut keyring), has_chosen_key);
     let left: Vec<_> = keyring.fingerprints().collect();
     assert!(left.contains(&keyring.in_use()));
-    // If all keys are removed, the keyring still keeps one.
-    let has_no_removed_key = left.iter().all(|key| !removed.contains(key));
-    assert!(has_no_removed_key || left.len() == 1, "removed keys: {removed:?}, but left: {left:?}");
+    // If all keys are removed, the keyring keeps all of them.
+    let own = &fingerprints[..usize::from(count)];
+    let kept: Vec<_> = own.iter().copied().filter(|key| !removed.contains(key)).collect();
+    assert_eq!(left, if kept.is_empty() { own } else { &kept }, "removed keys: {removed:?}");
     if let Some(key) = chosen.filter(|key| has_chosen_key && !removed.contains(key)) {
         assert_eq!(keyring.in_use(), key);
     }
