@@ -23,6 +23,7 @@ mod changes;
 mod clock;
 mod cluster;
 mod council;
+mod disruptions;
 mod events;
 mod figures;
 mod founding;
