@@ -1,5 +1,8 @@
 //! Counts how often the leader changes without need. Nothing fails, but all processors are busy, all disks are slow,
 //! and a twentieth of all packets is lost. With a short lease, the leader then loses its lease now and then.
+//!
+//! Rare changes need a long run. With `SOAK_LEASE`, the test tries only that lease, in ms. `SOAK_BUSY` is the number of
+//! busy sessions for each processor. So ten runs with `SOAK_BUSY=2`, each in its own session, share the usual load.
 
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -24,14 +27,15 @@ const SYNC: Duration = ms(500);
 const LOSS_PERCENT: u8 = 5;
 
 /// The number of busy sessions for each processor.
-const BUSY_SESSIONS: usize = 20;
+const BUSY_SESSIONS: u64 = 20;
 
 pub(crate) fn lease(cluster: &mut Cluster, quick: bool) -> Outcome {
     let length = s(read_number("SOAK_SECONDS")?.unwrap_or(if quick { 10 } else { 200 }));
     let mut equipment = equip(cluster, &["SOAK_BIN"])?;
     equipment.ppm = 0;
     let mut counts = Vec::new();
-    for lease_ms in LEASES_MS {
+    let chosen = read_number("SOAK_LEASE")?.map(u32::try_from).transpose()?;
+    for lease_ms in chosen.map_or(LEASES_MS.to_vec(), |ms| vec![Some(ms)]) {
         equipment.lease_ms = lease_ms;
         let changes = count_changes(cluster, &equipment, length)?;
         let lease = lease_ms.map_or("the default".into(), |ms| format!("{ms} ms"));
@@ -68,7 +72,8 @@ struct Busy(Vec<Child>);
 impl Busy {
     fn start() -> Outcome<Self> {
         let mut busy = Self(Vec::new());
-        for _ in 0..BUSY_SESSIONS * thread::available_parallelism()?.get() {
+        let sessions = read_number("SOAK_BUSY")?.unwrap_or(BUSY_SESSIONS);
+        for _ in 0..sessions * thread::available_parallelism()?.get() as u64 {
             busy.0.push(Command::new("setsid").args(["sh", "-c", "while :; do :; done"]).spawn()?);
         }
         Ok(busy)
