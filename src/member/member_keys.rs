@@ -8,6 +8,7 @@
 use core::num::{NonZeroU8, NonZeroU16};
 
 use super::row::{Row, Slot};
+use super::rules::Rule;
 use super::swim::Swim;
 use crate::address::Address;
 use crate::seal::{Keyring, Seal};
@@ -19,11 +20,6 @@ const REQUEST_TICK: Duration = Duration::from_millis(125);
 const TICKS: u16 = 255;
 
 impl<const N: usize> Swim<N> {
-    /// The offset of the key for datagrams to this address.
-    pub(super) fn key_offset_for(&self, to: &Address) -> u8 {
-        self.find(to).map_or(0, |slot| self.row(slot).session.key_offset)
-    }
-
     pub(super) fn key_count(&self) -> u8 {
         self.keyring().map_or(0, |(keyring, _)| keyring.count())
     }
@@ -32,7 +28,7 @@ impl<const N: usize> Swim<N> {
     /// refuse the key that it gets. Then this node greets it under each key. The member itself cannot always do so: it may
     /// have forgotten this node, or not know its source address.
     pub(super) fn note_request(&mut self, slot: Slot) {
-        if self.key_count() < 2 {
+        if self.key_count() < 2 || !self.rules.contains(Rule::GreetSilentMember) {
             return;
         }
         let tick = self.setup.interval_number(self.now, REQUEST_TICK) % TICKS;

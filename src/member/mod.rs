@@ -46,6 +46,7 @@ mod refute;
 mod relay;
 mod requests;
 mod row;
+pub(crate) mod rules;
 mod rumour;
 mod sealing;
 mod state;
@@ -59,6 +60,7 @@ mod texts;
 mod timeout;
 mod timers;
 mod transmit;
+mod unreadable;
 mod update;
 pub mod view;
 

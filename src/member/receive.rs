@@ -123,7 +123,9 @@ impl<const N: usize> Swim<N> {
             if datagram.has(kind::BEACON) || datagram.has(kind::PING) && !self.is_live(address) {
                 self.note_plain_council(from);
             }
-            self.answer_ignored_datagram(known.filter(|_| datagram.has(kind::HELLO)));
+            if datagram.has(kind::HELLO) {
+                self.answer_ignored_datagram(from, known, true);
+            }
             return Err(Reject::Version);
         }
         // A member with the key answers a plain hello with a plain challenge, too.

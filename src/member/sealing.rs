@@ -6,27 +6,19 @@
 //! receiver has sent to the sender's address. Without this proof, the receiver at most asks for it, with a hello or a
 //! challenge.
 
-use core::iter;
 use core::num::NonZeroU16;
 
 use super::incarnation::State;
 use super::introduce::Sender;
 use super::row::{Flags, Row, Slot};
-use super::state::introductions::ClusterSign;
 use super::swim::Swim;
 use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, is_introduction};
+use crate::seal::{KEY_NOTICE, Keyring, SESSION_BYTES, Sealer, Sealing, Session, is_introduction};
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
-
-/// How long this node founds no council after a sign of a cluster that it cannot join. Members of that cluster contact
-/// this node now and then, and each contact restarts the wait.
-const OTHER_COUNCIL_TIME: Duration = Duration::from_secs(60);
-/// The wait lasts for at least this many periods, because a probe may be the only contact.
-const OTHER_COUNCIL_PERIODS: u32 = 5;
 
 /// A node that sends only plain datagrams for this many periods counts as one without a key.
 const PERIODS_WITHOUT_A_KEY: u32 = 2;
@@ -67,11 +59,28 @@ pub(crate) fn receive<const N: usize, R: Receiver<N>>(
         return receive_sealed(receiver, now, from, bytes);
     }
     let result = receiver.handle_received(now, from, Received::plain(bytes));
-    if R::CAN_FOUND && is_sealed(bytes) && result == Err(Reject::Version) {
-        let swim = receiver.swim();
-        swim.note_unreadable(&from, swim.find_source(&from));
+    if is_sealed(bytes) && result == Err(Reject::Version) {
+        handle_unreadable(receiver, &from, bytes);
     }
     result
+}
+
+/// Handles a sealed datagram that no key opens. Returns the row of its sender.
+fn handle_unreadable<const N: usize, R: Receiver<N>>(
+    receiver: &mut R,
+    from: &Address,
+    bytes: &[u8],
+) -> Option<Slot> {
+    let swim = receiver.swim();
+    let known = swim.find_source(from);
+    if R::CAN_FOUND {
+        swim.note_unreadable(from, known);
+    }
+    // If a notice got an answer, two nodes could answer each other for ever.
+    if bytes != KEY_NOTICE {
+        swim.answer_ignored_datagram(from, known, is_introduction(bytes));
+    }
+    known
 }
 
 /// This is a separate function, because only sealed datagrams need the stack for `text`.
@@ -98,10 +107,8 @@ fn receive_sealed<const N: usize, R: Receiver<N>>(
             swim.now = now;
             swim.count_reject(reject);
             if reject == Reject::Checksum {
-                let known = swim.find_source(&from);
-                if R::CAN_FOUND {
-                    swim.note_unreadable(&from, known);
-                }
+                let known = handle_unreadable(receiver, &from, bytes);
+                let swim = receiver.swim();
                 // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
                 // other datagram, the reason can also be that it was sent to a former address of this node. So only
                 // introductions are reported. A member that works with this node may greet it under further keys.
@@ -109,7 +116,6 @@ fn receive_sealed<const N: usize, R: Receiver<N>>(
                 if is_introduction(bytes) && !known.is_some_and(|slot| is_working(swim.row(slot))) {
                     swim.notices.report_foreign_cluster(now, &from);
                 }
-                swim.answer_ignored_datagram(known);
             }
             Err(reject)
         }
@@ -177,86 +183,16 @@ impl<const N: usize> Swim<N> {
         self.notices.report_source(self.now, from, delay, Event::NotSealed { from: *from });
     }
 
-    /// Notes that a plain datagram, which this node ignores, shows a council. This node cannot join that council, but must
-    /// not found a second one.
-    pub(super) fn note_plain_council(&mut self, from: &Address) {
-        self.introductions.plain_council = self.sign_from(from);
-    }
-
-    fn sign_from(&self, source: &Address) -> ClusterSign {
-        let wait = OTHER_COUNCIL_TIME.max(self.setup.period.times(OTHER_COUNCIL_PERIODS));
-        ClusterSign { source: *source, until: self.now + wait }
-    }
-
-    /// Notes a sealed datagram that this node cannot open. This node may have replaced a member of the sender's cluster,
-    /// but without the right key. `known` is the sender's row.
-    fn note_unreadable(&mut self, from: &Address, known: Option<Slot>) {
-        if self.may_be_of_own_cluster(from, known) {
-            if self.now >= self.introductions.unreadable.until {
-                self.joining.forget_unreadable();
-            }
-            self.joining.record_unreadable(from);
-            self.introductions.unreadable = self.sign_from(from);
-        }
-    }
-
-    /// The seeds and the members of this node say which cluster it belongs to. If it has some, any other sender may belong
-    /// to an unrelated cluster, which once had a member at this address. But a seed that seems silent may send from
-    /// another address. A live member would have told of a council.
-    fn may_be_of_own_cluster(&self, source: &Address, known: Option<Slot>) -> bool {
-        let seeds = &self.joining.seeds;
-        !known.is_some_and(|slot| self.row(slot).is_live())
-            && (seeds.contains(source)
-                || self.silent_seeds().next().is_some()
-                || seeds.is_empty() && !self.has_live_peers())
-    }
-
-    /// See [`Node::unreadable_source`](crate::Node::unreadable_source).
-    pub(crate) fn unreadable_source(&self, now: Instant) -> Option<Address> {
-        let last = &self.introductions.unreadable;
-        if now >= last.until {
-            return None;
-        }
-        // The last source may have become a member. Then an earlier one still counts.
-        let mut sources = iter::once(&last.source).chain(self.joining.unreadable_seeds());
-        sources.find(|source| self.may_be_of_own_cluster(source, self.find_source(source))).copied()
-    }
-
-    /// Answers a hello that this node ignores, or a datagram that it cannot open, if that comes from the address of this
-    /// row. The member may have another key that both nodes share. Or a founder without the right key has replaced it, and
-    /// the answer keeps that node from founding a second council.
-    pub(super) fn answer_ignored_datagram(&mut self, row: Option<Slot>) {
-        if let Some(slot) = row.filter(|slot| self.start_introduction(*slot)) {
-            let to = self.row(slot).address;
-            self.queue_hellos(&to, 0);
-        }
-    }
-
-    /// The source of the last datagram that `note_plain_council` has noted, until the [wait](OTHER_COUNCIL_TIME) is over.
-    pub(crate) fn plain_council_source(&self, now: Instant) -> Option<&Address> {
-        let last = &self.introductions.plain_council;
-        (now < last.until).then_some(&last.source)
-    }
-
-    pub(super) fn form_of(&self, out: &Outgoing<'_>) -> Form {
-        match (self.envelope.sealing(), out.form) {
-            (Some(Sealing::Accept), Some(form)) | (Some(_), Some(form @ Form::Sealed { .. })) => {
-                form
-            }
-            _ if self.seals_to(&out.to) => {
-                Form::Sealed { key_offset: self.key_offset_for(&out.to) }
+    /// The form of a datagram. `receiver` is the row of its receiver; a node without keys needs none.
+    pub(super) fn form_of(&self, out: &Outgoing<'_>, receiver: Option<Slot>) -> Form {
+        let session = receiver.map(|slot| &self.row(slot).session);
+        let must_seal = self.envelope.sealing() == Some(Sealing::Require);
+        match out.form {
+            Some(form) if form != Form::Plain || !must_seal => form,
+            _ if must_seal || session.is_some_and(Session::is_known) => {
+                Form::Sealed { key_offset: session.map_or(0, |session| session.key_offset) }
             }
             _ => Form::Plain,
-        }
-    }
-
-    pub(super) fn seals_to(&self, to: &Address) -> bool {
-        match self.envelope.sealing() {
-            None => false,
-            Some(Sealing::Accept) => {
-                self.find(to).is_some_and(|slot| self.row(slot).session.is_known())
-            }
-            Some(Sealing::Require) => true,
         }
     }
 

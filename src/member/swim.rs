@@ -2,6 +2,7 @@
 
 use super::incarnation::{Incarnation, State};
 use super::row::{Flags, Row, Slot};
+use super::rules::Rules;
 use super::state::gossip::Gossip;
 use super::state::health::Health;
 use super::state::introductions::Introductions;
@@ -56,6 +57,7 @@ pub struct Swim<const N: usize> {
     pub(super) latest_epoch: u64,
     pub(super) notices: Notices,
     pub(super) stats: Stats,
+    pub(crate) rules: Rules,
     pub(super) table: Table<N>,
 }
 
@@ -85,6 +87,7 @@ impl<const N: usize> Swim<N> {
         latest_epoch: 0,
         notices: Notices::NONE,
         stats: Stats::ZERO,
+        rules: Rules::ALL,
         table: Table::EMPTY,
     };
 

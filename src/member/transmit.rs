@@ -102,10 +102,11 @@ impl<const N: usize> Swim<N> {
 
     /// Finishes a datagram and counts it.
     pub(crate) fn close(&mut self, mut out: Outgoing<'_>) -> Transmit {
-        let form = self.form_of(&out);
-        if form != Form::Plain
+        let receiver = self.envelope.sealing().and_then(|_| self.find(&out.to));
+        let form = self.form_of(&out, receiver);
+        if matches!(form, Form::Sealed { .. })
             && !out.is_introduction()
-            && let Some(slot) = self.find(&out.to)
+            && let Some(slot) = receiver
         {
             if self.needs_introduction(slot) {
                 self.introduce_to(slot);
@@ -192,13 +193,10 @@ impl<const N: usize> Swim<N> {
             self.encode_hello(out, &target);
             return true;
         }
-        if self.envelope.sealing() == Some(Sealing::Accept) && !self.seals_to(&target) {
-            // The ping is plain, because this member has not sealed its datagrams so far. So this node also sends a
-            // sealed hello. If the member has the key, it answers the hello, and both nodes seal from then on.
-            self.introduce_to(slot);
-        }
-        if self.row(slot).session.key_offset != 0 {
-            // The member may accept the key in use by now.
+        let session = &self.row(slot).session;
+        let is_plain = self.envelope.sealing() == Some(Sealing::Accept) && !session.is_known();
+        if is_plain || session.key_offset != 0 {
+            // The member may have the key in use by now. Then it answers this hello, and gets that key from then on.
             self.introduce_to(slot);
         }
         if self.probing.probe.stage == Stage::Direct {
@@ -222,7 +220,7 @@ impl<const N: usize> Swim<N> {
             if !flags.is_only(Flags::INTRODUCE) {
                 self.queue_datagram(slot, Flags::default());
             }
-            out.form = Some(Form::KEY_IN_USE);
+            out.form = Some(Form::Sealed { key_offset: 0 });
             self.encode_hello(out, &address);
             self.queue_hellos(&address, 1);
             return true;
@@ -314,6 +312,7 @@ impl<const N: usize> Swim<N> {
                     }
                     refused.encode(&mut out.builder);
                 }
+                Reply::KeyNotice => out.to = to,
                 Reply::Page { buckets, first } => {
                     self.start(out, &to, false, false);
                     let rows = |b: &mut Builder<'_>| self.encode_rows(b, buckets, first);

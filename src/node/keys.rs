@@ -52,9 +52,10 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.poll_member_with_other_key()
     }
 
-    /// A node whose sealed datagrams this node cannot open: it has no key or a wrong one, or the sender belongs to another
-    /// cluster. A live member does not count. Another node than a seed counts only while a seed is silent, or while this
-    /// node is alone and has no seeds. The result is `None` a minute after the last such datagram, or five periods if that is longer. Anybody can forge one.
+    /// A node that has sent a [key notice](crate::seal::KEY_NOTICE), or a sealed datagram that this node cannot open. The
+    /// two nodes have no key in common, or different cluster names. A live member does not count. Another node than a
+    /// seed counts only while a seed is silent, or while this node is alone and has no seeds. The result is `None` a
+    /// minute after the last such datagram, or five periods if that is longer. Anybody can forge one.
     ///
     /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
     #[must_use]

@@ -199,6 +199,7 @@ impl Cluster {
         }
         node.init(&config, [self.nodes_started as u8; 32], self.nodes_started, self.now).unwrap();
         node.protocols.council.set_rules(rules);
+        node.protocols.swim.rules = mutation::rules();
         node.set_keeps_record(!self.diskless.contains(&host));
         if self.diskless.contains(&host) {
             node.set_diskless();

@@ -318,7 +318,12 @@ impl<'a> Builder<'a> {
 
     /// Whether the datagram has a section of this type. The type must be below 64.
     pub(crate) const fn has(&self, kind: u8) -> bool {
-        self.kinds & bit_of(kind) != 0
+        self.has_any(bit_of(kind))
+    }
+
+    /// Whether the datagram has a section of one of these types. Each type has its [bit](bit_of).
+    pub(super) const fn has_any(&self, kinds: u64) -> bool {
+        self.kinds & kinds != 0
     }
 
     /// The number of written bytes.

@@ -15,13 +15,22 @@ use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
 use crate::limits::{CLUSTER_NAME_BYTES, MTU_BYTES};
 use crate::reject::Reject;
-use crate::seal::{OVERHEAD_BYTES, Seal, Sealer, Sealing, VERSION_SEALED};
+use crate::seal::{KEY_NOTICE, OVERHEAD_BYTES, Seal, Sealer, Sealing, VERSION_SEALED};
 
 /// Section types from this one on belong to parts such as the council, not to membership.
 const OTHER_PARTS: u32 = 32;
 
-/// The section types that ask for an answer, and are no answer themselves.
-const REQUESTS: [u8; 7] = [PING, PRE_VOTE, VOTE, APPEND, ASK, LOCK_REQUEST, MESSAGE_CONNECT];
+/// The section types that ask for an answer, and are no answer themselves, as bits.
+const REQUESTS: u64 = bit_of(PING)
+    | bit_of(PRE_VOTE)
+    | bit_of(VOTE)
+    | bit_of(APPEND)
+    | bit_of(ASK)
+    | bit_of(LOCK_REQUEST)
+    | bit_of(MESSAGE_CONNECT);
+
+// Nobody can amplify traffic with a notice, because no valid datagram is shorter.
+const _: () = assert!(KEY_NOTICE.len() == header::BYTES_MIN);
 
 /// The cluster name and the keys of a node, which protect its datagrams.
 #[derive(Debug)]
@@ -136,6 +145,11 @@ impl Envelope {
                     len,
                 )
             }
+            (_, Form::KeyNotice) => {
+                builder.clear();
+                builder.put(&KEY_NOTICE);
+                builder.len()
+            }
             _ => {
                 header::write_checksum_in(self.crc, builder);
                 builder.len()
@@ -167,10 +181,8 @@ pub(crate) enum Form {
     Sealed {
         key_offset: u8,
     },
-}
-
-impl Form {
-    pub(crate) const KEY_IN_USE: Self = Self::Sealed { key_offset: 0 };
+    /// The datagram is a [`KEY_NOTICE`], whatever its content is.
+    KeyNotice,
 }
 
 /// A received datagram, after decryption.
@@ -214,12 +226,18 @@ impl<'a> Outgoing<'a> {
     /// Whether this datagram is an introduction. The seal of an introduction does not cover the address `to`, because
     /// the receiver may advertise another one.
     pub(crate) fn is_introduction(&self) -> bool {
-        [HELLO, CHALLENGE, REFUSED].iter().any(|kind| self.builder.has(*kind))
+        self.builder.has_any(bit_of(HELLO) | bit_of(CHALLENGE) | bit_of(REFUSED))
+    }
+
+    /// Whether this datagram must not be longer than the one that it answers.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.builder.has_any(bit_of(CHALLENGE) | bit_of(REFUSED))
+            || self.form == Some(Form::KeyNotice)
     }
 
     /// Whether the receiver has to answer. The nodes of an inquiry ask and answer with the same section.
     pub(crate) fn expects_answer(&self) -> bool {
-        REQUESTS.iter().chain(&[INQUIRY]).any(|kind| self.builder.has(*kind))
+        self.builder.has_any(REQUESTS | bit_of(INQUIRY))
     }
 
     /// Starts the datagram anew: removes all content, and writes this header.
@@ -282,8 +300,8 @@ impl<'a> Datagram<'a> {
     }
 
     /// Whether the sender asks for an answer. Such a datagram does not show that the sender hears this node.
-    pub(crate) fn is_request(&self) -> bool {
-        REQUESTS.iter().any(|kind| self.has(*kind))
+    pub(crate) const fn is_request(&self) -> bool {
+        self.kinds & REQUESTS != 0
     }
 
     /// Whether a section is about votes or heartbeats, and all others belong to the council, too.

@@ -454,9 +454,9 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(
                 f,
-                "{source} may belong to one, but this node cannot open its sealed datagrams. If that node \
-                 belongs to the cluster, give both the same --key-file and --cluster; otherwise give this node only \
-                 seeds that answer"
+                "{source} may belong to one, but this node cannot open its datagrams. If that node belongs to the \
+                 cluster, give both the same --key-file and --cluster, or this one --seal accept if that node has no \
+                 key; otherwise give this node only seeds of its own cluster that answer"
             )
         } else if away.peek().is_some() {
             f.write_str("its founders wait for ")?;

@@ -58,14 +58,13 @@ fn only_nodes_with_the_key_take_part() {
     council.check_claims();
 }
 
-/// The two nodes are seeds of each other, as if the founder had replaced a member.
+/// The seed has never heard of the founder's address.
 #[test]
 fn founder_without_the_key_says_why_it_waits() {
     let directory = Directory::new();
     let founder = voter(&["--state-dir=STATE", "--bootstrap"]);
-    let join = vec![founder.bind.clone()];
     let more = vec![key_file(&directory, "key"), "--seal=require".into()];
-    let sealed = Agent::start(&Options { join, more, ..Options::default() });
+    let sealed = Agent::start(&Options { more, ..Options::default() });
     let council = Council::start(vec![Options { join: vec![sealed.addr().into()], ..founder }]);
     let why = format!("{} may belong to one, but this node cannot open", sealed.addr());
     eventually("the founder names the sealed node", || {

@@ -91,6 +91,8 @@ pub(crate) enum Reply {
         refused: Refused,
         ack: Option<Token>,
     },
+    /// This reply has no content. Its form makes it a key notice.
+    KeyNotice,
     /// Rows of the member table, from row `first` on. The page contains the rows of bucket b if bit b of `buckets` is
     /// set.
     Page {

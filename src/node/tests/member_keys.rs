@@ -157,3 +157,11 @@ fn paused_voters_do_not_lead_beside_a_recovered_council_that_has_removed_their_k
         assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 5));
     }
 }
+
+#[test]
+fn mutant_that_does_not_greet_a_silent_member_is_found() {
+    assert_needed(
+        crate::member::rules::Rule::GreetSilentMember,
+        paused_voters_do_not_lead_beside_a_recovered_council_that_has_removed_their_key,
+    );
+}

@@ -177,6 +177,75 @@ fn mutant_that_ignores_sealed_datagrams_is_found() {
     assert_needed(Rule::AwaitKey, founders_without_the_right_key_found_no_second_council);
 }
 
+/// No member has a row for the founders, which have each other and host 3 as seeds.
+#[test]
+fn founders_at_new_addresses_without_the_right_key_found_no_second_council() {
+    let cases: [(Option<u8>, &[u8]); 4] =
+        [(Some(2), &[]), (Some(2), &[1]), (Some(2), &[1, 3, 4, 5]), (None, &[1])];
+    for ((cluster_key, keys), has_other_source) in
+        cases.into_iter().flat_map(|case| [(case, false), (case, true)])
+    {
+        let mut cluster = cluster_key.map_or_else(|| Cluster::founded(3), Cluster::sealed);
+        cluster.run(10_000);
+        if has_other_source {
+            cluster.other_sources = std::vec![(3, 100)];
+        }
+        let mut others = core::mem::take(&mut cluster.hosts);
+        for host in [8, 9] {
+            let at = cluster.start(host, None);
+            let founder = &mut cluster.hosts[at].node;
+            if !keys.is_empty() {
+                founder.set_keys(keyring(keys), Sealing::Require, [100 + host; SESSION_BYTES]);
+            }
+            for seed in [3, 17 - host] {
+                founder.join(cluster.now, address(seed)).unwrap();
+            }
+            founder.found(cluster.now, Constants::DEFAULT).unwrap();
+        }
+        others.append(&mut cluster.hosts);
+        cluster.hosts = others;
+        cluster.run(300_000);
+        let has_council = |host: &Host| host.node.council().has_council();
+        assert!(!cluster.hosts[4..].iter().any(has_council), "{cluster_key:?} {keys:?}");
+
+        // The operator corrects the keys.
+        for host in &mut cluster.hosts[4..] {
+            let sealing = if cluster_key.is_some() { Sealing::Require } else { Sealing::Accept };
+            let session = [100 + host.address.octets()[15]; SESSION_BYTES];
+            host.node.set_keys(keyring(&[2]), sealing, session);
+        }
+        cluster.run(30_000);
+        assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 6));
+        assert!(cluster.leader().is_some_and(|leader| leader < 4));
+    }
+}
+
+#[test]
+fn mutant_that_sends_no_key_notice_is_found() {
+    assert_needed(
+        crate::member::rules::Rule::SendKeyNotice,
+        founders_at_new_addresses_without_the_right_key_found_no_second_council,
+    );
+}
+
+/// The seed refuses the first key of the founder, or any key, and sends notices. That must not delay the founding.
+#[test]
+fn founder_does_not_wait_for_a_seed_that_accepts_one_form_of_its_hello() {
+    for seed_keys in [&[][..], &[2]] {
+        let mut cluster = Cluster::new();
+        let (seed, founder) = (cluster.start(1, None), cluster.start(2, None));
+        if !seed_keys.is_empty() {
+            let node = &mut cluster.hosts[seed].node;
+            node.set_keys(keyring(seed_keys), Sealing::Require, [1; SESSION_BYTES]);
+        }
+        let node = &mut cluster.hosts[founder].node;
+        node.set_keys(keyring(&[1, 2]), Sealing::Accept, [2; SESSION_BYTES]);
+        node.found(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(6_000);
+        assert_eq!(cluster.leader(), Some(founder), "{seed_keys:?}");
+    }
+}
+
 /// Host 3 ignores the plain hellos of the founders until a probe has failed, which takes minutes.
 #[test]
 fn founders_without_a_key_join_members_that_accept_plain_datagrams() {

@@ -195,6 +195,13 @@ fn malformed_datagram_shows_its_error_and_offset() {
 }
 
 #[test]
+fn key_notice_is_no_error() {
+    let (outcome, out) = run(format!("81{}", "00".repeat(16)).as_bytes(), None, false);
+    assert_eq!(outcome, Ok(()));
+    assert!(out.contains("the sender has another key"), "{out}");
+}
+
+#[test]
 fn decoding_fails_without_the_key_and_for_overlong_or_empty_input() {
     // The highest bit of the first byte marks a sealed datagram.
     let sealed = PING.replacen("01", "81", 1);

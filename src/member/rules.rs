@@ -1,0 +1,21 @@
+//! The rules of membership that a council rests on.
+
+use crate::rules::RuleSet;
+
+/// A rule of section 2.14 of `docs/wire.md`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Rule {
+    /// A node with several keys greets a member under each of them if that member does not answer a request.
+    GreetSilentMember,
+    /// A node answers an introduction that it cannot accept because of its key.
+    SendKeyNotice,
+}
+
+impl From<Rule> for u32 {
+    fn from(rule: Rule) -> Self {
+        rule as Self
+    }
+}
+
+/// Which of these rules hold. Only tests break some, to show that they are needed.
+pub(crate) type Rules = RuleSet<Rule>;
