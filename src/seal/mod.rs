@@ -19,6 +19,6 @@ mod tests;
 pub use cipher::{Cipher, XChaCha20Poly1305};
 pub use key::{Fingerprint, Key};
 pub use keyring::{Keyring, KeyringError, Sealing};
-pub use sealer::{KEY_NOTICE, SESSION_BYTES, VERSION_SEALED};
 pub(crate) use sealer::{OVERHEAD_BYTES, Seal, Sealer, is_introduction};
+pub use sealer::{SESSION_BYTES, VERSION_SEALED};
 pub(crate) use session::Session;

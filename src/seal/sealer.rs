@@ -14,14 +14,6 @@ use crate::wire::VERSION;
 /// The first byte of a sealed datagram.
 pub const VERSION_SEALED: u8 = VERSION | 0x80;
 
-/// The answer to an introduction that a node cannot accept because of its key, or for lack of one. The notice looks like
-/// a sealed datagram that no key opens, and says nothing about its sender or its cluster.
-pub const KEY_NOTICE: [u8; 17] = {
-    let mut bytes = [0; 17];
-    bytes[0] = VERSION_SEALED;
-    bytes
-};
-
 /// The length of a session's random number, in bytes.
 pub const SESSION_BYTES: usize = 11;
 

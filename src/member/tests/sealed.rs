@@ -6,7 +6,7 @@ use std::vec::Vec;
 use super::world::{World, address};
 use crate::limits::MTU_BYTES;
 use crate::member::State;
-use crate::seal::{KEY_NOTICE, Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
+use crate::seal::{Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
 use crate::wire::{self, Section};
 use crate::{Address, Event, Reject};
 
@@ -121,51 +121,6 @@ fn stranger_without_the_key_stays_outside_and_is_reported() {
         assert!(world.peers[stranger].events.contains(&Event::NoAnswer));
         assert_eq!((world.state(0, 9), world.state(stranger, 1)), (None, None));
     }
-}
-
-/// The answers of the first node to these datagrams, which arrive at once from this source.
-fn answers(world: &mut World, from: Address, datagrams: &[&[u8]]) -> Vec<Vec<u8>> {
-    let (node, mut buffer) = (&mut world.peers[0].node, [0; MTU_BYTES]);
-    for bytes in datagrams {
-        assert!(node.handle_datagram(world.now, from, bytes).is_err());
-    }
-    let next =
-        || node.poll_transmit(world.now, &mut buffer).map(|it| (it.to, buffer[..it.len].to_vec()));
-    core::iter::from_fn(next).filter(|(to, _)| *to == from).map(|(_, bytes)| bytes).collect()
-}
-
-#[test]
-fn only_an_unreadable_introduction_gets_a_key_notice() {
-    let (introduction, other) = ([0x81; 60], [[0x81, 1]; 30].concat());
-    for mut world in [World::cluster(3), World::sealed_cluster(3)] {
-        assert_eq!(answers(&mut world, address(9), &[&introduction]), [KEY_NOTICE]);
-        let too_short = &introduction[..KEY_NOTICE.len() - 1];
-        assert!(answers(&mut world, address(9), &[&other, too_short, &KEY_NOTICE]).is_empty());
-        world.run_ms(2_000);
-        assert!(answers(&mut world, address(2), &[&KEY_NOTICE]).is_empty());
-    }
-}
-
-#[test]
-fn flood_of_unreadable_introductions_leaves_room_for_other_replies() {
-    let mut world = World::sealed_cluster(3);
-    let flood = [&[0x81_u8; 60][..]; 100];
-    assert_eq!(answers(&mut world, address(9), &flood).len(), crate::limits::REPLIES / 2);
-    assert_eq!(world.peers[0].node.stats().overflows, 0);
-}
-
-/// A member that accepts both forms sends a sealed hello with each ping to a member without a key.
-#[test]
-fn members_send_no_key_notices_to_each_other_while_the_cluster_moves_to_sealing() {
-    let mut world = World::cluster(3);
-    world.start_sealed(4, 1, Sealing::Accept);
-    world.run_ms(30_000);
-    assert!(world.is_one_view(4));
-    world.recorded = Some(std::vec![]);
-    world.run_ms(60_000);
-    let recorded = world.recorded.take().unwrap();
-    assert!(recorded.iter().any(|(.., bytes)| bytes[0] == KEY_NOTICE[0]));
-    assert!(recorded.iter().all(|(.., bytes)| *bytes != KEY_NOTICE));
 }
 
 impl World {

@@ -46,7 +46,9 @@ impl Announcements {
                 && council.has_vote()
                 && council.follows(Rule::RetractLeadership);
         let is_introduction = out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE);
-        if !(is_new || is_reminder || is_introduction) || out.is_limited() {
+        // A challenge or a refusal must not be longer than the datagram that it answers.
+        let is_limited = out.builder.has(kind::CHALLENGE) || out.builder.has(kind::REFUSED);
+        if !(is_new || is_reminder || is_introduction) || is_limited {
             return;
         }
         // If a former leader sent `latest`, receivers would believe that it still leads.

@@ -17,7 +17,7 @@ mod tests;
 
 use midge::Address;
 use midge::limits::MTU_BYTES;
-use midge::seal::{KEY_NOTICE, Keyring, VERSION_SEALED};
+use midge::seal::{Keyring, VERSION_SEALED};
 
 use super::options::Options;
 use super::{Failure, connection};
@@ -127,10 +127,6 @@ impl Decoder<'_> {
         line: u64,
     ) -> Result<(), Failure> {
         self.output.number("bytes", bytes.len() as u64);
-        if bytes == KEY_NOTICE && error.is_empty() {
-            self.output.text("key_notice", "the sender has another key or cluster name, or only one of the two nodes has a key");
-            return self.output.finish();
-        }
         let mut text = [0; MTU_BYTES];
         let cluster = self.cluster.unwrap_or("default");
         let opened = self.keyring.and_then(|keys| keys.open(cluster, to, bytes, &mut text));

@@ -2,7 +2,8 @@
 //! and a twentieth of all packets is lost. With a short lease, the leader then loses its lease now and then.
 //!
 //! Rare changes need a long run. With `SOAK_LEASE`, the test tries only that lease, in ms. `SOAK_BUSY` is the number of
-//! busy sessions for each processor. So ten runs with `SOAK_BUSY=2`, each in its own session, share the usual load.
+//! busy sessions for each processor. So ten runs with `SOAK_BUSY=2`, each in its own session, share the busy
+//! sessions. Their own work makes that load heavier than the usual one.
 
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -30,7 +31,7 @@ const LOSS_PERCENT: u8 = 5;
 const BUSY_SESSIONS: u64 = 20;
 
 pub(crate) fn lease(cluster: &mut Cluster, quick: bool) -> Outcome {
-    let length = s(read_number("SOAK_SECONDS")?.unwrap_or(if quick { 10 } else { 200 }));
+    let length = s(read_number("SOAK_SECONDS")?.unwrap_or(if quick { 10 } else { 420 }));
     let mut equipment = equip(cluster, &["SOAK_BIN"])?;
     equipment.ppm = 0;
     let mut counts = Vec::new();
