@@ -263,8 +263,16 @@ pub enum Rule {
     AwaitProbes,
     /// So does one with a silent seed, or with an introduction that is not complete.
     AwaitHellos,
-    /// A founder waits while it cannot open sealed datagrams that may come from its cluster.
+    /// A node answers a datagram that it cannot accept because of a key.
+    SendKeyNotice,
+    /// A founder waits while a node with another key knows a council, or may found one.
     AwaitKey,
+    /// The members of such a founder wait, too.
+    RelayKeyNotice,
+    /// A node refuses a recovery while a node with another key knows a council.
+    RecoveryAwaitsKey,
+    /// A founder whose clock is behind takes its fencing tokens from the start times of most members.
+    TermFromMembers,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.

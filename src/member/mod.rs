@@ -38,6 +38,7 @@ mod member_keys;
 mod news;
 mod notify;
 mod order;
+mod outsiders;
 mod probe;
 mod queries;
 mod receive;
@@ -60,7 +61,6 @@ mod texts;
 mod timeout;
 mod timers;
 mod transmit;
-mod unreadable;
 mod update;
 pub mod view;
 

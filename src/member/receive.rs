@@ -33,8 +33,6 @@ pub struct FromMember<'a> {
 }
 
 impl<const N: usize> Receiver<N> for Swim<N> {
-    const CAN_FOUND: bool = false;
-
     fn swim(&mut self) -> &mut Self {
         self
     }
@@ -119,13 +117,13 @@ impl<const N: usize> Swim<N> {
         let known = self.find(address);
         let is_accepted = received.seal.is_some() || self.accepts_plain(from, known);
         if !is_accepted {
-            // Few datagrams have an announcement, but a ping shows that its sender expects a member at this address.
-            if datagram.has(kind::BEACON) || datagram.has(kind::PING) && !self.is_live(address) {
+            // Few datagrams have an announcement, but a ping shows that its sender expects a member at this address. A
+            // challenge is the answer of the first release to a key probe.
+            let is_sign = datagram.has(kind::PING) || datagram.has(kind::CHALLENGE);
+            if datagram.has(kind::BEACON) || is_sign && !self.is_live(address) {
                 self.note_plain_council(from);
             }
-            if datagram.has(kind::HELLO) {
-                self.answer_ignored_datagram(from, known, true);
-            }
+            self.answer_ignored_datagram(known.filter(|_| datagram.has(kind::HELLO)));
             return Err(Reject::Version);
         }
         // A member with the key answers a plain hello with a plain challenge, too.

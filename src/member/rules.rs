@@ -7,8 +7,6 @@ use crate::rules::RuleSet;
 pub(crate) enum Rule {
     /// A node with several keys greets a member under each of them if that member does not answer a request.
     GreetSilentMember,
-    /// A node answers an introduction that it cannot accept because of its key.
-    SendKeyNotice,
 }
 
 impl From<Rule> for u32 {

@@ -16,7 +16,7 @@ use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{KEY_NOTICE, Keyring, SESSION_BYTES, Sealer, Sealing, Session, is_introduction};
+use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, is_introduction};
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
 
@@ -32,9 +32,6 @@ const LONGEST_INTRODUCTION_PAUSE: Duration = Duration::from_secs(1);
 
 /// Handles datagrams after their decryption.
 pub(crate) trait Receiver<const N: usize> {
-    /// Whether the receiver can found a council. Only then does it matter who sends datagrams that it cannot open.
-    const CAN_FOUND: bool = true;
-
     /// The membership, which has the keys.
     fn swim(&mut self) -> &mut Swim<N>;
 
@@ -45,6 +42,9 @@ pub(crate) trait Receiver<const N: usize> {
         from: Address,
         received: Received<'_>,
     ) -> Result<(), Reject>;
+
+    /// Handles a sealed datagram that none of the keys opens. Membership has handled it already.
+    fn handle_unreadable(&mut self, _now: Instant, _from: Address, _bytes: &[u8]) {}
 }
 
 /// Decrypts a datagram if it is sealed, and hands it to the receiver.
@@ -58,29 +58,7 @@ pub(crate) fn receive<const N: usize, R: Receiver<N>>(
     if is_sealed(bytes) && receiver.swim().envelope.sealing().is_some() {
         return receive_sealed(receiver, now, from, bytes);
     }
-    let result = receiver.handle_received(now, from, Received::plain(bytes));
-    if is_sealed(bytes) && result == Err(Reject::Version) {
-        handle_unreadable(receiver, &from, bytes);
-    }
-    result
-}
-
-/// Handles a sealed datagram that no key opens. Returns the row of its sender.
-fn handle_unreadable<const N: usize, R: Receiver<N>>(
-    receiver: &mut R,
-    from: &Address,
-    bytes: &[u8],
-) -> Option<Slot> {
-    let swim = receiver.swim();
-    let known = swim.find_source(from);
-    if R::CAN_FOUND {
-        swim.note_unreadable(from, known);
-    }
-    // If a notice got an answer, two nodes could answer each other for ever.
-    if bytes != KEY_NOTICE {
-        swim.answer_ignored_datagram(from, known, is_introduction(bytes));
-    }
-    known
+    receiver.handle_received(now, from, Received::plain(bytes))
 }
 
 /// This is a separate function, because only sealed datagrams need the stack for `text`.
@@ -107,8 +85,7 @@ fn receive_sealed<const N: usize, R: Receiver<N>>(
             swim.now = now;
             swim.count_reject(reject);
             if reject == Reject::Checksum {
-                let known = handle_unreadable(receiver, &from, bytes);
-                let swim = receiver.swim();
+                let known = swim.find_source(&from);
                 // If an introduction cannot be decrypted, its sender has another key or is in another cluster. With any
                 // other datagram, the reason can also be that it was sent to a former address of this node. So only
                 // introductions are reported. A member that works with this node may greet it under further keys.
@@ -116,6 +93,8 @@ fn receive_sealed<const N: usize, R: Receiver<N>>(
                 if is_introduction(bytes) && !known.is_some_and(|slot| is_working(swim.row(slot))) {
                     swim.notices.report_foreign_cluster(now, &from);
                 }
+                swim.answer_ignored_datagram(known);
+                receiver.handle_unreadable(now, from, bytes);
             }
             Err(reject)
         }
@@ -181,6 +160,15 @@ impl<const N: usize> Swim<N> {
         }
         let delay = self.setup.period.times(PERIODS_WITHOUT_A_KEY).min(LONGEST_WITHOUT_A_KEY);
         self.notices.report_source(self.now, from, delay, Event::NotSealed { from: *from });
+    }
+
+    /// Answers a hello that this node ignores, or a datagram that it cannot open, if that comes from the address of this
+    /// row. The member may have another key that both nodes share.
+    pub(super) fn answer_ignored_datagram(&mut self, row: Option<Slot>) {
+        if let Some(slot) = row.filter(|slot| self.start_introduction(*slot)) {
+            let to = self.row(slot).address;
+            self.queue_hellos(&to, 0);
+        }
     }
 
     /// The form of a datagram. `receiver` is the row of its receiver; a node without keys needs none.

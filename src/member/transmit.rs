@@ -312,7 +312,6 @@ impl<const N: usize> Swim<N> {
                     }
                     refused.encode(&mut out.builder);
                 }
-                Reply::KeyNotice => out.to = to,
                 Reply::Page { buckets, first } => {
                     self.start(out, &to, false, false);
                     let rows = |b: &mut Builder<'_>| self.encode_rows(b, buckets, first);

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::address::Address;
 use crate::council::{
-    Announcement, Constants, Council, LONG_DISK_STALL, LeaseEnd, Now, Role, Round, Voter,
+    Announcement, Constants, Council, LONG_DISK_STALL, LeaseEnd, Now, Role, Round, Rule, Voter,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
@@ -124,10 +124,17 @@ impl<const N: usize> Node<N> {
         self.announcements.unrelated_council(&self.protocols, self.now)
     }
 
-    /// Says why a separately founded council prevents a forced recovery on this node, if one does.
+    /// Says why a separately founded council, or one with other keys, prevents a forced recovery on this node, if one does.
     #[must_use]
     pub fn recovery_obstacle(&self, now: Instant) -> Option<RecoveryObstacle> {
-        self.announcements.recovery_obstacle(&self.protocols, now)
+        let Self { protocols, announcements, key_notices, .. } = self;
+        announcements.recovery_obstacle(protocols, now).or_else(|| {
+            let outsider = key_notices.with_council(&protocols.swim, now)?;
+            // Any other refusal says more: the outsider itself may be the one with a wrong key.
+            let is_only_reason = recovery::check(protocols, announcements, now).is_ok();
+            (is_only_reason && protocols.council.follows(Rule::RecoveryAwaitsKey))
+                .then_some(RecoveryObstacle::OtherKey(outsider))
+        })
     }
 
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no
@@ -362,7 +369,8 @@ impl<const N: usize> Node<N> {
         if !self.is_started() {
             return Err(RecoverError::Unknown);
         }
-        recovery::check(&self.protocols, &self.announcements, now)
+        recovery::check(&self.protocols, &self.announcements, now)?;
+        self.recovery_obstacle(now).map_or(Ok(()), |obstacle| Err(obstacle.into()))
     }
 
     /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The recovery

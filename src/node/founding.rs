@@ -5,6 +5,7 @@ use core::fmt;
 use heapless::Vec;
 
 use super::announcements::Announcements;
+use super::key_notices::KeyNotices;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
 use super::voters::needs_default_lease;
 use crate::address::Address;
@@ -104,6 +105,7 @@ impl Founders {
         &mut self,
         protocols: &mut Protocols<N>,
         announcements: &mut Announcements,
+        key_notices: &KeyNotices,
         was_paused: bool,
         now: Instant,
     ) -> bool {
@@ -124,6 +126,9 @@ impl Founders {
         announcements.note_member_with_memory(protocols, now);
         let clocks = protocols.clocks(now);
         protocols.update_least_term(now);
+        if !has_begun {
+            protocols.note_time_of_members(now);
+        }
         let me = protocols.council.me().id;
         let has_later_claim = matches!(self, Self::Claimant(..))
             && is_of_other_claimant(announcements.remembered_cluster(), me);
@@ -138,7 +143,9 @@ impl Founders {
                 && matches!(self, Self::Alone(_))
                 && announcements.is_founder_cut_off(protocols)
             || protocols.swim.plain_council_source(now).is_some()
-            || !has_begun && !matches!(self, Self::Claimant(..)) && may_lack_key(protocols, now);
+            || !has_begun
+                && !matches!(self, Self::Claimant(..))
+                && may_lack_key(protocols, key_notices, now);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
         let is_going = protocols.swim.status().leaving
             || protocols.council.is_stopping() && !protocols.council.has_council();
@@ -205,9 +212,13 @@ fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool
         && protocols.council.follows(Rule::AwaitProbes)
 }
 
-/// Whether this node may belong to a sealed cluster that it cannot join.
-fn may_lack_key<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
-    protocols.swim.unreadable_source(now).is_some() && protocols.council.follows(Rule::AwaitKey)
+/// Whether this node may belong to a cluster that it cannot join because of a key.
+fn may_lack_key<const N: usize>(
+    protocols: &Protocols<N>,
+    notices: &KeyNotices,
+    now: Instant,
+) -> bool {
+    notices.awaited(&protocols.swim, now).is_some() && protocols.council.follows(Rule::AwaitKey)
 }
 
 /// The constants of a new council, if the driver has given these.

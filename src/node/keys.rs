@@ -52,15 +52,14 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.poll_member_with_other_key()
     }
 
-    /// A node that has sent a [key notice](crate::seal::KEY_NOTICE), or a sealed datagram that this node cannot open. The
-    /// two nodes have no key in common, or different cluster names. A live member does not count. Another node than a
-    /// seed counts only while a seed is silent, or while this node is alone and has no seeds. The result is `None` a
-    /// minute after the last such datagram, or five periods if that is longer. Anybody can forge one.
+    /// A node with the same cluster name that has no key in common with this one, and knows a council or may found one.
+    /// That node or a member has said so in a [key notice](crate::wire::key_notice), which anybody can forge. A notice
+    /// expires after a minute, or five periods if that is longer. That of a seed with a council stays while it is a seed.
     ///
     /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
     #[must_use]
     pub fn unreadable_source(&self) -> Option<Address> {
-        self.protocols.swim.unreadable_source(self.now)
+        self.key_notices.awaited(&self.protocols.swim, self.now)
     }
 
     /// Whether this node has received sealed datagrams from the member at this address since that member started.

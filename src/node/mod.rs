@@ -15,6 +15,7 @@
 //! - `ending`: how the last node ends the council
 //! - `claim`, `forgetting`: what the founding claim means for a council, and how a node forgets one
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
+//! - `key_notices`: how nodes without a common key avoid a second council
 //! - `links`: which followers reach each other
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `predecessor_news`: how the members learn which council has given the claim back before theirs
@@ -41,6 +42,7 @@ mod founding;
 mod hello_wait;
 mod id_conflicts;
 mod inquiry;
+mod key_notices;
 mod keys;
 mod last_resort;
 mod last_term;
@@ -90,6 +92,7 @@ use end_news::EndNews;
 pub use founding::FoundError;
 use id_conflicts::IdConflicts;
 use inquiry::InquiryRounds;
+use key_notices::KeyNotices;
 pub use leadership::{Leadership, Validity, VoterStatus};
 pub use locks::WithLocks;
 pub use messages::WithMessages;
@@ -135,6 +138,7 @@ pub struct Node<const N: usize> {
     tasks: Tasks,
     reports: Reports,
     id_conflicts: IdConflicts,
+    key_notices: KeyNotices,
     /// When a new leader checks again whether earlier leases have ended.
     lease_check_at: Instant,
     /// See [`first_term`](Self::first_term).
@@ -167,6 +171,7 @@ impl<const N: usize> Node<N> {
         tasks: Tasks::EMPTY,
         reports: Reports::EMPTY,
         id_conflicts: IdConflicts::NONE,
+        key_notices: KeyNotices::NONE,
         lease_check_at: Instant::ZERO,
         first_term: Term::ZERO,
         refused_sections: 0,
@@ -221,6 +226,7 @@ impl<const N: usize> Node<N> {
         self.reports = self.reports.with_leader_only();
         self.reports.note_persisted();
         self.id_conflicts = IdConflicts::NONE;
+        self.key_notices = KeyNotices::new(now);
         self.lease_check_at = Instant::FAR_FUTURE;
         self.refused_sections = 0;
         Ok(())
@@ -246,6 +252,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
+        self.key_notices.handle_timeout(&self.protocols.swim, now);
         self.review_abstention(now);
         if self.protocols.council.handle_doubt_timeout(now) {
             self.believe_doubted_end(now);
@@ -298,8 +305,9 @@ impl<const N: usize> Node<N> {
             return Some(self.protocols.swim.close(out));
         }
         if !self.protocols.swim.encode_next(now, &mut out) {
-            return None;
+            return self.encode_key_notice(now, &mut out).then(|| self.protocols.swim.close(out));
         }
+        self.relay_key_notice(now, out.to);
         self.protocols.swim.note_family(&out.to);
         self.announcements.add_to_datagram(&self.protocols, now, &mut out);
         Some(self.protocols.swim.close(out))
@@ -471,8 +479,9 @@ impl<const N: usize> Node<N> {
     }
 
     fn run_tasks(&mut self, now: Instant) {
-        let Self { protocols, announcements, id_conflicts, tasks, .. } = self;
-        tasks.handle_timeout(protocols, announcements, id_conflicts, now);
+        self.probe_silent_seed(now);
+        let Self { protocols, announcements, id_conflicts, key_notices, tasks, .. } = self;
+        tasks.handle_timeout(protocols, announcements, id_conflicts, key_notices, now);
         if tasks.shutdown.take_wish_to_lead() {
             let to = protocols.council.me().id;
             // If this request fails, the next round of the check makes another one.

@@ -86,6 +86,10 @@ impl<const N: usize, P: Part<N>> Receiver<N> for WithParts<'_, N, P> {
         }
         Ok(())
     }
+
+    fn handle_unreadable(&mut self, now: Instant, from: Address, bytes: &[u8]) {
+        self.node.handle_unreadable(now, from, bytes);
+    }
 }
 
 impl<const N: usize, P: Part<N>> WithParts<'_, N, P> {

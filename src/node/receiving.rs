@@ -26,6 +26,10 @@ impl<const N: usize> Receiver<N> for Node<N> {
     ) -> Result<(), Reject> {
         self.receive_datagram(now, from, received).map(drop)
     }
+
+    fn handle_unreadable(&mut self, now: Instant, from: Address, bytes: &[u8]) {
+        self.answer_rejected(now, from, bytes, Reject::Checksum);
+    }
 }
 
 impl<const N: usize> Node<N> {
@@ -38,10 +42,12 @@ impl<const N: usize> Node<N> {
         received: Received<'a>,
     ) -> Result<Option<FromMember<'a>>, Reject> {
         self.now = now;
+        self.receive_key_notice(now, from, &received)?;
+        let bytes = received.bytes;
         let received = self.protocols.swim.receive_datagram(now, from, received);
         // The sender of a rejected datagram may get a challenge, too.
         self.protocols.note_unverified(now);
-        let received = received?;
+        let received = received.inspect_err(|why| self.answer_rejected(now, from, bytes, *why))?;
         self.handle_introduction(now);
         self.handle_stop(now);
         self.handle_left_voter(now);

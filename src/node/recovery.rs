@@ -18,7 +18,7 @@ const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter
                        addresses of all voters but one that works and has the greatest version, and recover the \
                        council there";
 
-/// Why a council is not recovered. If the cause is another council among the members,
+/// Why a council is not recovered. If the cause is another council or another key,
 /// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoverError {
@@ -58,8 +58,8 @@ impl fmt::Display for RecoverError {
 
 impl core::error::Error for RecoverError {}
 
-/// A separately founded council that prevents a forced recovery. Two such councils do not become one, so after a
-/// recovery, both could have a leader for good.
+/// A council that prevents a forced recovery, because it was founded separately or has other keys. Two such councils do
+/// not become one, so after a recovery, both could have a leader for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryObstacle {
     /// The live member at this address leads that council.
@@ -69,13 +69,15 @@ pub enum RecoveryObstacle {
     /// That council has greater fencing tokens, and the live member at this address belongs to it. If one of the two
     /// councils is recovered, it has to be that one.
     GreaterTokens(Address),
+    /// The node at this address knows a council, but has no key in common with this node. The voters may be with it.
+    OtherKey(Address),
 }
 
 impl From<RecoveryObstacle> for RecoverError {
     fn from(obstacle: RecoveryObstacle) -> Self {
         match obstacle {
             RecoveryObstacle::Leader(_) => Self::Majority,
-            RecoveryObstacle::Election => Self::Suspected,
+            RecoveryObstacle::Election | RecoveryObstacle::OtherKey(_) => Self::Suspected,
             RecoveryObstacle::GreaterTokens(member) => Self::Newer(member),
         }
     }
@@ -248,6 +250,7 @@ pub(super) fn recover<const N: usize>(
         ..if announced.id > own.id { announced } else { own }
     };
     protocols.update_least_term(now);
+    protocols.note_time_of_members(now);
     protocols.council.take_constants(constants);
     protocols.council.recover(&clocks, &lost, random)
 }

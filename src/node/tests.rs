@@ -27,6 +27,7 @@ mod founders;
 mod inferred_ends;
 mod inquiries;
 mod inquiry_handovers;
+mod key_notices;
 mod killed_leavers;
 mod known_leader;
 mod last_node;

@@ -7,6 +7,7 @@ use heapless::String;
 
 use super::codec::{Builder, Flaw, Reader};
 use super::header::{self, ClusterCrc, Condition, Header};
+use super::key_notice;
 use super::kind::{
     APPEND, APPEND_ACK, ASK, CHALLENGE, CONSTANTS, COUNCIL, HELLO, INQUIRY, LOCK_REQUEST,
     MESSAGE_ACK, MESSAGE_CONNECT, PING, PRE_VOTE, REFUSED, VOTE, bit_of,
@@ -15,7 +16,7 @@ use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
 use crate::limits::{CLUSTER_NAME_BYTES, MTU_BYTES};
 use crate::reject::Reject;
-use crate::seal::{KEY_NOTICE, OVERHEAD_BYTES, Seal, Sealer, Sealing, VERSION_SEALED};
+use crate::seal::{OVERHEAD_BYTES, Seal, Sealer, Sealing, VERSION_SEALED};
 
 /// Section types from this one on belong to parts such as the council, not to membership.
 const OTHER_PARTS: u32 = 32;
@@ -28,9 +29,6 @@ const REQUESTS: u64 = bit_of(PING)
     | bit_of(ASK)
     | bit_of(LOCK_REQUEST)
     | bit_of(MESSAGE_CONNECT);
-
-// Nobody can amplify traffic with a notice, because no valid datagram is shorter.
-const _: () = assert!(KEY_NOTICE.len() == header::BYTES_MIN);
 
 /// The cluster name and the keys of a node, which protect its datagrams.
 #[derive(Debug)]
@@ -122,6 +120,15 @@ impl Envelope {
         Datagram::read(received.bytes).map_err(|_| Reject::Malformed)
     }
 
+    /// Whether a datagram that is not sealed has the checksum of this cluster.
+    pub(crate) fn has_checksum(&self, bytes: &[u8]) -> bool {
+        header::has_checksum(self.crc, bytes)
+    }
+
+    pub(crate) fn is_key_probe(&self, bytes: &[u8]) -> bool {
+        key_notice::is_probe(self.crc, bytes)
+    }
+
     /// Creates an empty datagram in this buffer, with room for its seal.
     pub(crate) fn start<'a>(&self, buffer: &'a mut [u8; MTU_BYTES]) -> Outgoing<'a> {
         let seal_bytes = if self.sealer().is_some() { OVERHEAD_BYTES } else { 0 };
@@ -144,11 +151,6 @@ impl Envelope {
                     buffer,
                     len,
                 )
-            }
-            (_, Form::KeyNotice) => {
-                builder.clear();
-                builder.put(&KEY_NOTICE);
-                builder.len()
             }
             _ => {
                 header::write_checksum_in(self.crc, builder);
@@ -181,8 +183,8 @@ pub(crate) enum Form {
     Sealed {
         key_offset: u8,
     },
-    /// The datagram is a [`KEY_NOTICE`], whatever its content is.
-    KeyNotice,
+    /// Plain, even if the node requires sealing. Only key notices and key probes have this form.
+    NeverSealed,
 }
 
 /// A received datagram, after decryption.
@@ -227,12 +229,6 @@ impl<'a> Outgoing<'a> {
     /// the receiver may advertise another one.
     pub(crate) fn is_introduction(&self) -> bool {
         self.builder.has_any(bit_of(HELLO) | bit_of(CHALLENGE) | bit_of(REFUSED))
-    }
-
-    /// Whether this datagram must not be longer than the one that it answers.
-    pub(crate) fn is_limited(&self) -> bool {
-        self.builder.has_any(bit_of(CHALLENGE) | bit_of(REFUSED))
-            || self.form == Some(Form::KeyNotice)
     }
 
     /// Whether the receiver has to answer. The nodes of an inquiry ask and answer with the same section.

@@ -160,14 +160,17 @@ impl ClusterCrc {
 }
 
 pub(super) fn check(cluster: ClusterCrc, bytes: &[u8]) -> Result<(), Reject> {
-    let [version, c0, c1, c2, c3, rest @ ..] = bytes else { return Err(Reject::Short) };
+    let [version, _, _, _, _, ..] = bytes else { return Err(Reject::Short) };
     if *version != VERSION {
         return Err(Reject::Version);
     }
-    if u32::from_le_bytes([*c0, *c1, *c2, *c3]) != checksum(cluster, rest) {
-        return Err(Reject::Checksum);
-    }
-    Ok(())
+    if has_checksum(cluster, bytes) { Ok(()) } else { Err(Reject::Checksum) }
+}
+
+/// Whether a datagram has the right checksum for this cluster, whatever its first byte is.
+pub(super) fn has_checksum(cluster: ClusterCrc, bytes: &[u8]) -> bool {
+    let [_, c0, c1, c2, c3, rest @ ..] = bytes else { return false };
+    u32::from_le_bytes([*c0, *c1, *c2, *c3]) == checksum(cluster, rest)
 }
 
 /// Whether a datagram has the version [`VERSION`], and the right checksum for this cluster.

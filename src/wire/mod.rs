@@ -11,6 +11,7 @@ mod crc_32c;
 pub(crate) mod envelope;
 pub mod header;
 pub mod introduction;
+pub mod key_notice;
 pub mod kind;
 pub mod probe;
 mod read;

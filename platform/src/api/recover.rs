@@ -39,6 +39,12 @@ impl fmt::Display for Refusal {
                 "{member} is of another council, which has greater fencing tokens. If it has no leader, recover that \
                  council there. {TO_HAVE_ONE_CLUSTER}"
             ),
+            Self::OtherCouncil(RecoveryObstacle::OtherKey(source)) => write!(
+                f,
+                "{source} knows a council, but has no key in common with this node. The voters may run there, so a \
+                 recovery could make a second leader. Give both nodes the same --key-file. If that node belongs to \
+                 another cluster, block its datagrams, and try again in a minute"
+            ),
         }
     }
 }
@@ -52,7 +58,10 @@ impl<const N: usize> Api<'_, N> {
             return Some(Refusal::Disk(trouble));
         }
         let error = self.node.check_recovery(self.now).err()?;
-        let obstacle = self.node.recovery_obstacle(self.now).filter(|_| !has_leader);
+        let obstacle = self
+            .node
+            .recovery_obstacle(self.now)
+            .filter(|obstacle| !has_leader || matches!(obstacle, RecoveryObstacle::OtherKey(_)));
         Some(obstacle.map_or(Refusal::Council(error), Refusal::OtherCouncil))
     }
 

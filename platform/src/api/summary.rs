@@ -360,6 +360,12 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(f, "; this node is not a voter: {why}")?;
         }
+        if let Some(source) = self.node.unreadable_source() {
+            write!(
+                f,
+                "; {source} has no key in common with this node, so compare their --key-file"
+            )?;
+        }
         let is_hopeless = !has_majority(&counts) || self.node.check_recovery(self.now.mono).is_ok();
         // That voter may have other voters, of which too few are left.
         let (council, newest) = (self.node.council(), voters.iter().max_by_key(|it| it.accepted));
@@ -435,7 +441,17 @@ impl<const N: usize> Summary<'_, N> {
         let mut away = self.node.founders().iter().copied().filter(is_away).peekable();
         let mut not_agreed = self.node.council().missing_founders().peekable();
         f.write_str("no council: ")?;
-        if let Some(member) = self.node.remembering_member() {
+        if let Some(source) =
+            self.node.unreadable_source().filter(|_| self.voting.founding_claim == 0)
+        {
+            write!(
+                f,
+                "{source} knows one or may found one, but has no key in common with this node. Give both the same \
+                 --key-file, or start this one with --seal accept if that node has no key. If it belongs to another \
+                 cluster, give the clusters different names with --cluster. If its cluster is gone for good, restart \
+                 this agent"
+            )
+        } else if let Some(member) = self.node.remembering_member() {
             self.write_names(f, &mut [member].into_iter())?;
             f.write_str(if member == self.node.council().me().address {
                 " remembers one whose voters are away: start them, or see midge recover --plan there"
@@ -448,15 +464,6 @@ impl<const N: usize> Summary<'_, N> {
                 "{source} may belong to one, but sends without a key, so this node ignores it. If that node belongs to the \
                  cluster, give it the key, or start this one with --seal accept until all nodes have the key; \
                  otherwise block its datagrams"
-            )
-        } else if let Some(source) =
-            self.node.unreadable_source().filter(|_| self.voting.founding_claim == 0)
-        {
-            write!(
-                f,
-                "{source} may belong to one, but this node cannot open its datagrams. If that node belongs to the \
-                 cluster, give both the same --key-file and --cluster, or this one --seal accept if that node has no \
-                 key; otherwise give this node only seeds of its own cluster that answer"
             )
         } else if away.peek().is_some() {
             f.write_str("its founders wait for ")?;

@@ -63,15 +63,35 @@ fn only_nodes_with_the_key_take_part() {
 fn founder_without_the_key_says_why_it_waits() {
     let directory = Directory::new();
     let founder = voter(&["--state-dir=STATE", "--bootstrap"]);
-    let more = vec![key_file(&directory, "key"), "--seal=require".into()];
-    let sealed = Agent::start(&Options { more, ..Options::default() });
+    let key = key_file(&directory, "key");
+    let cluster = Council::found(1, &["--state-dir=STATE", &key, "--seal=require"]);
+    let sealed = &cluster.agents[0];
     let council = Council::start(vec![Options { join: vec![sealed.addr().into()], ..founder }]);
-    let why = format!("{} may belong to one, but this node cannot open", sealed.addr());
+    let why = format!("{} knows one or may found one, but has no key in common", sealed.addr());
     eventually("the founder names the sealed node", || {
         let status = stdout(&council.agents[0].client(&["status"]));
         let words: Vec<_> = status.split_whitespace().collect();
         if words.join(" ").contains(&why) { Ok(()) } else { Err(status) }
     });
+}
+
+/// The voters run, and the network works.
+#[test]
+fn member_with_a_wrong_key_refuses_a_recovery() {
+    let directory = Directory::new();
+    let key = key_file(&directory, "key");
+    let council = Council::found(3, &["--state-dir=STATE", &key, "--seal=require"]);
+    council.wait_for_three_live_voters();
+    let stray = &council.agents[2];
+    key_file(&directory, "key");
+    stray.signal(Signal::SIGHUP);
+    eventually("the plan names the key", || {
+        let plan = stdout(&stray.client(&["recover", "--plan"]));
+        let words: Vec<_> = plan.split_whitespace().collect();
+        if words.join(" ").contains("has no key in common") { Ok(()) } else { Err(plan) }
+    });
+    assert!(!stray.client(&["recover", "--force"]).status.success());
+    council.check_claims();
 }
 
 /// A cluster whose agents restart one by one with other options.

@@ -30,8 +30,6 @@ pub(crate) struct Introductions {
     pub(crate) may_repeat_incarnation: bool,
     /// The last plain datagram that this node has ignored, and that has shown an existing council.
     pub(crate) plain_council: ClusterSign,
-    /// The last sealed datagram that this node could not open, if it may be from the cluster of this node.
-    pub(crate) unreadable: ClusterSign,
     /// The member that has most recently begun to get another key than the one in use.
     pub(crate) last_with_other_key: Option<Slot>,
 }
@@ -47,7 +45,6 @@ impl Introductions {
         refute_other_node_after: Instant::ZERO,
         may_repeat_incarnation: false,
         plain_council: ClusterSign::NONE,
-        unreadable: ClusterSign::NONE,
         last_with_other_key: None,
     };
 }
@@ -91,8 +88,6 @@ pub(crate) enum Reply {
         refused: Refused,
         ack: Option<Token>,
     },
-    /// This reply has no content. Its form makes it a key notice.
-    KeyNotice,
     /// Rows of the member table, from row `first` on. The page contains the rows of bucket b if bit b of `buckets` is
     /// set.
     Page {

@@ -37,8 +37,6 @@ pub(crate) struct Joining {
     replied: u32,
     /// The seeds that are not on the operator's list, one bit each. The application only remembers them as members.
     remembered: u32,
-    /// The seeds that have sent a sealed datagram which this node could not open, one bit each.
-    unreadable: u32,
     /// The seeds that are still to get a hello in the present round, one bit each.
     due: u32,
     /// No other round begins before this instant.
@@ -70,7 +68,6 @@ impl Joining {
         refused: 0,
         replied: 0,
         remembered: 0,
-        unreadable: 0,
         due: 0,
         next_round_at: Instant::ZERO,
         lacks_leader: false,
@@ -101,8 +98,8 @@ impl Joining {
         self.seeds.remove(at);
         self.next_seed -= u8::from(usize::from(self.next_seed) > at);
         let before = (1 << at) - 1;
-        let Self { wanted, replied, remembered, unreadable, due, .. } = self;
-        for bits in [wanted, replied, remembered, unreadable, due] {
+        let Self { wanted, replied, remembered, due, .. } = self;
+        for bits in [wanted, replied, remembered, due] {
             *bits = *bits & before | *bits >> 1 & !before;
         }
         self.refused = 0;
@@ -165,22 +162,6 @@ impl Joining {
 
     pub(crate) const fn has_refused(&self, at: usize) -> bool {
         self.refused >> at & 1 != 0
-    }
-
-    /// Does nothing if `source` is no seed.
-    pub(crate) fn record_unreadable(&mut self, source: &Address) {
-        if let Some(at) = self.seeds.iter().position(|seed| seed == source) {
-            self.unreadable |= 1 << at;
-        }
-    }
-
-    pub(crate) const fn forget_unreadable(&mut self) {
-        self.unreadable = 0;
-    }
-
-    pub(crate) fn unreadable_seeds(&self) -> impl Iterator<Item = &Address> {
-        let seeds = self.seeds.iter().enumerate();
-        seeds.filter(|(at, _)| self.unreadable >> at & 1 != 0).map(|(_, seed)| seed)
     }
 
     pub(crate) const fn record_answer(&mut self, at: usize) {

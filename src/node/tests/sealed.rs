@@ -13,7 +13,7 @@ pub(super) fn keyring(keys: &[u8]) -> Keyring {
 
 impl Cluster {
     /// Host 1 founds a council, and three more hosts start. All four nodes have this key, and require sealing.
-    fn sealed(key: u8) -> Self {
+    pub(super) fn sealed(key: u8) -> Self {
         let mut cluster = Self::founded(3);
         for host in &mut cluster.hosts {
             let session = [host.address.octets()[15]; SESSION_BYTES];
@@ -153,97 +153,9 @@ fn founder_does_not_wait_for_a_member_with_a_further_key_and_another_source_addr
     assert_eq!(cluster.leader(), Some(founder));
 }
 
-/// Host 5 starts late, and with another key. Then it gets the key of the founder.
-#[test]
-fn founder_still_waits_for_an_unreadable_seed_when_another_one_becomes_a_member() {
-    let mut cluster = with_replaced_seeds(60_000, 0, Sealing::Require, &[1]);
-    cluster.hosts[4].cut = true;
-    cluster.run(10_000);
-    assert_eq!(cluster.hosts[3].node.unreadable_source(), Some(address(3)));
-    cluster.hosts[..3].iter_mut().for_each(|host| host.cut = true);
-    cluster.hosts[4].node.set_keys(keyring(&[3]), Sealing::Require, [0; SESSION_BYTES]);
-    cluster.hosts[4].cut = false;
-    cluster.run(20_000);
-    assert_eq!(cluster.hosts[3].node.unreadable_source(), Some(address(5)));
-    cluster.hosts[4].node.set_keys(keyring(&[1]), Sealing::Require, [0; SESSION_BYTES]);
-    cluster.run(25_000);
-    assert!(cluster.hosts[3].node.member(address(5)).is_some_and(|member| member.is_live()));
-    assert_eq!(cluster.hosts[3].node.unreadable_source(), Some(address(3)));
-    assert!(!cluster.hosts[3].node.council().has_council());
-}
-
 #[test]
 fn mutant_that_ignores_sealed_datagrams_is_found() {
     assert_needed(Rule::AwaitKey, founders_without_the_right_key_found_no_second_council);
-}
-
-/// No member has a row for the founders, which have each other and host 3 as seeds.
-#[test]
-fn founders_at_new_addresses_without_the_right_key_found_no_second_council() {
-    let cases: [(Option<u8>, &[u8]); 4] =
-        [(Some(2), &[]), (Some(2), &[1]), (Some(2), &[1, 3, 4, 5]), (None, &[1])];
-    for ((cluster_key, keys), has_other_source) in
-        cases.into_iter().flat_map(|case| [(case, false), (case, true)])
-    {
-        let mut cluster = cluster_key.map_or_else(|| Cluster::founded(3), Cluster::sealed);
-        cluster.run(10_000);
-        if has_other_source {
-            cluster.other_sources = std::vec![(3, 100)];
-        }
-        let mut others = core::mem::take(&mut cluster.hosts);
-        for host in [8, 9] {
-            let at = cluster.start(host, None);
-            let founder = &mut cluster.hosts[at].node;
-            if !keys.is_empty() {
-                founder.set_keys(keyring(keys), Sealing::Require, [100 + host; SESSION_BYTES]);
-            }
-            for seed in [3, 17 - host] {
-                founder.join(cluster.now, address(seed)).unwrap();
-            }
-            founder.found(cluster.now, Constants::DEFAULT).unwrap();
-        }
-        others.append(&mut cluster.hosts);
-        cluster.hosts = others;
-        cluster.run(300_000);
-        let has_council = |host: &Host| host.node.council().has_council();
-        assert!(!cluster.hosts[4..].iter().any(has_council), "{cluster_key:?} {keys:?}");
-
-        // The operator corrects the keys.
-        for host in &mut cluster.hosts[4..] {
-            let sealing = if cluster_key.is_some() { Sealing::Require } else { Sealing::Accept };
-            let session = [100 + host.address.octets()[15]; SESSION_BYTES];
-            host.node.set_keys(keyring(&[2]), sealing, session);
-        }
-        cluster.run(30_000);
-        assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 6));
-        assert!(cluster.leader().is_some_and(|leader| leader < 4));
-    }
-}
-
-#[test]
-fn mutant_that_sends_no_key_notice_is_found() {
-    assert_needed(
-        crate::member::rules::Rule::SendKeyNotice,
-        founders_at_new_addresses_without_the_right_key_found_no_second_council,
-    );
-}
-
-/// The seed refuses the first key of the founder, or any key, and sends notices. That must not delay the founding.
-#[test]
-fn founder_does_not_wait_for_a_seed_that_accepts_one_form_of_its_hello() {
-    for seed_keys in [&[][..], &[2]] {
-        let mut cluster = Cluster::new();
-        let (seed, founder) = (cluster.start(1, None), cluster.start(2, None));
-        if !seed_keys.is_empty() {
-            let node = &mut cluster.hosts[seed].node;
-            node.set_keys(keyring(seed_keys), Sealing::Require, [1; SESSION_BYTES]);
-        }
-        let node = &mut cluster.hosts[founder].node;
-        node.set_keys(keyring(&[1, 2]), Sealing::Accept, [2; SESSION_BYTES]);
-        node.found(cluster.now, Constants::DEFAULT).unwrap();
-        cluster.run(6_000);
-        assert_eq!(cluster.leader(), Some(founder), "{seed_keys:?}");
-    }
 }
 
 /// Host 3 ignores the plain hellos of the founders until a probe has failed, which takes minutes.
@@ -255,37 +167,6 @@ fn founders_without_a_key_join_members_that_accept_plain_datagrams() {
         assert!(cluster.hosts[3..].iter().all(|host| !host.node.council().has_founded_alone()));
     }
     cluster.assert_all_in_council_of(1);
-}
-
-#[test]
-fn founders_without_a_key_go_on_when_the_sealed_cluster_is_gone() {
-    let mut cluster = with_replaced_seeds(1_000, 0, Sealing::Require, &[]);
-    cluster.run(30_000);
-    cluster.hosts.drain(..3);
-    cluster.run(50_000);
-    assert_eq!(cluster.leader(), None);
-    cluster.run(30_000);
-    assert!(cluster.leader().is_some());
-}
-
-/// Host 4 has failed, and a founder with another key and without seeds gets its address. It may be the founder of an
-/// unrelated cluster, which shows when a member joins it.
-#[test]
-fn founder_without_seeds_waits_for_a_sealed_cluster_only_while_it_is_alone() {
-    let mut cluster = Cluster::sealed(2);
-    cluster.run(10_000);
-    cluster.remove(3);
-    cluster.run(20_000);
-    let founder = cluster.start_sealed_founder(4, &[1]);
-    cluster.run(90_000);
-    assert!(!cluster.hosts[founder].node.council().has_council());
-    // Host 3 alone cannot lead, and still sends hellos to the founder.
-    cluster.hosts[0].cut = true;
-    cluster.hosts[1].cut = true;
-    let (member, now) = (cluster.start_sealed_founder(5, &[1]), cluster.now);
-    cluster.hosts[member].node.join(now, address(4)).unwrap();
-    cluster.run(10_000);
-    assert!(cluster.leader().is_some_and(|leader| leader >= founder));
 }
 
 /// The members have not noticed that host 4 has failed, so they send it no hellos. Only a few probes have an announcement.

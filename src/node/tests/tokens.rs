@@ -403,3 +403,42 @@ fn recovery_is_refused_if_tokens_cannot_rise_any_more() {
     assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Err(RecoverError::Unknown));
     assert_eq!(cluster.hosts[0].node.recover(cluster.now), Err(RecoverError::Unknown));
 }
+
+/// The clock of host 1 is an hour behind, and that of host 4 is a year ahead.
+#[test]
+fn founder_whose_clock_is_behind_takes_its_tokens_from_most_members() {
+    for is_listed in [false, true] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() };
+        let secs = IN_2027.as_micros() / 1_000_000;
+        for (host, clock_s) in [(1, secs - 3_600), (2, secs), (3, secs), (4, secs + 31_536_000)] {
+            let (mut config, at) = (Config::new("n", address(host)), cluster.start(host, None));
+            (config.id, config.epoch) = (host.into(), clock_s * 1_000);
+            let node = &mut cluster.hosts[at].node;
+            node.init(&config, [host; 32], host.into(), cluster.now).unwrap();
+            node.protocols.council.set_rules(mutation::rules());
+            if host > 1 {
+                node.join(cluster.now, address(1)).unwrap();
+            }
+        }
+        let node = &mut cluster.hosts[0].node;
+        if is_listed {
+            node.found_with(cluster.now, &[address(1)], Constants::DEFAULT).unwrap();
+        } else {
+            node.found(cluster.now, Constants::DEFAULT).unwrap();
+        }
+        cluster.run(10_000);
+        let term = cluster.hosts[cluster.leader().unwrap()].node.council().record().term;
+        assert!(
+            (Term::at_unix_secs(secs)..Term::at_unix_secs(secs + 10)).contains(&term),
+            "{term:?}"
+        );
+    }
+}
+
+#[test]
+fn mutant_that_trusts_only_the_clock_of_the_founder_is_found() {
+    assert_needed(
+        Rule::TermFromMembers,
+        founder_whose_clock_is_behind_takes_its_tokens_from_most_members,
+    );
+}

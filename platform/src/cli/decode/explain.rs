@@ -2,6 +2,7 @@
 
 use midge::limits::MTU_BYTES;
 use midge::seal::VERSION_SEALED;
+use midge::wire::key_notice::{KeyNotice, Standing};
 use midge::wire::kind::{LOCK_REQUEST, MESSAGE_CONNECT, PRE_VOTE};
 use midge::wire::{
     self, Details, Flaw, Header, LongDetails, Malformed, Rumours, Section, Token, VERSION,
@@ -27,6 +28,8 @@ const LOCKS: &str = "lock-request lock-answer lock-grant lock-page-request lock-
 /// The names of the sections of messages. The first type is [`MESSAGE_CONNECT`].
 const MESSAGES: &str = "message-connect message-accept message-chunk message-ack";
 
+const OF_OTHER_CLUSTER: &str = "the checksum is not that of the cluster";
+
 /// The flags of the header that are reserved for later protocols.
 const RESERVED_FLAGS: u8 = 0xe0;
 
@@ -42,6 +45,12 @@ pub(super) fn datagram(
         // The caller has found an error already. Any other error would only follow from that one.
     } else if bytes.len() > MTU_BYTES {
         error = "longer than 1200 bytes";
+    } else if let Some(notice) = KeyNotice::read(bytes) {
+        key_notice(output, &notice);
+        if cluster.is_none_or(|name| wire::key_notice::is_of(name, bytes)) {
+            return "";
+        }
+        error = OF_OTHER_CLUSTER;
     } else if bytes.first() == Some(&VERSION_SEALED) {
         error = "sealed; --key-file PATH opens it";
     } else if bytes.first().is_some_and(|version| *version != VERSION) {
@@ -54,7 +63,7 @@ pub(super) fn datagram(
     match wire::read(bytes) {
         Ok(datagram) => {
             if cluster.is_some_and(|name| !wire::header::is_of(name, bytes)) {
-                error = "the checksum is not that of the cluster";
+                error = OF_OTHER_CLUSTER;
                 output.text("error", error);
             }
             header(output, &datagram.header, bytes, cluster.is_none());
@@ -83,6 +92,20 @@ pub(super) fn datagram(
         }
     }
     error
+}
+
+fn key_notice(output: &mut Output<'_>, notice: &KeyNotice) {
+    let standing = match notice.standing {
+        Standing::Nothing => "nothing",
+        Standing::Founder => "founder",
+        Standing::Council => "council",
+    };
+    output.text("key_notice", standing);
+    output.flag("answer", notice.is_answer);
+    if let Some((source, seconds)) = &notice.relayed {
+        output.display("about", source);
+        output.number("valid_s", u64::from(*seconds));
+    }
 }
 
 /// Writes the name of a section.

@@ -196,9 +196,9 @@ fn malformed_datagram_shows_its_error_and_offset() {
 
 #[test]
 fn key_notice_is_no_error() {
-    let (outcome, out) = run(format!("81{}", "00".repeat(16)).as_bytes(), None, false);
+    let (outcome, out) = run(format!("7f0000000002{}", "00".repeat(11)).as_bytes(), None, false);
     assert_eq!(outcome, Ok(()));
-    assert!(out.contains("the sender has another key"), "{out}");
+    assert!(out.contains("key_notice council"), "{out}");
 }
 
 #[test]

@@ -1,0 +1,292 @@
+//! Keeps a node with a wrong key from founding or recovering a council beside one that it cannot join. Nodes without a
+//! common key tell each other in [key notices](KeyNotice) whether they know a council, or may found one. Section 2.14 of
+//! `docs/wire.md` has the rules, under "No common key".
+
+use heapless::{Deque, Vec};
+
+use super::Node;
+use super::founding::Founders;
+use crate::address::Address;
+use crate::council::Rule;
+use crate::member::Swim;
+use crate::reject::Reject;
+use crate::seal::{Sealing, VERSION_SEALED};
+use crate::time::{Duration, Instant};
+use crate::wire::key_notice::{KeyNotice, Standing, encode_probe};
+use crate::wire::{Form, Outgoing, Received, VERSION};
+
+/// How many notices can wait to be sent. Further ones are dropped, and the other node asks again.
+const QUEUED: usize = 4;
+
+/// How many senders of notices a node remembers. One is enough for a wait, but a member with several keys may send a
+/// notice, too, just before it joins.
+const OUTSIDERS: usize = 8;
+
+/// A member gets no notice for this long after a datagram that this node has accepted. It may send each hello in several
+/// forms.
+const TIME_WITHOUT_NOTICE: Duration = Duration::from_secs(1);
+
+/// A founder sends a key probe to one silent seed at a time, with this pause.
+const PROBE_PAUSE: Duration = Duration::from_millis(250);
+
+/// A node of this cluster that has no key in common with this one.
+#[derive(Clone, Copy, Debug)]
+struct Outsider {
+    source: Address,
+    /// `None` = the node has not answered the notice of this node yet.
+    standing: Option<Standing>,
+    /// When the last notice has arrived.
+    at: Instant,
+    /// When that notice expires.
+    until: Instant,
+}
+
+impl Outsider {
+    /// Whether a founder has to wait for this node.
+    fn stops_founding<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> bool {
+        let counts = match self.standing {
+            // A seed that seems silent may send from an address at which it receives nothing.
+            None => now < self.until && swim.silent_seeds().next().is_some(),
+            Some(Standing::Nothing) => false,
+            Some(Standing::Founder) => now < self.until,
+            // The council of a seed may live on without it.
+            Some(Standing::Council) => now < self.until || swim.seeds().contains(&self.source),
+        };
+        counts && !swim.is_live_source(&self.source)
+    }
+}
+
+/// Why a datagram waits to be sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reason {
+    /// This node could not accept a datagram of the receiver.
+    Rejection,
+    /// The receiver has sent a notice.
+    Answer,
+    /// The receiver is a member, and may found a council.
+    Relay,
+    /// The receiver is a silent seed.
+    Probe,
+}
+
+#[derive(Debug)]
+pub(super) struct KeyNotices {
+    queue: Deque<(Address, Reason), QUEUED>,
+    outsiders: Vec<Outsider, OUTSIDERS>,
+    last_probe_at: Instant,
+    /// How many probes this node has sent. The silent seeds take turns.
+    probes: usize,
+}
+
+impl KeyNotices {
+    pub(super) const NONE: Self = Self::new(Instant::ZERO);
+
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { queue: Deque::new(), outsiders: Vec::new(), last_probe_at: now, probes: 0 }
+    }
+
+    /// Forgets the outsiders that have turned out to be members, or that no longer count.
+    pub(super) fn handle_timeout<const N: usize>(&mut self, swim: &Swim<N>, now: Instant) {
+        self.outsiders.retain(|it| {
+            swim.last_received_from(&it.source).is_none_or(|heard| heard < it.at)
+                && (now < it.until || it.stops_founding(swim, now))
+        });
+    }
+
+    /// The outsider because of which this node founds no council.
+    pub(super) fn awaited<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<Address> {
+        self.strongest(swim, now).map(|it| it.source)
+    }
+
+    /// A node with another key that has lately shown a council. The voters may be with that node.
+    pub(super) fn with_council<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let shows_council =
+            |it: &&Outsider| it.standing == Some(Standing::Council) && now < it.until;
+        let sealed = self.outsiders.iter().filter(shows_council).map(|it| &it.source);
+        let mut sources = sealed.chain(swim.plain_council_source(now));
+        sources.find(|source| !swim.is_live_source(source)).copied()
+    }
+
+    fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Outsider> {
+        let counting = self.outsiders.iter().filter(|it| it.stops_founding(swim, now));
+        counting.max_by_key(|it| (it.standing, it.until))
+    }
+
+    /// What this node tells its members while it knows no council.
+    fn relayed<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<KeyNotice> {
+        let plain = swim.plain_council_source(now).filter(|source| !swim.is_live_source(source));
+        let (source, standing, seconds) = match (plain, self.strongest(swim, now)) {
+            (None, None | Some(Outsider { standing: None, .. })) => return None,
+            (None, Some(it)) if now < it.until => {
+                // The time is rounded down, so members cannot keep a notice alive for each other.
+                let seconds = it.until.since(now).as_millis() / 1_000;
+                (it.source, it.standing?, u16::try_from(seconds).unwrap_or(u16::MAX))
+            }
+            // The receiver waits as long as for a notice of its own. These signs are too weak to prevent a recovery.
+            (Some(source), _) | (None, Some(Outsider { source, .. })) => {
+                (*source, Standing::Founder, u16::MAX)
+            }
+        };
+        Some(KeyNotice { standing, is_answer: true, relayed: Some((source, seconds)) })
+    }
+
+    /// With `is_own_word`, the outsider itself has told of its standing. Other news never weakens what this node knows.
+    fn record<const N: usize>(&mut self, swim: &Swim<N>, new: Outsider, is_own_word: bool) {
+        let now = new.at;
+        if let Some(known) = self.outsiders.iter_mut().find(|it| it.source == new.source) {
+            if is_own_word || new.standing >= known.standing && new.until >= known.until {
+                *known = new;
+            }
+        } else if let Err(new) = self.outsiders.push(new) {
+            let weight = |it: &&mut Outsider| (it.stops_founding(swim, now), it.standing, it.until);
+            if let Some(weakest) = self.outsiders.iter_mut().min_by_key(weight) {
+                *weakest = new;
+            }
+        }
+    }
+
+    fn enqueue(&mut self, to: Address, reason: Reason) {
+        if !self.queue.iter().any(|queued| *queued == (to, reason)) {
+            let _ = self.queue.push_back((to, reason));
+        }
+    }
+}
+
+impl<const N: usize> Node<N> {
+    /// Handles a datagram if it is a key notice or a key probe.
+    ///
+    /// # Errors
+    /// [`Reject::Unproven`] for such a datagram of this cluster, because it does not verify its sender.
+    pub(super) fn receive_key_notice(
+        &mut self,
+        now: Instant,
+        from: Address,
+        received: &Received<'_>,
+    ) -> Result<(), Reject> {
+        let swim = &mut self.protocols.swim;
+        if received.seal.is_some() || !swim.listens_to(&from) {
+            return Ok(());
+        }
+        let Some(notice) = KeyNotice::read(received.bytes) else {
+            // The sealed hellos of the sender get a notice if they need one.
+            let is_probe = swim.envelope().is_key_probe(received.bytes);
+            return if is_probe { Err(swim.reject_unproven()) } else { Ok(()) };
+        };
+        if !notice.is_answer {
+            self.key_notices.enqueue(from, Reason::Answer);
+        }
+        let is_own = swim.envelope().has_checksum(received.bytes);
+        let longest = swim.wait_for_other_key();
+        let (source, standing, time) = match notice.relayed {
+            _ if !is_own => (from, Standing::Nothing, longest),
+            Some((source, seconds)) => {
+                (source, notice.standing, longest.min(Duration::from_secs(seconds.into())))
+            }
+            None => {
+                swim.report_missing_key(now, from);
+                (from, notice.standing, longest)
+            }
+        };
+        let outsider = Outsider { source, standing: Some(standing), at: now, until: now + time };
+        // A damaged notice looks like one of another cluster.
+        self.key_notices.record(swim, outsider, is_own && notice.relayed.is_none());
+        if is_own { Err(swim.reject_unproven()) } else { Ok(()) }
+    }
+
+    /// Answers a datagram that membership has rejected, if a key is the reason.
+    pub(super) fn answer_rejected(
+        &mut self,
+        now: Instant,
+        from: Address,
+        bytes: &[u8],
+        why: Reject,
+    ) {
+        let is_about_key = matches!(
+            (bytes.first(), why),
+            (Some(&VERSION_SEALED), Reject::Checksum | Reject::Version)
+                | (Some(&VERSION), Reject::Version)
+        );
+        if is_about_key
+            && self
+                .protocols
+                .swim
+                .last_received_from(&from)
+                .is_none_or(|at| now >= at + TIME_WITHOUT_NOTICE)
+            && self.protocols.council.follows(Rule::SendKeyNotice)
+        {
+            self.key_notices.enqueue(from, Reason::Rejection);
+            let swim = &self.protocols.swim;
+            if self.is_founding() && bytes.first() == Some(&VERSION_SEALED) {
+                let until = now + swim.wait_for_other_key();
+                self.key_notices.record(
+                    swim,
+                    Outsider { source: from, standing: None, at: now, until },
+                    false,
+                );
+            }
+        }
+    }
+
+    /// Call this for each datagram of membership. The receiver may found a council, so it has to learn of outsiders.
+    pub(super) fn relay_key_notice(&mut self, now: Instant, to: Address) {
+        let swim = &self.protocols.swim;
+        if !self.knows_council()
+            && self.key_notices.relayed(swim, now).is_some()
+            && swim.member(to).is_some_and(|member| member.is_live())
+            && self.protocols.council.follows(Rule::RelayKeyNotice)
+        {
+            self.key_notices.enqueue(to, Reason::Relay);
+        }
+    }
+
+    /// A founder that requires sealing sends key probes to its silent seeds, because they may run the first release.
+    pub(super) fn probe_silent_seed(&mut self, now: Instant) {
+        let Self { protocols, key_notices: notices, tasks, .. } = self;
+        if matches!(tasks.founders, Founders::Alone(_) | Founders::Listed(..))
+            && protocols.swim.envelope().sealing() == Some(Sealing::Require)
+            && now >= notices.last_probe_at + PROBE_PAUSE
+        {
+            let turn = notices.probes.checked_rem(protocols.swim.silent_seeds().count());
+            if let Some(seed) = turn.and_then(|turn| protocols.swim.silent_seeds().nth(turn)) {
+                notices.enqueue(seed, Reason::Probe);
+                (notices.last_probe_at, notices.probes) = (now, notices.probes.wrapping_add(1));
+            }
+        }
+    }
+
+    /// Encodes the next notice or probe. Returns `false` if there is none.
+    pub(super) fn encode_key_notice(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
+        while let Some((to, reason)) = self.key_notices.queue.pop_front() {
+            out.builder.clear();
+            match reason {
+                Reason::Probe => encode_probe(&mut out.builder),
+                Reason::Relay => match self.key_notices.relayed(&self.protocols.swim, now) {
+                    Some(notice) => notice.encode(&mut out.builder),
+                    None => continue,
+                },
+                Reason::Rejection | Reason::Answer => {
+                    let is_answer = reason == Reason::Answer;
+                    KeyNotice { standing: self.standing(), is_answer, relayed: None }
+                        .encode(&mut out.builder);
+                }
+            }
+            (out.to, out.form) = (to, Some(Form::NeverSealed));
+            return true;
+        }
+        false
+    }
+
+    fn standing(&self) -> Standing {
+        if self.knows_council() || self.remembering_member().is_some() {
+            Standing::Council
+        } else if self.is_founding() {
+            Standing::Founder
+        } else {
+            Standing::Nothing
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Tests of founders and recoveries beside a cluster with which they have no key in common.
+
+use super::sealed::keyring;
+use super::*;
+use crate::seal::{SESSION_BYTES, Sealing};
+use crate::wire::key_notice::{KeyNotice, Standing};
+use crate::wire::{Builder, header};
+
+impl Cluster {
+    /// Starts a node with these seeds, and without a record. With `keys`, it requires sealing.
+    fn start_with_keys(&mut self, host: u8, keys: &[u8], seeds: &[u8]) -> usize {
+        // `start` uses the first host in the list as a seed. So the list is empty while `start` runs.
+        let others = core::mem::take(&mut self.hosts);
+        self.start(host, None);
+        self.hosts.splice(..0, others);
+        let at = self.hosts.len() - 1;
+        if !keys.is_empty() {
+            self.require_keys(at, keys);
+        }
+        for seed in seeds.iter().filter(|seed| **seed != host) {
+            self.hosts[at].node.join(self.now, address(*seed)).unwrap();
+        }
+        at
+    }
+
+    /// The same for a founder.
+    fn start_founder_with_keys(&mut self, host: u8, keys: &[u8], seeds: &[u8]) -> usize {
+        let at = self.start_with_keys(host, keys, seeds);
+        self.hosts[at].node.found(self.now, Constants::DEFAULT).unwrap();
+        at
+    }
+
+    fn require_keys(&mut self, at: usize, keys: &[u8]) {
+        let session = [100 + self.hosts[at].address.octets()[15]; SESSION_BYTES];
+        self.hosts[at].node.set_keys(keyring(keys), Sealing::Require, session);
+    }
+
+    /// Whether a node from this index on knows a council.
+    fn has_council_from(&self, first: usize) -> bool {
+        self.hosts[first..].iter().any(|host| host.node.knows_council())
+    }
+
+    /// The answers of the first node to these datagrams, which arrive at once from a stranger.
+    fn answers(&mut self, datagrams: &[&[u8]]) -> List<List<u8>> {
+        let (node, mut buffer) = (&mut self.hosts[0].node, [0; MTU_BYTES]);
+        for bytes in datagrams {
+            assert!(node.handle_datagram(self.now, address(77), bytes).is_err());
+        }
+        let next = || {
+            node.poll_transmit(self.now, &mut buffer).map(|it| (it.to, buffer[..it.len].to_vec()))
+        };
+        core::iter::from_fn(next)
+            .filter(|(to, _)| *to == address(77))
+            .map(|(_, bytes)| bytes)
+            .collect()
+    }
+}
+
+fn encoded(cluster: &str, notice: KeyNotice) -> List<u8> {
+    let mut buffer = [0; MTU_BYTES];
+    let mut builder = Builder::new(&mut buffer);
+    notice.encode(&mut builder);
+    header::write_checksum(cluster, &mut builder);
+    builder.bytes().to_vec()
+}
+
+const OF_COUNCIL: KeyNotice =
+    KeyNotice { standing: Standing::Council, is_answer: false, relayed: None };
+
+/// No member has a row for the founders, which have each other and host 3 as seeds.
+#[test]
+fn founders_at_new_addresses_without_the_right_key_found_no_second_council() {
+    let cases: [(Option<u8>, &[u8]); 4] =
+        [(Some(2), &[]), (Some(2), &[1]), (Some(2), &[1, 3, 4, 5]), (None, &[1])];
+    for ((cluster_key, keys), has_other_source) in
+        cases.into_iter().flat_map(|case| [(case, false), (case, true)])
+    {
+        let mut cluster = cluster_key.map_or_else(|| Cluster::founded(3), Cluster::sealed);
+        cluster.run(10_000);
+        if has_other_source {
+            cluster.other_sources = std::vec![(3, 100)];
+        }
+        for host in [8, 9] {
+            cluster.start_founder_with_keys(host, keys, &[3, 8, 9]);
+        }
+        cluster.run(200_000);
+        assert!(!cluster.has_council_from(4), "{cluster_key:?} {keys:?}");
+
+        // The operator corrects the keys.
+        for host in &mut cluster.hosts[4..] {
+            let sealing = if cluster_key.is_some() { Sealing::Require } else { Sealing::Accept };
+            let session = [100 + host.address.octets()[15]; SESSION_BYTES];
+            host.node.set_keys(keyring(&[2]), sealing, session);
+        }
+        cluster.run(30_000);
+        assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 6));
+        assert!(cluster.leader().is_some_and(|leader| leader < 4));
+    }
+}
+
+#[test]
+fn mutant_that_sends_no_key_notice_is_found() {
+    assert_needed(
+        Rule::SendKeyNotice,
+        founders_at_new_addresses_without_the_right_key_found_no_second_council,
+    );
+}
+
+/// All seeds are replaced one by one at their addresses. So the founders hear of the cluster only from other members.
+#[test]
+fn founders_wait_for_members_that_are_not_their_seeds() {
+    for keys in [&[][..], &[1]] {
+        let mut cluster = Cluster::founded(5);
+        for at in 0..6 {
+            cluster.require_keys(at, &[2]);
+        }
+        cluster.run(60_000);
+        for host in 1..=3 {
+            cluster.remove(0);
+            cluster.start_founder_with_keys(host, keys, &[1, 2, 3]);
+            cluster.run(60_000);
+        }
+        cluster.run(200_000);
+        assert!(!cluster.has_council_from(3), "{keys:?}");
+    }
+}
+
+/// Only host 8 has a seed in the cluster, and it is no founder.
+#[test]
+fn founder_waits_if_one_of_its_members_has_a_notice() {
+    let mut cluster = Cluster::sealed(2);
+    cluster.run(10_000);
+    cluster.start_with_keys(8, &[1], &[3]);
+    cluster.run(5_000);
+    cluster.start_with_keys(9, &[1], &[8]);
+    cluster.run(5_000);
+    let founder = cluster.start_founder_with_keys(10, &[1], &[9]);
+    cluster.run(200_000);
+    assert!(!cluster.has_council_from(4));
+    assert_eq!(cluster.hosts[founder].node.unreadable_source(), Some(address(3)));
+    // The other two do not keep the notice alive for each other.
+    cluster.remove(4);
+    cluster.run(70_000);
+    assert!(cluster.hosts[founder - 1].node.council().has_council());
+}
+
+#[test]
+fn mutant_that_relays_no_key_notice_is_found() {
+    assert_needed(Rule::RelayKeyNotice, founder_waits_if_one_of_its_members_has_a_notice);
+}
+
+/// The council lives on without host 4, the only seed that the founder has there.
+#[test]
+fn notice_of_a_seed_with_a_council_stays_while_it_is_a_seed() {
+    let mut cluster = Cluster::sealed(2);
+    cluster.run(10_000);
+    cluster.start_founder_with_keys(8, &[1], &[4, 9]);
+    cluster.start_founder_with_keys(9, &[1], &[8]);
+    cluster.run(10_000);
+    cluster.remove(3);
+    cluster.run(300_000);
+    assert!(!cluster.has_council_from(3));
+    cluster.hosts[3].node.drop_seed(address(4));
+    cluster.run(75_000);
+    assert!(cluster.has_council_from(3));
+}
+
+/// Host 4 has failed, and a founder with another key and without seeds gets its address.
+#[test]
+fn founder_goes_on_a_minute_after_the_last_notice_of_another_node_than_a_seed() {
+    let mut cluster = Cluster::sealed(2);
+    cluster.run(10_000);
+    cluster.remove(3);
+    cluster.run(20_000);
+    cluster.start_founder_with_keys(4, &[1], &[]);
+    cluster.run(90_000);
+    cluster.start_with_keys(5, &[1], &[4]);
+    cluster.run(90_000);
+    cluster.hosts.drain(..3);
+    cluster.run(50_000);
+    assert!(!cluster.has_council_from(0));
+    cluster.run(20_000);
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn founders_with_different_keys_found_one_council_at_most() {
+    let mut cluster = Cluster::new();
+    cluster.start_with_keys(1, &[1], &[]);
+    cluster.start_founder_with_keys(2, &[1], &[1]);
+    cluster.start_founder_with_keys(3, &[2], &[1]);
+    cluster.run(200_000);
+    let clusters = cluster.hosts[1..].iter().filter(|host| host.node.council().has_council());
+    assert!(clusters.count() <= 1);
+    cluster.require_keys(2, &[1]);
+    cluster.run(30_000);
+    cluster.assert_all_in_council_of(cluster.hosts[cluster.leader().unwrap()].address.octets()[15]);
+}
+
+/// Host 1 has another key or none, knows no council, and is no founder.
+#[test]
+fn founders_do_not_wait_for_a_seed_that_has_nothing_to_do_with_a_council() {
+    for keys in [&[][..], &[2]] {
+        let mut cluster = Cluster::new();
+        cluster.start_with_keys(1, keys, &[2, 3]);
+        for host in 2..=4 {
+            cluster.start_founder_with_keys(host, &[1], &[1, 2, 3, 4]);
+        }
+        cluster.run(10_000);
+        assert!(cluster.leader().is_some(), "{keys:?}");
+    }
+}
+
+/// The seed at host 9 is silent, so the founder waits for any sender of a sealed datagram until that one has answered.
+#[test]
+fn founder_does_not_wait_for_a_cluster_with_another_name() {
+    let mut cluster = Cluster::new();
+    cluster.start_founder_with_keys(1, &[1], &[9]);
+    let sealed = [0x81; 60];
+    let mut awaits_after = |bytes: &[u8]| {
+        assert_eq!(cluster.answers(&[bytes]).len(), 1);
+        cluster.hosts[0].node.unreadable_source() == Some(address(77))
+    };
+    assert!(awaits_after(&sealed));
+    assert!(!awaits_after(&encoded("other", OF_COUNCIL)));
+    assert!(!awaits_after(&sealed));
+    assert!(awaits_after(&encoded("default", OF_COUNCIL)));
+    assert!(awaits_after(&encoded("other", OF_COUNCIL)));
+}
+
+/// The seed refuses the first key of the founder, or any key, and sends notices. That must not delay the founding.
+#[test]
+fn founder_does_not_wait_for_a_founder_that_accepts_one_form_of_its_hello() {
+    for seed_keys in [&[][..], &[2]] {
+        let mut cluster = Cluster::new();
+        cluster.start_founder_with_keys(1, seed_keys, &[]);
+        let at = cluster.start_founder_with_keys(2, &[1], &[1]);
+        cluster.hosts[at].node.set_keys(keyring(&[1, 2]), Sealing::Accept, [2; SESSION_BYTES]);
+        cluster.run(6_000);
+        assert!(cluster.leader().is_some(), "{seed_keys:?}");
+    }
+}
+
+#[test]
+fn answers_to_a_stranger_are_no_longer_than_its_datagrams_and_come_to_an_end() {
+    let sealed = [0x81; 17];
+    for mut cluster in [Cluster::founded(2), Cluster::sealed(1)] {
+        cluster.run(10_000);
+        let notice = encoded("default", OF_COUNCIL);
+        let answer = encoded("default", KeyNotice { is_answer: true, ..OF_COUNCIL });
+        assert_eq!(notice.len(), sealed.len());
+        assert_eq!(cluster.answers(&[&sealed[..]; 100]), [notice.clone()]);
+        assert_eq!(cluster.answers(&[&notice]), [answer.clone()]);
+        assert!(cluster.answers(&[&answer, &sealed[1..], &notice[..16], &[0x55; 60]]).is_empty());
+    }
+}
+
+#[test]
+fn notices_have_the_format_of_the_specification() {
+    let relayed = Some((address(2), 59));
+    let notice = KeyNotice { standing: Standing::Founder, is_answer: true, relayed };
+    let bytes = encoded("default", notice);
+    assert_eq!((bytes[0], &bytes[5..8], bytes.len()), (0x7f, &[0x0d, 59, 0][..], 17));
+    assert_eq!(KeyNotice::read(&bytes), Some(notice));
+    let notice = KeyNotice { relayed: Some((Address::v6([0xfd; 16], 6434), 59)), ..notice };
+    let bytes = encoded("default", notice);
+    assert_eq!((KeyNotice::read(&bytes), bytes.len()), (Some(notice), 27));
+    assert_eq!(KeyNotice::read(&bytes[..26]), None);
+}
+
+/// A member that accepts both forms sends a sealed hello with each ping to a member without a key.
+#[test]
+fn members_send_no_notices_to_each_other_while_the_cluster_moves_to_sealing() {
+    let mut cluster = Cluster::founded(3);
+    cluster.hosts[3].node.set_keys(keyring(&[1]), Sealing::Accept, [4; SESSION_BYTES]);
+    cluster.run(30_000);
+    let unproven =
+        |cluster: &Cluster| cluster.hosts[3].node.stats().rejects[Reject::Unproven.index()];
+    let before = unproven(&cluster);
+    cluster.run(60_000);
+    assert_eq!(unproven(&cluster), before);
+}
+
+/// Membership alone sends no notices, like the first release.
+#[test]
+fn founder_that_requires_sealing_waits_for_a_seed_of_the_first_release() {
+    let mut cluster = Cluster::new();
+    cluster.start_founder_with_keys(2, &[1], &[1]);
+    let mut seed = crate::Swim::<4>::EMPTY;
+    seed.init(&Config::new("seed", address(1)), [1; 32], 1, cluster.now).unwrap();
+    let (founder, mut buffer) = (&mut cluster.hosts[0].node, [0; MTU_BYTES]);
+    for step in 0..2_000 {
+        let now = cluster.now + Duration::from_millis(50 * step);
+        founder.handle_timeout(now);
+        while let Some(sent) = founder.poll_transmit(now, &mut buffer) {
+            let _ = seed.handle_datagram(now, address(2), &buffer[..sent.len]);
+        }
+        while let Some(sent) = seed.poll_transmit(now, &mut buffer) {
+            let _ = founder.handle_datagram(now, address(1), &buffer[..sent.len]);
+        }
+        assert!(step < 20 || founder.plain_council_source() == Some(address(1)));
+    }
+}
+
+/// A voter gets a wrong key while it runs, or a member without a vote restarts with one.
+#[test]
+fn node_with_a_wrong_key_refuses_a_recovery_while_the_voters_answer() {
+    for restarts in [false, true] {
+        let mut cluster = Cluster::sealed(2);
+        cluster.run(60_000);
+        let voters = cluster.voters(0);
+        let host = (2..=4).find(|host| voters.contains(host) != restarts).unwrap();
+        if restarts {
+            let record = cluster.remove(cluster.position(host)).disk;
+            cluster.start(host, record.as_ref());
+        }
+        let stray = cluster.position(host);
+        cluster.require_keys(stray, &[1]);
+        for _ in 0..2_000 {
+            cluster.run(100);
+            assert!(cluster.hosts[stray].node.check_recovery(cluster.now).is_err());
+        }
+        let obstacle = cluster.hosts[stray].node.recovery_obstacle(cluster.now);
+        assert!(matches!(obstacle, Some(RecoveryObstacle::OtherKey(_))), "{obstacle:?}");
+        // Now the others are lost.
+        cluster.hosts = std::vec![cluster.remove(stray)];
+        cluster.run(61_000);
+        assert_eq!(cluster.hosts[0].node.recover(cluster.now), Ok(()));
+    }
+}
+
+#[test]
+fn mutant_that_recovers_beside_voters_with_another_key_is_found() {
+    assert_needed(
+        Rule::RecoveryAwaitsKey,
+        node_with_a_wrong_key_refuses_a_recovery_while_the_voters_answer,
+    );
+}
