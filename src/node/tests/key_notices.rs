@@ -249,8 +249,8 @@ fn answers_to_a_stranger_are_no_longer_than_its_datagrams_and_come_to_an_end() {
         let notice = encoded("default", OF_COUNCIL);
         let answer = encoded("default", KeyNotice { is_answer: true, ..OF_COUNCIL });
         assert_eq!(notice.len(), sealed.len());
-        assert_eq!(cluster.answers(&[&sealed[..]; 100]), [notice.clone()]);
-        assert_eq!(cluster.answers(&[&notice]), [answer.clone()]);
+        assert_eq!(cluster.answers(&[&sealed[..]; 100]), [&notice[..]]);
+        assert_eq!(cluster.answers(&[&notice]), [&answer[..]]);
         assert!(cluster.answers(&[&answer, &sealed[1..], &notice[..16], &[0x55; 60]]).is_empty());
     }
 }
