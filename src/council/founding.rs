@@ -138,12 +138,8 @@ impl Council {
     /// version. So this node takes greater ones when it founds, recovers or overtakes a council, even if the clock is
     /// behind them.
     pub(crate) fn note_announced_version(&mut self, version: Version) {
-        self.note_announced_term(version.term.raised_by(version.seq));
-    }
-
-    /// The same for a term that an earlier council may have reached.
-    pub(crate) fn note_announced_term(&mut self, term: Term) {
-        self.greatest_announced = self.greatest_announced.greatest_parts(term);
+        self.greatest_announced =
+            self.greatest_announced.greatest_parts(version.term.raised_by(version.seq));
     }
 
     /// Whether a member has announced greater fencing tokens than those of this node's term, for a leader or for locks.

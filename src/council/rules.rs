@@ -271,8 +271,6 @@ pub enum Rule {
     RelayKeyNotice,
     /// A node refuses a recovery while a node with another key knows a council.
     RecoveryAwaitsKey,
-    /// A founder whose clock is behind takes its fencing tokens from the start times of most members.
-    TermFromMembers,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.

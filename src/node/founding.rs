@@ -126,9 +126,6 @@ impl Founders {
         announcements.note_member_with_memory(protocols, now);
         let clocks = protocols.clocks(now);
         protocols.update_least_term(now);
-        if !has_begun {
-            protocols.note_time_of_members(now);
-        }
         let me = protocols.council.me().id;
         let has_later_claim = matches!(self, Self::Claimant(..))
             && is_of_other_claimant(announcements.remembered_cluster(), me);
@@ -143,9 +140,8 @@ impl Founders {
                 && matches!(self, Self::Alone(_))
                 && announcements.is_founder_cut_off(protocols)
             || protocols.swim.plain_council_source(now).is_some()
-            || !has_begun
-                && !matches!(self, Self::Claimant(..))
-                && may_lack_key(protocols, key_notices, now);
+            || key_notices.awaited(&protocols.swim, now, self).is_some()
+                && protocols.council.follows(Rule::AwaitKey);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
         let is_going = protocols.swim.status().leaving
             || protocols.council.is_stopping() && !protocols.council.has_council();
@@ -210,15 +206,6 @@ fn awaits_probes<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool
     period > USUAL_PERIOD
         && protocols.swim.uptime(now) < period.times(PROBE_PERIODS).min(LONGEST_PROBE_WAIT)
         && protocols.council.follows(Rule::AwaitProbes)
-}
-
-/// Whether this node may belong to a cluster that it cannot join because of a key.
-fn may_lack_key<const N: usize>(
-    protocols: &Protocols<N>,
-    notices: &KeyNotices,
-    now: Instant,
-) -> bool {
-    notices.awaited(&protocols.swim, now).is_some() && protocols.council.follows(Rule::AwaitKey)
 }
 
 /// The constants of a new council, if the driver has given these.

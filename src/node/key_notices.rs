@@ -26,7 +26,7 @@ const OUTSIDERS: usize = 8;
 /// forms.
 const TIME_WITHOUT_NOTICE: Duration = Duration::from_secs(1);
 
-/// A founder sends a key probe to one silent seed at a time, with this pause.
+/// The average time between two key probes, and the shortest one between two rounds of them.
 const PROBE_PAUSE: Duration = Duration::from_millis(250);
 
 /// A node of this cluster that has no key in common with this one.
@@ -45,12 +45,18 @@ impl Outsider {
     /// Whether a founder has to wait for this node.
     fn stops_founding<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> bool {
         let counts = match self.standing {
-            // A seed that seems silent may send from an address at which it receives nothing.
-            None => now < self.until && swim.silent_seeds().next().is_some(),
+            // The sender may not receive the notices of this node. It may be a seed with another source address, or a
+            // member that looks for the node which this one has replaced.
+            None => {
+                let is_on_its_own = swim.seeds().is_empty() && !swim.has_live_peers();
+                now < self.until && (is_on_its_own || swim.silent_seeds().next().is_some())
+            }
             Some(Standing::Nothing) => false,
             Some(Standing::Founder) => now < self.until,
             // The council of a seed may live on without it.
-            Some(Standing::Council) => now < self.until || swim.seeds().contains(&self.source),
+            Some(Standing::Council | Standing::Leader) => {
+                now < self.until || swim.seeds().contains(&self.source)
+            }
         };
         counts && !swim.is_live_source(&self.source)
     }
@@ -65,7 +71,7 @@ enum Reason {
     Answer,
     /// The receiver is a member, and may found a council.
     Relay,
-    /// The receiver is a silent seed.
+    /// The receiver is a seed, but no live member.
     Probe,
 }
 
@@ -74,15 +80,15 @@ pub(super) struct KeyNotices {
     queue: Deque<(Address, Reason), QUEUED>,
     outsiders: Vec<Outsider, OUTSIDERS>,
     last_probe_at: Instant,
-    /// How many probes this node has sent. The silent seeds take turns.
-    probes: usize,
+    /// The seeds get probes in turn. This is the next turn.
+    next_turn: usize,
 }
 
 impl KeyNotices {
     pub(super) const NONE: Self = Self::new(Instant::ZERO);
 
     pub(super) const fn new(now: Instant) -> Self {
-        Self { queue: Deque::new(), outsiders: Vec::new(), last_probe_at: now, probes: 0 }
+        Self { queue: Deque::new(), outsiders: Vec::new(), last_probe_at: now, next_turn: 0 }
     }
 
     /// Forgets the outsiders that have turned out to be members, or that no longer count.
@@ -93,9 +99,17 @@ impl KeyNotices {
         });
     }
 
-    /// The outsider because of which this node founds no council.
-    pub(super) fn awaited<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<Address> {
-        self.strongest(swim, now).map(|it| it.source)
+    /// The outsider because of which this node founds no council. The founding claim says that earlier councils have
+    /// ended, so only a leader shows its holder that the claim is wrong.
+    pub(super) fn awaited<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+        founders: &Founders,
+    ) -> Option<Address> {
+        let shows_leader = |it: &&Outsider| it.standing == Some(Standing::Leader) && now < it.until;
+        let has_claim = matches!(founders, Founders::Claimant(..));
+        self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(|it| it.source)
     }
 
     /// A node with another key that has lately shown a council. The voters may be with that node.
@@ -105,7 +119,7 @@ impl KeyNotices {
         now: Instant,
     ) -> Option<Address> {
         let shows_council =
-            |it: &&Outsider| it.standing == Some(Standing::Council) && now < it.until;
+            |it: &&Outsider| it.standing >= Some(Standing::Council) && now < it.until;
         let sealed = self.outsiders.iter().filter(shows_council).map(|it| &it.source);
         let mut sources = sealed.chain(swim.plain_council_source(now));
         sources.find(|source| !swim.is_live_source(source)).copied()
@@ -113,7 +127,7 @@ impl KeyNotices {
 
     fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Outsider> {
         let counting = self.outsiders.iter().filter(|it| it.stops_founding(swim, now));
-        counting.max_by_key(|it| (it.standing, it.until))
+        counting.max_by_key(|it| (it.standing.is_some(), now < it.until, it.standing, it.until))
     }
 
     /// What this node tells its members while it knows no council.
@@ -210,24 +224,18 @@ impl<const N: usize> Node<N> {
             (Some(&VERSION_SEALED), Reject::Checksum | Reject::Version)
                 | (Some(&VERSION), Reject::Version)
         );
-        if is_about_key
-            && self
-                .protocols
-                .swim
-                .last_received_from(&from)
-                .is_none_or(|at| now >= at + TIME_WITHOUT_NOTICE)
-            && self.protocols.council.follows(Rule::SendKeyNotice)
-        {
-            self.key_notices.enqueue(from, Reason::Rejection);
-            let swim = &self.protocols.swim;
-            if self.is_founding() && bytes.first() == Some(&VERSION_SEALED) {
-                let until = now + swim.wait_for_other_key();
-                self.key_notices.record(
-                    swim,
-                    Outsider { source: from, standing: None, at: now, until },
-                    false,
-                );
-            }
+        if !is_about_key || !self.protocols.council.follows(Rule::SendKeyNotice) {
+            return;
+        }
+        let swim = &self.protocols.swim;
+        if swim.last_received_from(&from).is_some_and(|at| now < at + TIME_WITHOUT_NOTICE) {
+            return;
+        }
+        self.key_notices.enqueue(from, Reason::Rejection);
+        if self.is_founding() && bytes.first() == Some(&VERSION_SEALED) {
+            let until = now + swim.wait_for_other_key();
+            let outsider = Outsider { source: from, standing: None, at: now, until };
+            self.key_notices.record(swim, outsider, false);
         }
     }
 
@@ -243,19 +251,29 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// A founder that requires sealing sends key probes to its silent seeds, because they may run the first release.
-    pub(super) fn probe_silent_seed(&mut self, now: Instant) {
-        let Self { protocols, key_notices: notices, tasks, .. } = self;
-        if matches!(tasks.founders, Founders::Alone(_) | Founders::Listed(..))
-            && protocols.swim.envelope().sealing() == Some(Sealing::Require)
-            && now >= notices.last_probe_at + PROBE_PAUSE
-        {
-            let turn = notices.probes.checked_rem(protocols.swim.silent_seeds().count());
-            if let Some(seed) = turn.and_then(|turn| protocols.swim.silent_seeds().nth(turn)) {
-                notices.enqueue(seed, Reason::Probe);
-                (notices.last_probe_at, notices.probes) = (now, notices.probes.wrapping_add(1));
-            }
+    /// Sends key probes to the seeds that are no live members, because they may run the first release. Only a node that
+    /// requires sealing does so, and only if it may found or recover a council.
+    pub(super) fn send_key_probes(&mut self, now: Instant) {
+        let pauses =
+            now.since(self.key_notices.last_probe_at).as_millis() / PROBE_PAUSE.as_millis();
+        if pauses == 0 || self.protocols.swim.envelope().sealing() != Some(Sealing::Require) {
+            return;
         }
+        self.key_notices.last_probe_at = now;
+        if !self.is_founding() && self.standing(now) != Standing::Council {
+            return;
+        }
+        let (swim, notices) = (&self.protocols.swim, &mut self.key_notices);
+        let is_live = |seed: &Address| swim.member(*seed).is_some_and(|member| member.is_live());
+        let lost = swim.seeds().iter().filter(|seed| !is_live(seed));
+        let count = lost.clone().count();
+        // With a long period, this runs rarely. Then it sends several probes.
+        let due = count.min(pauses.min(QUEUED as u64) as usize);
+        let first = notices.next_turn.checked_rem(count).unwrap_or(0);
+        for seed in lost.cycle().skip(first).take(due) {
+            notices.enqueue(*seed, Reason::Probe);
+        }
+        notices.next_turn = first + due;
     }
 
     /// Encodes the next notice or probe. Returns `false` if there is none.
@@ -270,7 +288,7 @@ impl<const N: usize> Node<N> {
                 },
                 Reason::Rejection | Reason::Answer => {
                     let is_answer = reason == Reason::Answer;
-                    KeyNotice { standing: self.standing(), is_answer, relayed: None }
+                    KeyNotice { standing: self.standing(now), is_answer, relayed: None }
                         .encode(&mut out.builder);
                 }
             }
@@ -280,10 +298,12 @@ impl<const N: usize> Node<N> {
         false
     }
 
-    fn standing(&self) -> Standing {
-        if self.knows_council() || self.remembering_member().is_some() {
+    fn standing(&self, now: Instant) -> Standing {
+        if self.may_have_leader(now) {
+            Standing::Leader
+        } else if self.knows_council() || self.remembering_member().is_some() {
             Standing::Council
-        } else if self.is_founding() {
+        } else if self.is_founding() && !self.protocols.needs_an_answer() {
             Standing::Founder
         } else {
             Standing::Nothing

@@ -56,10 +56,11 @@ impl<const N: usize> Node<N> {
     /// That node or a member has said so in a [key notice](crate::wire::key_notice), which anybody can forge. A notice
     /// expires after a minute, or five periods if that is longer. That of a seed with a council stays while it is a seed.
     ///
-    /// While there is a result, this node founds a council only [with the founding claim](Self::found_by_claim).
+    /// While there is a result, this node founds no council. For the holder of [the founding claim](Self::found_by_claim),
+    /// only a node that knows a leader counts.
     #[must_use]
     pub fn unreadable_source(&self) -> Option<Address> {
-        self.key_notices.awaited(&self.protocols.swim, self.now)
+        self.key_notices.awaited(&self.protocols.swim, self.now, &self.tasks.founders)
     }
 
     /// Whether this node has received sealed datagrams from the member at this address since that member started.

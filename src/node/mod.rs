@@ -253,6 +253,7 @@ impl<const N: usize> Node<N> {
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
         self.key_notices.handle_timeout(&self.protocols.swim, now);
+        self.send_key_probes(now);
         self.review_abstention(now);
         if self.protocols.council.handle_doubt_timeout(now) {
             self.believe_doubted_end(now);
@@ -479,7 +480,6 @@ impl<const N: usize> Node<N> {
     }
 
     fn run_tasks(&mut self, now: Instant) {
-        self.probe_silent_seed(now);
         let Self { protocols, announcements, id_conflicts, key_notices, tasks, .. } = self;
         tasks.handle_timeout(protocols, announcements, id_conflicts, key_notices, now);
         if tasks.shutdown.take_wish_to_lead() {

@@ -6,9 +6,7 @@ use super::links::Links;
 use super::seed_wait::SeedWait;
 use crate::address::Address;
 use crate::config::{Config, ConfigError, node_id};
-use crate::council::{
-    Constants, Council, NOBODY, Now, Relation, Rule, Rules, Settings, Term, Voter, majority_of,
-};
+use crate::council::{Constants, Council, NOBODY, Now, Relation, Rules, Settings, Term, Voter};
 use crate::member::{Member, State, Swim};
 use crate::time::{Duration, Instant};
 use crate::wire::Token;
@@ -75,30 +73,6 @@ impl<const N: usize> Protocols<N> {
     pub(super) fn update_least_term(&mut self, now: Instant) {
         self.council.set_least_term(Term::at_unix_secs(self.unix_secs(now)));
         self.council.update_restore(now);
-    }
-
-    /// Call this before a founding or a recovery. The epoch of a member is the Unix time of its start. If most live members
-    /// have started after the present time of this node, its clock is behind, and the new tokens follow their clocks.
-    pub(super) fn note_time_of_members(&mut self, now: Instant) {
-        let majority = majority_of(self.swim.live_count() as usize);
-        let have_most_started_after = |secs: u64| {
-            let is_later = |it: &Member<'_>| it.is_live() && it.incarnation.epoch / 1_000 > secs;
-            self.swim.members(0).filter(|(_, member)| is_later(member)).count() >= majority
-        };
-        let own = self.unix_secs(now);
-        let has_true_time = self.clocks(now).window.is_some();
-        if has_true_time
-            || !have_most_started_after(own)
-            || !self.council.follows(Rule::TermFromMembers)
-        {
-            return;
-        }
-        // A binary search finds the last such second.
-        let mut secs = own;
-        for step in (0..u32::BITS).rev().map(|bit| 1 << bit) {
-            secs += if have_most_started_after(secs + step) { step } else { 0 };
-        }
-        self.council.note_announced_term(Term::at_unix_secs(secs + 1));
     }
 
     /// Tells the council which voters run the first release. A member with another id says nothing about the voter

@@ -250,7 +250,6 @@ pub(super) fn recover<const N: usize>(
         ..if announced.id > own.id { announced } else { own }
     };
     protocols.update_least_term(now);
-    protocols.note_time_of_members(now);
     protocols.council.take_constants(constants);
     protocols.council.recover(&clocks, &lost, random)
 }

@@ -43,7 +43,7 @@ impl<const N: usize> Protocols<N> {
     }
 
     /// Whether this node is alone, and has seeds or looks for some. It founds nothing until one of them answers.
-    fn needs_an_answer(&self) -> bool {
+    pub(super) fn needs_an_answer(&self) -> bool {
         !self.swim.has_joined() && !self.swim.have_seeds_left()
     }
 

@@ -15,17 +15,20 @@ mod flag {
     pub(super) const COUNCIL: u8 = 2;
     pub(super) const ANSWER: u8 = 4;
     pub(super) const RELAYED: u8 = 8;
+    pub(super) const LEADER: u8 = 16;
 }
 
 /// What a node has to do with a council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
-    /// The node knows no council, and founds none.
+    /// The node knows no council, and cannot found one now.
     Nothing,
     /// The node knows no council, but may found one.
     Founder,
     /// The node knows or remembers a council.
     Council,
+    /// It also knows a leader of that council.
+    Leader,
 }
 
 /// A datagram that needs no key. It has 17 bytes, or 27 if it relays an IPv6 address. Anybody who knows the name of the
@@ -51,6 +54,7 @@ impl KeyNotice {
         let flags = reader.byte();
         let has = |flag| flags & flag != 0;
         let standing = match (has(flag::COUNCIL), has(flag::FOUNDER)) {
+            (true, _) if has(flag::LEADER) => Standing::Leader,
             (true, _) => Standing::Council,
             (false, true) => Standing::Founder,
             (false, false) => Standing::Nothing,
@@ -69,6 +73,7 @@ impl KeyNotice {
             Standing::Nothing => 0,
             Standing::Founder => flag::FOUNDER,
             Standing::Council => flag::COUNCIL,
+            Standing::Leader => flag::COUNCIL | flag::LEADER,
         };
         flags |= if self.is_answer { flag::ANSWER } else { 0 };
         flags |= if self.relayed.is_some() { flag::RELAYED } else { 0 };

@@ -42,8 +42,9 @@ impl fmt::Display for Refusal {
             Self::OtherCouncil(RecoveryObstacle::OtherKey(source)) => write!(
                 f,
                 "{source} knows a council, but has no key in common with this node. The voters may run there, so a \
-                 recovery could make a second leader. Give both nodes the same --key-file. If that node belongs to \
-                 another cluster, block its datagrams, and try again in a minute"
+                 recovery could make a second leader. Give both nodes the same --key-file, or start this one with \
+                 --seal accept if that node has no key. If it belongs to another cluster, block its datagrams, and try \
+                 again in a minute"
             ),
         }
     }

@@ -360,10 +360,13 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(f, "; this node is not a voter: {why}")?;
         }
-        if let Some(source) = self.node.unreadable_source() {
+        let is_outside =
+            |source: &Address| !self.node.member(*source).is_some_and(|it| it.is_live());
+        let plain = self.node.plain_council_source().filter(is_outside);
+        if let Some(source) = self.node.unreadable_source().or(plain) {
             write!(
                 f,
-                "; {source} has no key in common with this node, so compare their --key-file"
+                "; {source} has no key in common with this node, so compare their --key-file and --seal"
             )?;
         }
         let is_hopeless = !has_majority(&counts) || self.node.check_recovery(self.now.mono).is_ok();
@@ -441,15 +444,16 @@ impl<const N: usize> Summary<'_, N> {
         let mut away = self.node.founders().iter().copied().filter(is_away).peekable();
         let mut not_agreed = self.node.council().missing_founders().peekable();
         f.write_str("no council: ")?;
-        if let Some(source) =
-            self.node.unreadable_source().filter(|_| self.voting.founding_claim == 0)
-        {
+        // A node that has only read the claim of another one waits for that node, whatever its keys are.
+        let may_found = self.voting.founding_claim == 0
+            || self.voting.founding_claim == self.node.council().me().id;
+        if let Some(source) = self.node.unreadable_source().filter(|_| may_found) {
             write!(
                 f,
                 "{source} knows one or may found one, but has no key in common with this node. Give both the same \
                  --key-file, or start this one with --seal accept if that node has no key. If it belongs to another \
-                 cluster, give the clusters different names with --cluster. If its cluster is gone for good, restart \
-                 this agent"
+                 cluster, give the clusters different names with --cluster. If it is gone for good, restart all \
+                 agents that have it as a seed, and wait for a minute"
             )
         } else if let Some(member) = self.node.remembering_member() {
             self.write_names(f, &mut [member].into_iter())?;

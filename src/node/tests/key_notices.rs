@@ -64,8 +64,8 @@ fn encoded(cluster: &str, notice: KeyNotice) -> List<u8> {
     builder.bytes().to_vec()
 }
 
-const OF_COUNCIL: KeyNotice =
-    KeyNotice { standing: Standing::Council, is_answer: false, relayed: None };
+const OF_LEADER: KeyNotice =
+    KeyNotice { standing: Standing::Leader, is_answer: false, relayed: None };
 
 /// No member has a row for the founders, which have each other and host 3 as seeds.
 #[test]
@@ -222,10 +222,10 @@ fn founder_does_not_wait_for_a_cluster_with_another_name() {
         cluster.hosts[0].node.unreadable_source() == Some(address(77))
     };
     assert!(awaits_after(&sealed));
-    assert!(!awaits_after(&encoded("other", OF_COUNCIL)));
+    assert!(!awaits_after(&encoded("other", OF_LEADER)));
     assert!(!awaits_after(&sealed));
-    assert!(awaits_after(&encoded("default", OF_COUNCIL)));
-    assert!(awaits_after(&encoded("other", OF_COUNCIL)));
+    assert!(awaits_after(&encoded("default", OF_LEADER)));
+    assert!(awaits_after(&encoded("other", OF_LEADER)));
 }
 
 /// The seed refuses the first key of the founder, or any key, and sends notices. That must not delay the founding.
@@ -246,8 +246,8 @@ fn answers_to_a_stranger_are_no_longer_than_its_datagrams_and_come_to_an_end() {
     let sealed = [0x81; 17];
     for mut cluster in [Cluster::founded(2), Cluster::sealed(1)] {
         cluster.run(10_000);
-        let notice = encoded("default", OF_COUNCIL);
-        let answer = encoded("default", KeyNotice { is_answer: true, ..OF_COUNCIL });
+        let notice = encoded("default", OF_LEADER);
+        let answer = encoded("default", KeyNotice { is_answer: true, ..OF_LEADER });
         assert_eq!(notice.len(), sealed.len());
         assert_eq!(cluster.answers(&[&sealed[..]; 100]), [&notice[..]]);
         assert_eq!(cluster.answers(&[&notice]), [&answer[..]]);
@@ -281,24 +281,107 @@ fn members_send_no_notices_to_each_other_while_the_cluster_moves_to_sealing() {
     assert_eq!(unproven(&cluster), before);
 }
 
-/// Membership alone sends no notices, like the first release.
+/// Runs the first node for 100 s beside host 1, which has membership alone. So that host sends no notices, like the first
+/// release. `check` gets the node after each step but those of the first 3 s.
+fn run_beside_first_release(cluster: &mut Cluster, check: impl Fn(&Host, Instant)) {
+    let mut seed = crate::Swim::<4>::EMPTY;
+    seed.init(&Config::new("seed", address(1)), [1; 32], 1, cluster.now).unwrap();
+    let (host, mut buffer) = (&mut cluster.hosts[0], [0; MTU_BYTES]);
+    for step in 0..2_000 {
+        let now = cluster.now + Duration::from_millis(50 * step);
+        host.node.handle_timeout(now);
+        while let Some(sent) = host.node.poll_transmit(now, &mut buffer) {
+            if sent.to == address(1) {
+                let _ = seed.handle_datagram(now, host.address, &buffer[..sent.len]);
+            }
+        }
+        while let Some(sent) = seed.poll_transmit(now, &mut buffer) {
+            let _ = host.node.handle_datagram(now, address(1), &buffer[..sent.len]);
+        }
+        if step >= 60 {
+            check(host, now);
+        }
+    }
+}
+
 #[test]
 fn founder_that_requires_sealing_waits_for_a_seed_of_the_first_release() {
     let mut cluster = Cluster::new();
     cluster.start_founder_with_keys(2, &[1], &[1]);
-    let mut seed = crate::Swim::<4>::EMPTY;
-    seed.init(&Config::new("seed", address(1)), [1; 32], 1, cluster.now).unwrap();
-    let (founder, mut buffer) = (&mut cluster.hosts[0].node, [0; MTU_BYTES]);
-    for step in 0..2_000 {
-        let now = cluster.now + Duration::from_millis(50 * step);
-        founder.handle_timeout(now);
-        while let Some(sent) = founder.poll_transmit(now, &mut buffer) {
-            let _ = seed.handle_datagram(now, address(2), &buffer[..sent.len]);
+    run_beside_first_release(&mut cluster, |host, _| {
+        assert_eq!(host.node.plain_council_source(), Some(address(1)));
+    });
+}
+
+/// The node returns at another address, so the seed has no row for it, and sends it nothing unasked.
+#[test]
+fn node_that_requires_sealing_refuses_a_recovery_beside_a_seed_of_the_first_release() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run(60_000);
+    let record = cluster.remove(3).disk;
+    cluster.hosts.truncate(1);
+    cluster.start(8, record.as_ref());
+    cluster.remove(0);
+    cluster.require_keys(0, &[1]);
+    run_beside_first_release(&mut cluster, |host, now| {
+        assert!(host.node.check_recovery(now).is_err());
+    });
+}
+
+/// The founder replaces host 4, and has no seeds. A firewall drops all that it sends.
+#[test]
+fn founder_without_seeds_waits_for_members_that_do_not_receive_its_notices() {
+    let mut cluster = Cluster::sealed(2);
+    cluster.run(10_000);
+    cluster.remove(3);
+    cluster.run(20_000);
+    cluster.start_founder_with_keys(4, &[1], &[]);
+    cluster.other_sources = (1..=4).map(|host| (host, 100)).collect();
+    cluster.run(120_000);
+    assert!(!cluster.has_council_from(3));
+}
+
+#[test]
+fn founder_with_a_slow_disk_gives_up_what_it_has_begun() {
+    let mut cluster = Cluster::new();
+    cluster.start_founder_with_keys(1, &[1], &[]);
+    cluster.hosts[0].write_time = Duration::from_secs(4);
+    while !cluster.hosts[0].node.council().is_founding() {
+        cluster.run(100);
+    }
+    cluster.answers(&[&encoded("default", OF_LEADER)]);
+    cluster.run(50_000);
+    assert!(!cluster.has_council_from(0));
+}
+
+/// Host 5 founds nothing until one of its seeds answers.
+#[test]
+fn one_founder_with_a_wrong_key_does_not_stop_the_others() {
+    let mut cluster = Cluster::new();
+    for host in 1..=5 {
+        cluster.start_founder_with_keys(host, &[1 + host / 5], &[1, 2, 3, 4, 5]);
+    }
+    cluster.run(10_000);
+    assert!(cluster.leader().is_some());
+    cluster.run(200_000);
+    assert!(!cluster.has_council_from(4));
+}
+
+/// The store has lost the claim, or an operator has removed it because the voters are lost.
+#[test]
+fn holder_of_the_claim_waits_only_for_a_node_that_knows_a_leader() {
+    for has_leader in [true, false] {
+        let mut cluster = Cluster::sealed(2);
+        cluster.run(60_000);
+        if !has_leader {
+            cluster.hosts.drain(..3);
+            cluster.run(60_000);
         }
-        while let Some(sent) = seed.poll_transmit(now, &mut buffer) {
-            let _ = founder.handle_datagram(now, address(1), &buffer[..sent.len]);
-        }
-        assert!(step < 20 || founder.plain_council_source() == Some(address(1)));
+        let holder = cluster.start_with_keys(8, &[1], &[4]);
+        cluster.run(1_000);
+        cluster.found_at_once(holder);
+        cluster.run(10_000);
+        assert_eq!(cluster.has_council_from(holder), !has_leader);
     }
 }
 

@@ -99,6 +99,7 @@ fn key_notice(output: &mut Output<'_>, notice: &KeyNotice) {
         Standing::Nothing => "nothing",
         Standing::Founder => "founder",
         Standing::Council => "council",
+        Standing::Leader => "leader",
     };
     output.text("key_notice", standing);
     output.flag("answer", notice.is_answer);
