@@ -267,7 +267,9 @@ pub enum Rule {
     SendKeyNotice,
     /// A founder waits while a node with another key knows a council, or may found one.
     AwaitKey,
-    /// The members of such a founder wait, too.
+    /// A node refuses a recovery while the driver drops the datagrams of a seed.
+    AwaitFilteredSeed,
+    /// The members of a node with a key notice wait, too.
     RelayKeyNotice,
     /// A node refuses a recovery while a node with another key knows a council.
     RecoveryAwaitsKey,

@@ -61,6 +61,12 @@ impl<const N: usize> Swim<N> {
         self.introductions.plain_council = ClusterSign { source: *from, until };
     }
 
+    /// When the wait ends that `note_plain_council` has begun; `None` if another source has begun it.
+    pub(crate) fn plain_council_until(&self, source: &Address) -> Option<Instant> {
+        let last = &self.introductions.plain_council;
+        (last.source == *source).then_some(last.until)
+    }
+
     /// The source of the last datagram that `note_plain_council` has noted, until the [wait](OTHER_COUNCIL_TIME) is over.
     pub(crate) fn plain_council_source(&self, now: Instant) -> Option<&Address> {
         let last = &self.introductions.plain_council;

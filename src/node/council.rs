@@ -124,16 +124,19 @@ impl<const N: usize> Node<N> {
         self.announcements.unrelated_council(&self.protocols, self.now)
     }
 
-    /// Says why a separately founded council, or one with other keys, prevents a forced recovery on this node, if one does.
+    /// Says why a separately founded council, a key or a filter prevents a forced recovery on this node, if one does.
     #[must_use]
     pub fn recovery_obstacle(&self, now: Instant) -> Option<RecoveryObstacle> {
         let Self { protocols, announcements, key_notices, .. } = self;
         announcements.recovery_obstacle(protocols, now).or_else(|| {
-            let outsider = key_notices.with_council(&protocols.swim, now)?;
+            let outsider = key_notices
+                .with_council(&protocols.swim, now)
+                .filter(|_| protocols.council.follows(Rule::RecoveryAwaitsKey));
+            let filtered =
+                key_notices.filtered_seed(&protocols.swim, now).map(RecoveryObstacle::FilteredSeed);
+            let obstacle = outsider.map(RecoveryObstacle::OtherKey).or(filtered)?;
             // Any other refusal says more: the outsider itself may be the one with a wrong key.
-            let is_only_reason = recovery::check(protocols, announcements, now).is_ok();
-            (is_only_reason && protocols.council.follows(Rule::RecoveryAwaitsKey))
-                .then_some(RecoveryObstacle::OtherKey(outsider))
+            recovery::check(protocols, announcements, now).is_ok().then_some(obstacle)
         })
     }
 

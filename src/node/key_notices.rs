@@ -1,6 +1,6 @@
 //! Keeps a node with a wrong key from founding or recovering a council beside one that it cannot join. Nodes without a
 //! common key tell each other in [key notices](KeyNotice) whether they know a council, or may found one. Section 2.14 of
-//! `docs/wire.md` has the rules, under "No common key".
+//! `docs/wire.md` has the rules, under "No common key". A wrong filter for source addresses keeps a node out in the same way.
 
 use heapless::{Deque, Vec};
 
@@ -27,7 +27,9 @@ const OUTSIDERS: usize = 8;
 const TIME_WITHOUT_NOTICE: Duration = Duration::from_secs(1);
 
 /// The average time between two key probes, and the shortest one between two rounds of them.
-const PROBE_PAUSE: Duration = Duration::from_millis(250);
+const PROBE_PAUSE: Duration = Duration::from_secs(1);
+/// The same for a founder.
+const FOUNDER_PROBE_PAUSE: Duration = Duration::from_millis(250);
 
 /// A node of this cluster that has no key in common with this one.
 #[derive(Clone, Copy, Debug)]
@@ -53,9 +55,11 @@ impl Outsider {
             }
             Some(Standing::Nothing) => false,
             Some(Standing::Founder) => now < self.until,
-            // The council of a seed may live on without it.
+            // The council of a seed may live on without it. A seed that seems silent may have sent from another address.
             Some(Standing::Council | Standing::Leader) => {
-                now < self.until || swim.seeds().contains(&self.source)
+                now < self.until
+                    || swim.seeds().contains(&self.source)
+                    || swim.silent_seeds().next().is_some()
             }
         };
         counts && !swim.is_live_source(&self.source)
@@ -69,7 +73,7 @@ enum Reason {
     Rejection,
     /// The receiver has sent a notice.
     Answer,
-    /// The receiver is a member, and may found a council.
+    /// The receiver is a member, and may found or recover a council.
     Relay,
     /// The receiver is a seed, but no live member.
     Probe,
@@ -79,6 +83,8 @@ enum Reason {
 pub(super) struct KeyNotices {
     queue: Deque<(Address, Reason), QUEUED>,
     outsiders: Vec<Outsider, OUTSIDERS>,
+    /// The last seed whose datagram the driver's filter has dropped, and until when that counts.
+    filtered: (Address, Instant),
     last_probe_at: Instant,
     /// The seeds get probes in turn. This is the next turn.
     next_turn: usize,
@@ -88,7 +94,13 @@ impl KeyNotices {
     pub(super) const NONE: Self = Self::new(Instant::ZERO);
 
     pub(super) const fn new(now: Instant) -> Self {
-        Self { queue: Deque::new(), outsiders: Vec::new(), last_probe_at: now, next_turn: 0 }
+        Self {
+            queue: Deque::new(),
+            outsiders: Vec::new(),
+            filtered: (Address::NONE, Instant::ZERO),
+            last_probe_at: now,
+            next_turn: 0,
+        }
     }
 
     /// Forgets the outsiders that have turned out to be members, or that no longer count.
@@ -112,6 +124,16 @@ impl KeyNotices {
         self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(|it| it.source)
     }
 
+    /// See [`Node::filtered_seed`].
+    pub(super) fn filtered_seed<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let (seed, until) = self.filtered;
+        (now < until && swim.seeds().contains(&seed) && !swim.is_live_source(&seed)).then_some(seed)
+    }
+
     /// A node with another key that has lately shown a council. The voters may be with that node.
     pub(super) fn with_council<const N: usize>(
         &self,
@@ -120,9 +142,8 @@ impl KeyNotices {
     ) -> Option<Address> {
         let shows_council =
             |it: &&Outsider| it.standing >= Some(Standing::Council) && now < it.until;
-        let sealed = self.outsiders.iter().filter(shows_council).map(|it| &it.source);
-        let mut sources = sealed.chain(swim.plain_council_source(now));
-        sources.find(|source| !swim.is_live_source(source)).copied()
+        let mut sources = self.outsiders.iter().filter(shows_council).map(|it| it.source);
+        sources.find(|source| !swim.is_live_source(source))
     }
 
     fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Outsider> {
@@ -130,20 +151,15 @@ impl KeyNotices {
         counting.max_by_key(|it| (it.standing.is_some(), now < it.until, it.standing, it.until))
     }
 
-    /// What this node tells its members while it knows no council.
+    /// What this node tells its members while it knows no leader.
     fn relayed<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<KeyNotice> {
-        let plain = swim.plain_council_source(now).filter(|source| !swim.is_live_source(source));
-        let (source, standing, seconds) = match (plain, self.strongest(swim, now)) {
-            (None, None | Some(Outsider { standing: None, .. })) => return None,
-            (None, Some(it)) if now < it.until => {
-                // The time is rounded down, so members cannot keep a notice alive for each other.
-                let seconds = it.until.since(now).as_millis() / 1_000;
-                (it.source, it.standing?, u16::try_from(seconds).unwrap_or(u16::MAX))
-            }
-            // The receiver waits as long as for a notice of its own. These signs are too weak to prevent a recovery.
-            (Some(source), _) | (None, Some(Outsider { source, .. })) => {
-                (*source, Standing::Founder, u16::MAX)
-            }
+        let Outsider { source, standing, until, .. } = *self.strongest(swim, now)?;
+        let (standing, seconds) = if now < until {
+            // The time is rounded down, so members cannot keep a notice alive for each other.
+            (standing?, u16::try_from(until.since(now).as_millis() / 1_000).unwrap_or(u16::MAX))
+        } else {
+            // The receiver waits as long as for a notice of its own. An expired notice must not prevent a recovery.
+            (Standing::Founder, u16::MAX)
         };
         Some(KeyNotice { standing, is_answer: true, relayed: Some((source, seconds)) })
     }
@@ -171,6 +187,29 @@ impl KeyNotices {
 }
 
 impl<const N: usize> Node<N> {
+    /// Handles the news that the driver has dropped a datagram because of its source address, and
+    /// [counts](Self::note_not_allowed) it.
+    pub fn handle_not_allowed(&mut self, now: Instant, from: Address) {
+        self.note_not_allowed();
+        let swim = &self.protocols.swim;
+        // A name may have addresses of both families, and the filter may allow only one.
+        let has_own_family = from.is_v4() == self.protocols.own_address().is_v4();
+        if has_own_family
+            && swim.seeds().contains(&from)
+            && self.protocols.council.follows(Rule::AwaitFilteredSeed)
+        {
+            self.key_notices.filtered = (from, now + swim.wait_for_other_key());
+        }
+    }
+
+    /// A seed that is no live member, and whose datagram the driver [has dropped](Self::handle_not_allowed) within the last
+    /// minute, or five periods if that is longer. That seed may know a council. So while there is a result, this node
+    /// refuses a recovery.
+    #[must_use]
+    pub fn filtered_seed(&self) -> Option<Address> {
+        self.key_notices.filtered_seed(&self.protocols.swim, self.now)
+    }
+
     /// Handles a datagram if it is a key notice or a key probe.
     ///
     /// # Errors
@@ -232,18 +271,21 @@ impl<const N: usize> Node<N> {
             return;
         }
         self.key_notices.enqueue(from, Reason::Rejection);
-        if self.is_founding() && bytes.first() == Some(&VERSION_SEALED) {
-            let until = now + swim.wait_for_other_key();
-            let outsider = Outsider { source: from, standing: None, at: now, until };
-            self.key_notices.record(swim, outsider, false);
-        }
+        let (standing, until) = match swim.plain_council_until(&from) {
+            Some(until) if now < until => (Some(Standing::Council), until),
+            _ if self.is_founding() && bytes.first() == Some(&VERSION_SEALED) => {
+                (None, now + swim.wait_for_other_key())
+            }
+            _ => return,
+        };
+        self.key_notices.record(swim, Outsider { source: from, standing, at: now, until }, false);
     }
 
-    /// Call this for each datagram of membership. The receiver may found a council, so it has to learn of outsiders.
+    /// Call this for each datagram of membership. The receiver may found or recover a council, so it has to learn of outsiders.
     pub(super) fn relay_key_notice(&mut self, now: Instant, to: Address) {
         let swim = &self.protocols.swim;
-        if !self.knows_council()
-            && self.key_notices.relayed(swim, now).is_some()
+        if self.key_notices.relayed(swim, now).is_some()
+            && !self.may_have_leader(now)
             && swim.member(to).is_some_and(|member| member.is_live())
             && self.protocols.council.follows(Rule::RelayKeyNotice)
         {
@@ -252,15 +294,16 @@ impl<const N: usize> Node<N> {
     }
 
     /// Sends key probes to the seeds that are no live members, because they may run the first release. Only a node that
-    /// requires sealing does so, and only if it may found or recover a council.
+    /// requires sealing does so, and only while it knows no leader.
     pub(super) fn send_key_probes(&mut self, now: Instant) {
-        let pauses =
-            now.since(self.key_notices.last_probe_at).as_millis() / PROBE_PAUSE.as_millis();
+        // Only a founder is in a hurry.
+        let pause = if self.is_founding() { FOUNDER_PROBE_PAUSE } else { PROBE_PAUSE };
+        let pauses = now.since(self.key_notices.last_probe_at).as_millis() / pause.as_millis();
         if pauses == 0 || self.protocols.swim.envelope().sealing() != Some(Sealing::Require) {
             return;
         }
         self.key_notices.last_probe_at = now;
-        if !self.is_founding() && self.standing(now) != Standing::Council {
+        if self.may_have_leader(now) {
             return;
         }
         let (swim, notices) = (&self.protocols.swim, &mut self.key_notices);

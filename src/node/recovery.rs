@@ -58,7 +58,7 @@ impl fmt::Display for RecoverError {
 
 impl core::error::Error for RecoverError {}
 
-/// A council that prevents a forced recovery, because it was founded separately or has other keys. Two such councils do
+/// A council that prevents a forced recovery, because it was founded separately, or a key or a filter keeps it out. Two such councils do
 /// not become one, so after a recovery, both could have a leader for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryObstacle {
@@ -71,13 +71,17 @@ pub enum RecoveryObstacle {
     GreaterTokens(Address),
     /// The node at this address knows a council, but has no key in common with this node. The voters may be with it.
     OtherKey(Address),
+    /// The driver [drops the datagrams](crate::Node::filtered_seed) of the seed at this address. The voters may be with it.
+    FilteredSeed(Address),
 }
 
 impl From<RecoveryObstacle> for RecoverError {
     fn from(obstacle: RecoveryObstacle) -> Self {
         match obstacle {
             RecoveryObstacle::Leader(_) => Self::Majority,
-            RecoveryObstacle::Election | RecoveryObstacle::OtherKey(_) => Self::Suspected,
+            RecoveryObstacle::Election
+            | RecoveryObstacle::OtherKey(_)
+            | RecoveryObstacle::FilteredSeed(_) => Self::Suspected,
             RecoveryObstacle::GreaterTokens(member) => Self::Newer(member),
         }
     }

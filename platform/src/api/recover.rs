@@ -46,6 +46,12 @@ impl fmt::Display for Refusal {
                  --seal accept if that node has no key. If it belongs to another cluster, block its datagrams, and try \
                  again in a minute"
             ),
+            Self::OtherCouncil(RecoveryObstacle::FilteredSeed(seed)) => write!(
+                f,
+                "{seed} runs, but --allow-cidr drops its datagrams. The voters may run there, so a recovery could make \
+                 a second leader. Correct that option. If that node belongs to another cluster, remove the seed, or \
+                 block its datagrams with a firewall and try again in a minute"
+            ),
         }
     }
 }
@@ -59,10 +65,13 @@ impl<const N: usize> Api<'_, N> {
             return Some(Refusal::Disk(trouble));
         }
         let error = self.node.check_recovery(self.now).err()?;
-        let obstacle = self
-            .node
-            .recovery_obstacle(self.now)
-            .filter(|obstacle| !has_leader || matches!(obstacle, RecoveryObstacle::OtherKey(_)));
+        let obstacle = self.node.recovery_obstacle(self.now).filter(|obstacle| {
+            !has_leader
+                || matches!(
+                    obstacle,
+                    RecoveryObstacle::OtherKey(_) | RecoveryObstacle::FilteredSeed(_)
+                )
+        });
         Some(obstacle.map_or(Refusal::Council(error), Refusal::OtherCouncil))
     }
 

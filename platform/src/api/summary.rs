@@ -360,10 +360,9 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(f, "; this node is not a voter: {why}")?;
         }
-        let is_outside =
-            |source: &Address| !self.node.member(*source).is_some_and(|it| it.is_live());
-        let plain = self.node.plain_council_source().filter(is_outside);
-        if let Some(source) = self.node.unreadable_source().or(plain) {
+        if let Some(seed) = self.node.filtered_seed() {
+            write!(f, "; {seed} runs, but --allow-cidr drops its datagrams")?;
+        } else if let Some(source) = self.node.unreadable_source() {
             write!(
                 f,
                 "; {source} has no key in common with this node, so compare their --key-file and --seal"
@@ -452,8 +451,8 @@ impl<const N: usize> Summary<'_, N> {
                 f,
                 "{source} knows one or may found one, but has no key in common with this node. Give both the same \
                  --key-file, or start this one with --seal accept if that node has no key. If it belongs to another \
-                 cluster, give the clusters different names with --cluster. If it is gone for good, restart all \
-                 agents that have it as a seed, and wait for a minute"
+                 cluster, give the clusters different names with --cluster. If this message stays when it is \
+                 gone or renamed, restart all agents that show it, and wait for a minute"
             )
         } else if let Some(member) = self.node.remembering_member() {
             self.write_names(f, &mut [member].into_iter())?;

@@ -152,17 +152,20 @@ fn mutant_that_relays_no_key_notice_is_found() {
 /// The council lives on without host 4, the only seed that the founder has there.
 #[test]
 fn notice_of_a_seed_with_a_council_stays_while_it_is_a_seed() {
-    let mut cluster = Cluster::sealed(2);
-    cluster.run(10_000);
-    cluster.start_founder_with_keys(8, &[1], &[4, 9]);
-    cluster.start_founder_with_keys(9, &[1], &[8]);
-    cluster.run(10_000);
-    cluster.remove(3);
-    cluster.run(300_000);
-    assert!(!cluster.has_council_from(3));
-    cluster.hosts[3].node.drop_seed(address(4));
-    cluster.run(75_000);
-    assert!(cluster.has_council_from(3));
+    for other_sources in [List::new(), std::vec![(4, 100)]] {
+        let mut cluster = Cluster::sealed(2);
+        cluster.run(10_000);
+        cluster.other_sources = other_sources;
+        cluster.start_founder_with_keys(8, &[1], &[4, 9]);
+        cluster.start_founder_with_keys(9, &[1], &[8]);
+        cluster.run(10_000);
+        cluster.remove(3);
+        cluster.run(300_000);
+        assert!(!cluster.has_council_from(3));
+        cluster.hosts[3].node.drop_seed(address(4));
+        cluster.run(75_000);
+        assert!(cluster.has_council_from(3));
+    }
 }
 
 /// Host 4 has failed, and a founder with another key and without seeds gets its address.
@@ -311,6 +314,61 @@ fn founder_that_requires_sealing_waits_for_a_seed_of_the_first_release() {
     run_beside_first_release(&mut cluster, |host, _| {
         assert_eq!(host.node.plain_council_source(), Some(address(1)));
     });
+}
+
+#[test]
+fn node_that_is_no_founder_does_not_forget_a_seed_of_the_first_release() {
+    let mut cluster = Cluster::new();
+    cluster.start_with_keys(2, &[1], &[1]);
+    run_beside_first_release(&mut cluster, |_, _| {});
+    // The seed is gone.
+    cluster.now += Duration::from_secs(100);
+    cluster.start_founder_with_keys(3, &[1], &[2]);
+    cluster.run(300_000);
+    assert!(!cluster.has_council_from(0));
+}
+
+/// Hosts 4 and 5 have no vote, and miss a change of the key. Host 5 reaches only host 4.
+#[test]
+fn node_refuses_a_recovery_if_one_of_its_members_has_a_notice() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(60_000);
+    (4..=5).for_each(|host| _ = cluster.start(host, None));
+    (0..5).for_each(|at| cluster.require_keys(at, &[1]));
+    cluster.run(30_000);
+    cluster.walls.extend((1..=3).map(|host| [host, 5]));
+    (0..3).for_each(|at| cluster.require_keys(at, &[2]));
+    for _ in 0..200 {
+        cluster.run(1_000);
+        assert!(
+            cluster.hosts[3..].iter().all(|host| host.node.check_recovery(cluster.now).is_err())
+        );
+    }
+}
+
+/// The driver drops the answers of host 1.
+#[test]
+fn node_refuses_a_recovery_while_its_filter_drops_a_seed() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(60_000);
+    cluster.hosts = std::vec![cluster.remove(2)];
+    let mut run = |from: u8| {
+        for _ in 0..100 {
+            cluster
+                .hosts
+                .iter_mut()
+                .for_each(|it| it.node.handle_not_allowed(cluster.now, address(from)));
+            cluster.run(1_000);
+        }
+        cluster.hosts[0].node.check_recovery(cluster.now).is_ok()
+    };
+    assert!(!run(1));
+    assert!(run(77));
+}
+
+#[test]
+fn mutant_that_ignores_a_filtered_seed_is_found() {
+    assert_needed(Rule::AwaitFilteredSeed, node_refuses_a_recovery_while_its_filter_drops_a_seed);
 }
 
 /// The node returns at another address, so the seed has no row for it, and sends it nothing unasked.
