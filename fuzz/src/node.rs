@@ -33,7 +33,7 @@ use midge::seal::{SESSION_BYTES, Sealing};
 use midge::wire::{PROTOCOL, Token, kind, open};
 use midge::{Address, Config, Duration, Event, Incarnation, Instant, Node, State, TimeWindow};
 
-use crate::sealed::{keyring, seal, unseal};
+use crate::sealed::{keyring, needs_no_key, seal, unseal};
 use crate::tally::Tally;
 use crate::{CLUSTER, Input, repair};
 
@@ -288,11 +288,14 @@ impl<'p> World<'p> {
                 assert!(sent < SENT_MAX, "the nodes never stop sending");
                 assert!(transmit.to.is_usable() && transmit.to != OWN, "sent to {}", transmit.to);
                 let bytes = &buffer[..transmit.len];
-                let plain = self.has_key.then(|| unseal(transmit.to, bytes).expect("it is sealed"));
-                let datagram = open(CLUSTER, plain.as_deref().unwrap_or(bytes));
-                let datagram = datagram.expect("what is sent is well-formed");
-                if let Some(traffic) = &mut self.traffic {
-                    traffic.sent.add(&datagram);
+                if !needs_no_key(bytes) {
+                    let plain =
+                        self.has_key.then(|| unseal(transmit.to, bytes).expect("it is sealed"));
+                    let datagram = open(CLUSTER, plain.as_deref().unwrap_or(bytes));
+                    let datagram = datagram.expect("what is sent is well-formed");
+                    if let Some(traffic) = &mut self.traffic {
+                        traffic.sent.add(&datagram);
+                    }
                 }
                 if transmit.to == PEER {
                     let _ = self.peer.parts().handle_datagram(self.now, OWN, bytes);
@@ -304,6 +307,10 @@ impl<'p> World<'p> {
                 }
                 quiet = false;
                 let bytes = &buffer[..transmit.len];
+                if needs_no_key(bytes) {
+                    let _ = self.own.parts().handle_datagram(self.now, PEER, bytes);
+                    continue;
+                }
                 let plain = self.has_key.then(|| unseal(OWN, bytes).expect("it is sealed"));
                 let plain = plain.as_deref().unwrap_or(bytes);
                 self.heard[..plain.len()].copy_from_slice(plain);
