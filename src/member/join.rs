@@ -58,7 +58,7 @@ impl<const N: usize> Swim<N> {
         }
     }
 
-    pub(super) fn is_live(&self, address: &Address) -> bool {
+    pub(crate) fn is_live(&self, address: &Address) -> bool {
         self.find(address).is_some_and(|slot| self.row(slot).is_live())
     }
 

@@ -1,6 +1,7 @@
 //! Keeps a node with a wrong key from founding or recovering a council beside one that it cannot join. Nodes without a
 //! common key tell each other in [key notices](KeyNotice) whether they know a council, or may found one. Section 2.14 of
-//! `docs/wire.md` has the rules, under "No common key". A wrong filter for source addresses keeps a node out in the same way.
+//! `docs/wire.md` has the rules, under "No common key". A wrong filter for source addresses keeps a node out in the
+//! same way.
 
 use heapless::{Deque, Vec};
 
@@ -281,12 +282,13 @@ impl<const N: usize> Node<N> {
         self.key_notices.record(swim, Outsider { source: from, standing, at: now, until }, false);
     }
 
-    /// Call this for each datagram of membership. The receiver may found or recover a council, so it has to learn of outsiders.
+    /// Call this for each datagram of membership. The receiver may found or recover a council, so it has to learn of
+    /// outsiders.
     pub(super) fn relay_key_notice(&mut self, now: Instant, to: Address) {
         let swim = &self.protocols.swim;
         if self.key_notices.relayed(swim, now).is_some()
             && !self.may_have_leader(now)
-            && swim.member(to).is_some_and(|member| member.is_live())
+            && swim.is_live(&to)
             && self.protocols.council.follows(Rule::RelayKeyNotice)
         {
             self.key_notices.enqueue(to, Reason::Relay);
@@ -307,8 +309,7 @@ impl<const N: usize> Node<N> {
             return;
         }
         let (swim, notices) = (&self.protocols.swim, &mut self.key_notices);
-        let is_live = |seed: &Address| swim.member(*seed).is_some_and(|member| member.is_live());
-        let lost = swim.seeds().iter().filter(|seed| !is_live(seed));
+        let lost = swim.seeds().iter().filter(|seed| !swim.is_live(seed));
         let count = lost.clone().count();
         // With a long period, this runs rarely. Then it sends several probes.
         let due = count.min(pauses.min(QUEUED as u64) as usize);

@@ -18,7 +18,7 @@ const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter
                        addresses of all voters but one that works and has the greatest version, and recover the \
                        council there";
 
-/// Why a council is not recovered. If the cause is another council or another key,
+/// Why a council is not recovered. If the cause is another council, a key or a filter,
 /// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoverError {
@@ -58,8 +58,8 @@ impl fmt::Display for RecoverError {
 
 impl core::error::Error for RecoverError {}
 
-/// A council that prevents a forced recovery, because it was founded separately, or a key or a filter keeps it out. Two such councils do
-/// not become one, so after a recovery, both could have a leader for good.
+/// A council that prevents a forced recovery, because it was founded separately, or a key or a filter keeps it out.
+/// Two such councils do not become one, so after a recovery, both could have a leader for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryObstacle {
     /// The live member at this address leads that council.

@@ -31,8 +31,8 @@ pub enum Standing {
     Leader,
 }
 
-/// A datagram that needs no key. It has 17 bytes, or 27 if it relays an IPv6 address. Anybody who knows the name of the
-/// cluster can forge one.
+/// A key notice is a datagram that needs no key. It has 17 bytes, or 27 if it relays an IPv6 address. Anybody who knows
+/// the name of the cluster can forge one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyNotice {
     /// The standing of the sender, or of the node in `relayed`.

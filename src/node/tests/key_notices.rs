@@ -24,7 +24,7 @@ impl Cluster {
     }
 
     /// The same for a founder.
-    fn start_founder_with_keys(&mut self, host: u8, keys: &[u8], seeds: &[u8]) -> usize {
+    pub(super) fn start_founder_with_keys(&mut self, host: u8, keys: &[u8], seeds: &[u8]) -> usize {
         let at = self.start_with_keys(host, keys, seeds);
         self.hosts[at].node.found(self.now, Constants::DEFAULT).unwrap();
         at

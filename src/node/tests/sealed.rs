@@ -21,19 +21,6 @@ impl Cluster {
         }
         cluster
     }
-
-    /// Starts a founder that requires sealing and has no seeds.
-    fn start_sealed_founder(&mut self, host: u8, keys: &[u8]) -> usize {
-        // `start` uses the first host in the list as a seed. So the list is empty while `start` runs.
-        let others = core::mem::take(&mut self.hosts);
-        self.start(host, None);
-        let mut founder = self.hosts.pop().unwrap();
-        founder.node.set_keys(keyring(keys), Sealing::Require, [100 + host; SESSION_BYTES]);
-        founder.node.found(self.now, Constants::DEFAULT).unwrap();
-        self.hosts = others;
-        self.hosts.push(founder);
-        self.hosts.len() - 1
-    }
 }
 
 /// Host 4 fails, and a founder starts at its address. The other members still send datagrams to this address. The
@@ -45,7 +32,7 @@ fn sealed_founder_waits_while_plain_members_announce_a_council() {
     cluster.run(10_000);
     cluster.remove(3);
     cluster.run(20_000);
-    let founder = cluster.start_sealed_founder(4, &[1]);
+    let founder = cluster.start_founder_with_keys(4, &[1], &[]);
     cluster.run(120_000);
     // `leader` panics if two nodes lead.
     assert_eq!(cluster.leader(), Some(0));
@@ -62,7 +49,7 @@ fn sealed_founder_waits_while_plain_members_announce_a_council() {
 #[test]
 fn founder_does_not_wait_for_a_plain_node_without_a_council() {
     let mut cluster = Cluster::new();
-    let founder = cluster.start_sealed_founder(1, &[1]);
+    let founder = cluster.start_founder_with_keys(1, &[1], &[]);
     let plain = cluster.start(2, None);
     cluster.run(6_000);
     assert_eq!(cluster.leader(), Some(founder));
@@ -78,7 +65,7 @@ fn founder_that_uses_another_key_than_the_members_founds_no_second_council() {
     cluster.run(10_000);
     cluster.remove(3);
     cluster.run(20_000);
-    let founder = cluster.start_sealed_founder(4, &[1, 2]);
+    let founder = cluster.start_founder_with_keys(4, &[1, 2], &[]);
     cluster.run(120_000);
     // `leader` panics if two nodes lead.
     assert_eq!(cluster.leader(), Some(0));
@@ -144,7 +131,7 @@ fn founders_without_the_right_key_wait_for_a_seed_that_sends_from_another_addres
 fn founder_does_not_wait_for_a_member_with_a_further_key_and_another_source_address() {
     let mut cluster = Cluster::new();
     cluster.other_sources = std::vec![(2, 100)];
-    let (founder, member) = (cluster.start_sealed_founder(1, &[1]), cluster.start(2, None));
+    let (founder, member) = (cluster.start_founder_with_keys(1, &[1], &[]), cluster.start(2, None));
     cluster.hosts[member].node.set_keys(keyring(&[3, 1]), Sealing::Require, [2; SESSION_BYTES]);
     for seed in [2, 9] {
         cluster.hosts[founder].node.join(cluster.now, address(seed)).unwrap();
@@ -176,7 +163,7 @@ fn sealed_founder_waits_after_the_first_probe_of_a_plain_member() {
         let mut cluster = Cluster::founded(3);
         cluster.run(10_000 + delay_ms);
         cluster.remove(3);
-        let founder = cluster.start_sealed_founder(4, &[1]);
+        let founder = cluster.start_founder_with_keys(4, &[1], &[]);
         let probes = |cluster: &Cluster| {
             cluster.hosts[..3].iter().map(|host| host.node.stats().probes_failed).sum::<u32>()
         };
