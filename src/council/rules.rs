@@ -265,14 +265,16 @@ pub enum Rule {
     AwaitHellos,
     /// A node answers a datagram that it cannot accept because of a key.
     SendKeyNotice,
-    /// A founder waits while a node with another key knows a council, or may found one.
-    AwaitKey,
-    /// A node refuses a recovery while the driver drops the datagrams of a seed.
-    AwaitFilteredSeed,
+    /// So does a node whose driver has dropped the datagram because of a filter.
+    SendFilterNotice,
+    /// A node that requires sealing sends plain pings to its silent seeds.
+    SendKeyProbe,
+    /// A founder waits while an outsider knows a council, or may found one.
+    AwaitOutsider,
     /// The members of a node with a key notice wait, too.
     RelayKeyNotice,
-    /// A node refuses a recovery while a node with another key knows a council.
-    RecoveryAwaitsKey,
+    /// A node refuses a recovery while an outsider knows a council.
+    RecoveryAwaitsOutsider,
     /// A node of the first release learns that it has no vote in the council that has ended.
     DismissOldVoters,
     /// A leader does without true time if its window and the round trip to a quorum leave too little of a lease.

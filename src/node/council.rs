@@ -11,7 +11,8 @@ use super::requests::{Changes, LeaderRequest, Reply, Request};
 use super::shutdown::Shutdown;
 use super::voters::must_not_vote;
 use super::{
-    FoundError, Leadership, Node, RecoverError, RecoveryObstacle, VoterCounts, VoterStatus,
+    FoundError, Leadership, Node, Outsider, RecoverError, RecoveryObstacle, RecoveryRefusal,
+    VoterCounts, VoterStatus,
 };
 use crate::address::Address;
 use crate::council::{
@@ -21,6 +22,7 @@ use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
 use crate::time::{Instant, TimeWindow};
 use crate::wire::Token;
+use crate::wire::key_notice::Standing;
 
 /// What this node knows about the leader and the council.
 impl<const N: usize> Node<N> {
@@ -124,20 +126,26 @@ impl<const N: usize> Node<N> {
         self.announcements.unrelated_council(&self.protocols, self.now)
     }
 
-    /// Says why a separately founded council, a key or a filter prevents a forced recovery on this node, if one does.
+    /// Says why a separately founded council prevents a forced recovery on this node, if one does.
     #[must_use]
     pub fn recovery_obstacle(&self, now: Instant) -> Option<RecoveryObstacle> {
-        let Self { protocols, announcements, key_notices, .. } = self;
-        announcements.recovery_obstacle(protocols, now).or_else(|| {
-            let outsider = key_notices
-                .with_council(&protocols.swim, now)
-                .filter(|_| protocols.council.follows(Rule::RecoveryAwaitsKey));
-            let filtered =
-                key_notices.filtered_seed(&protocols.swim, now).map(RecoveryObstacle::FilteredSeed);
-            let obstacle = outsider.map(RecoveryObstacle::OtherKey).or(filtered)?;
-            // Any other refusal says more: the outsider itself may be the one with a wrong key.
-            recovery::check(protocols, announcements, now).is_ok().then_some(obstacle)
-        })
+        self.announcements.recovery_obstacle(&self.protocols, now)
+    }
+
+    /// An outsider that knows a council or may found one. While there is a result, this node founds no council. For the
+    /// holder of [the founding claim](Self::found_by_claim), only an outsider that knows a leader counts.
+    ///
+    /// The news of an outsider expires after a minute, or five periods if that is longer. Section 2.14 of
+    /// `docs/wire.md` says when it stays valid for longer, and when a datagram counts without a notice.
+    #[must_use]
+    pub fn awaited_outsider(&self) -> Option<Outsider> {
+        self.outsiders.awaited(&self.protocols.swim, self.now, &self.tasks.founders)
+    }
+
+    /// An outsider that has lately said that it knows a leader. That may be another leader than the one of this node.
+    #[must_use]
+    pub fn outsider_with_leader(&self) -> Option<Outsider> {
+        self.outsiders.with_standing(&self.protocols.swim, self.now, Standing::Leader).next()
     }
 
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no
@@ -369,11 +377,29 @@ impl<const N: usize> Node<N> {
     /// # Errors
     /// A [`RecoverError`].
     pub fn check_recovery(&self, now: Instant) -> Result<(), RecoverError> {
+        self.check_recovery_without(now, &[]).map_err(RecoverError::from)
+    }
+
+    /// Whether [`recover_without`](Self::recover_without) would succeed now.
+    ///
+    /// # Errors
+    /// A [`RecoveryRefusal`].
+    pub fn check_recovery_without(
+        &self,
+        now: Instant,
+        unrelated: &[Address],
+    ) -> Result<(), RecoveryRefusal> {
+        let Self { protocols, announcements, outsiders, .. } = self;
         if !self.is_started() {
-            return Err(RecoverError::Unknown);
+            return Err(RecoveryRefusal::Council(RecoverError::Unknown));
         }
-        recovery::check(&self.protocols, &self.announcements, now)?;
-        self.recovery_obstacle(now).map_or(Ok(()), |obstacle| Err(obstacle.into()))
+        // This refusal says more than an outsider does, which may itself be the node with the wrong key.
+        recovery::check(protocols, announcements, now).map_err(RecoveryRefusal::Council)?;
+        outsiders
+            .with_standing(&protocols.swim, now, Standing::Council)
+            .find(|outsider| !unrelated.contains(&outsider.source))
+            .filter(|_| protocols.council.follows(Rule::RecoveryAwaitsOutsider))
+            .map_or(Ok(()), |outsider| Err(RecoveryRefusal::Outsider(outsider)))
     }
 
     /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The recovery
@@ -399,10 +425,24 @@ impl<const N: usize> Node<N> {
     /// # Errors
     /// A [`RecoverError`]; nothing has changed.
     pub fn recover_with(&mut self, now: Instant, constants: Constants) -> Result<(), RecoverError> {
-        self.check_recovery(now)?;
+        self.recover_without(now, constants, &[]).map_err(RecoverError::from)
+    }
+
+    /// Like [`recover_with`](Self::recover_with), but ignores the [outsiders](Outsider) with these source addresses.
+    /// Only an operator can know that they are `unrelated`: they belong to another cluster with the same name.
+    ///
+    /// # Errors
+    /// A [`RecoveryRefusal`]; nothing has changed.
+    pub fn recover_without(
+        &mut self,
+        now: Instant,
+        constants: Constants,
+        unrelated: &[Address],
+    ) -> Result<(), RecoveryRefusal> {
+        self.check_recovery_without(now, unrelated)?;
         let has_begun = recovery::recover(&mut self.protocols, &self.announcements, now, constants);
         self.follow_council(now);
-        if has_begun { Ok(()) } else { Err(RecoverError::Unknown) }
+        if has_begun { Ok(()) } else { Err(RecoveryRefusal::Council(RecoverError::Unknown)) }
     }
 }
 

@@ -5,7 +5,7 @@ use core::fmt;
 use heapless::Vec;
 
 use super::announcements::Announcements;
-use super::key_notices::KeyNotices;
+use super::outsiders::Outsiders;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
 use super::voters::needs_default_lease;
 use crate::address::Address;
@@ -105,7 +105,7 @@ impl Founders {
         &mut self,
         protocols: &mut Protocols<N>,
         announcements: &mut Announcements,
-        key_notices: &KeyNotices,
+        outsiders: &Outsiders,
         was_paused: bool,
         now: Instant,
     ) -> bool {
@@ -140,8 +140,8 @@ impl Founders {
                 && matches!(self, Self::Alone(_))
                 && announcements.is_founder_cut_off(protocols)
             || protocols.swim.plain_council_source(now).is_some()
-            || key_notices.awaited(&protocols.swim, now, self).is_some()
-                && protocols.council.follows(Rule::AwaitKey);
+            || outsiders.awaited(&protocols.swim, now, self).is_some()
+                && protocols.council.follows(Rule::AwaitOutsider);
         // If a node founded a council while it tells others that it leaves, nobody could take over its vote.
         let is_going = protocols.swim.status().leaving
             || protocols.council.is_stopping() && !protocols.council.has_council();

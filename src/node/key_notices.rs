@@ -1,27 +1,20 @@
-//! Keeps a node with a wrong key from founding or recovering a council beside one that it cannot join. Nodes without a
-//! common key tell each other in [key notices](KeyNotice) whether they know a council, or may found one. Section 2.14 of
-//! `docs/wire.md` has the rules, under "No common key". A wrong filter for source addresses keeps a node out in the
-//! same way.
+//! Sends and receives [key notices](KeyNotice). In these, nodes that a key or a filter keeps apart tell each other
+//! whether they know a council, or may found one. Section 2.14 of `docs/wire.md` has the rules, under "No common key".
 
-use heapless::{Deque, Vec};
+use heapless::Deque;
 
 use super::Node;
-use super::founding::Founders;
+use super::outsiders::{Barrier, Sign};
 use crate::address::Address;
 use crate::council::Rule;
-use crate::member::Swim;
 use crate::reject::Reject;
 use crate::seal::{Sealing, VERSION_SEALED};
 use crate::time::{Duration, Instant};
-use crate::wire::key_notice::{KeyNotice, Standing, encode_probe};
-use crate::wire::{Form, Outgoing, Received, VERSION};
+use crate::wire::key_notice::{IdHash, KeyNotice, Standing, encode_probe};
+use crate::wire::{Form, Outgoing, Received, VERSION, header};
 
 /// How many notices can wait to be sent. Further ones are dropped, and the other node asks again.
 const QUEUED: usize = 4;
-
-/// How many senders of notices a node remembers. One is enough for a wait, but a member with several keys may send a
-/// notice, too, just before it joins.
-const OUTSIDERS: usize = 8;
 
 /// A member gets no notice for this long after a datagram that this node has accepted. It may send each hello in several
 /// forms.
@@ -32,48 +25,13 @@ const PROBE_PAUSE: Duration = Duration::from_secs(1);
 /// The same for a founder.
 const FOUNDER_PROBE_PAUSE: Duration = Duration::from_millis(250);
 
-/// A node of this cluster that has no key in common with this one.
-#[derive(Clone, Copy, Debug)]
-struct Outsider {
-    source: Address,
-    /// `None` = the node has not answered the notice of this node yet.
-    standing: Option<Standing>,
-    /// When the last notice has arrived.
-    at: Instant,
-    /// When that notice expires.
-    until: Instant,
-}
-
-impl Outsider {
-    /// Whether a founder has to wait for this node.
-    fn stops_founding<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> bool {
-        let counts = match self.standing {
-            // The sender may not receive the notices of this node. It may be a seed with another source address, or a
-            // member that looks for the node which this one has replaced.
-            None => {
-                let is_on_its_own = swim.seeds().is_empty() && !swim.has_live_peers();
-                now < self.until && (is_on_its_own || swim.silent_seeds().next().is_some())
-            }
-            Some(Standing::Nothing) => false,
-            Some(Standing::Founder) => now < self.until,
-            // The council of a seed may live on without it. A seed that seems silent may have sent from another address.
-            Some(Standing::Council | Standing::Leader) => {
-                now < self.until
-                    || swim.seeds().contains(&self.source)
-                    || swim.silent_seeds().next().is_some()
-            }
-        };
-        counts && !swim.is_live_source(&self.source)
-    }
-}
-
 /// Why a datagram waits to be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reason {
     /// This node could not accept a datagram of the receiver.
-    Rejection,
+    Rejection(Barrier),
     /// The receiver has sent a notice.
-    Answer,
+    Answer(Barrier),
     /// The receiver is a member, and may found or recover a council.
     Relay,
     /// The receiver is a seed, but no live member.
@@ -83,9 +41,6 @@ enum Reason {
 #[derive(Debug)]
 pub(super) struct KeyNotices {
     queue: Deque<(Address, Reason), QUEUED>,
-    outsiders: Vec<Outsider, OUTSIDERS>,
-    /// The last seed whose datagram the driver's filter has dropped, and until when that counts.
-    filtered: (Address, Instant),
     last_probe_at: Instant,
     /// The seeds get probes in turn. This is the next turn.
     next_turn: usize,
@@ -95,89 +50,7 @@ impl KeyNotices {
     pub(super) const NONE: Self = Self::new(Instant::ZERO);
 
     pub(super) const fn new(now: Instant) -> Self {
-        Self {
-            queue: Deque::new(),
-            outsiders: Vec::new(),
-            filtered: (Address::NONE, Instant::ZERO),
-            last_probe_at: now,
-            next_turn: 0,
-        }
-    }
-
-    /// Forgets the outsiders that have turned out to be members, or that no longer count.
-    pub(super) fn handle_timeout<const N: usize>(&mut self, swim: &Swim<N>, now: Instant) {
-        self.outsiders.retain(|it| {
-            swim.last_received_from(&it.source).is_none_or(|heard| heard < it.at)
-                && (now < it.until || it.stops_founding(swim, now))
-        });
-    }
-
-    /// The outsider because of which this node founds no council. The founding claim says that earlier councils have
-    /// ended, so only a leader shows its holder that the claim is wrong.
-    pub(super) fn awaited<const N: usize>(
-        &self,
-        swim: &Swim<N>,
-        now: Instant,
-        founders: &Founders,
-    ) -> Option<Address> {
-        let shows_leader = |it: &&Outsider| it.standing == Some(Standing::Leader) && now < it.until;
-        let has_claim = matches!(founders, Founders::Claimant(..));
-        self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(|it| it.source)
-    }
-
-    /// See [`Node::filtered_seed`].
-    pub(super) fn filtered_seed<const N: usize>(
-        &self,
-        swim: &Swim<N>,
-        now: Instant,
-    ) -> Option<Address> {
-        let (seed, until) = self.filtered;
-        (now < until && swim.seeds().contains(&seed) && !swim.is_live_source(&seed)).then_some(seed)
-    }
-
-    /// A node with another key that has lately shown a council. The voters may be with that node.
-    pub(super) fn with_council<const N: usize>(
-        &self,
-        swim: &Swim<N>,
-        now: Instant,
-    ) -> Option<Address> {
-        let shows_council =
-            |it: &&Outsider| it.standing >= Some(Standing::Council) && now < it.until;
-        let mut sources = self.outsiders.iter().filter(shows_council).map(|it| it.source);
-        sources.find(|source| !swim.is_live_source(source))
-    }
-
-    fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Outsider> {
-        let counting = self.outsiders.iter().filter(|it| it.stops_founding(swim, now));
-        counting.max_by_key(|it| (it.standing.is_some(), now < it.until, it.standing, it.until))
-    }
-
-    /// What this node tells its members while it knows no leader.
-    fn relayed<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<KeyNotice> {
-        let Outsider { source, standing, until, .. } = *self.strongest(swim, now)?;
-        let (standing, seconds) = if now < until {
-            // The time is rounded down, so members cannot keep a notice alive for each other.
-            (standing?, u16::try_from(until.since(now).as_millis() / 1_000).unwrap_or(u16::MAX))
-        } else {
-            // The receiver waits as long as for a notice of its own. An expired notice must not prevent a recovery.
-            (Standing::Founder, u16::MAX)
-        };
-        Some(KeyNotice { standing, is_answer: true, relayed: Some((source, seconds)) })
-    }
-
-    /// With `is_own_word`, the outsider itself has told of its standing. Other news never weakens what this node knows.
-    fn record<const N: usize>(&mut self, swim: &Swim<N>, new: Outsider, is_own_word: bool) {
-        let now = new.at;
-        if let Some(known) = self.outsiders.iter_mut().find(|it| it.source == new.source) {
-            if is_own_word || new.standing >= known.standing && new.until >= known.until {
-                *known = new;
-            }
-        } else if let Err(new) = self.outsiders.push(new) {
-            let weight = |it: &&mut Outsider| (it.stops_founding(swim, now), it.standing, it.until);
-            if let Some(weakest) = self.outsiders.iter_mut().min_by_key(weight) {
-                *weakest = new;
-            }
-        }
+        Self { queue: Deque::new(), last_probe_at: now, next_turn: 0 }
     }
 
     fn enqueue(&mut self, to: Address, reason: Reason) {
@@ -188,27 +61,39 @@ impl KeyNotices {
 }
 
 impl<const N: usize> Node<N> {
-    /// Handles the news that the driver has dropped a datagram because of its source address, and
-    /// [counts](Self::note_not_allowed) it.
-    pub fn handle_not_allowed(&mut self, now: Instant, from: Address) {
+    /// Handles a datagram that the driver's filter for source addresses has dropped, and
+    /// [counts](Self::note_not_allowed) it. The filter may be wrong, and one of the two nodes may be about to found or
+    /// recover a second council. So a seed, or a node that knows the cluster name, gets a
+    /// [key notice](crate::wire::key_notice). Only the notices of seeds count, and no datagram changes a member.
+    pub fn handle_not_allowed(&mut self, now: Instant, from: Address, bytes: &[u8]) {
         self.note_not_allowed();
         let swim = &self.protocols.swim;
-        // A name may have addresses of both families, and the filter may allow only one.
-        let has_own_family = from.is_v4() == self.protocols.own_address().is_v4();
-        if has_own_family
-            && swim.seeds().contains(&from)
-            && self.protocols.council.follows(Rule::AwaitFilteredSeed)
+        if !swim.listens_to(&from)
+            || bytes.len() < header::BYTES_MIN
+            || !self.protocols.council.follows(Rule::SendFilterNotice)
         {
-            self.key_notices.filtered = (from, now + swim.wait_for_other_key());
+            return;
         }
-    }
-
-    /// A seed that is no live member, and whose datagram the driver [has dropped](Self::handle_not_allowed) within the last
-    /// minute, or five periods if that is longer. That seed may know a council. So while there is a result, this node
-    /// refuses a recovery.
-    #[must_use]
-    pub fn filtered_seed(&self) -> Option<Address> {
-        self.key_notices.filtered_seed(&self.protocols.swim, self.now)
+        let (is_seed, is_own) = (swim.seeds().contains(&from), swim.envelope().has_checksum(bytes));
+        let notice = KeyNotice::read(bytes);
+        if (is_seed || is_own) && !notice.is_some_and(|it| it.is_answer) {
+            // This node needs an answer only from a seed.
+            let asks = is_seed && notice.is_none();
+            let reason = if asks { Reason::Rejection } else { Reason::Answer };
+            self.key_notices.enqueue(from, reason(Barrier::Filter));
+        }
+        let (standing, hash) = match notice {
+            _ if !is_seed => return,
+            Some(notice) if notice.relayed.is_some() => return,
+            Some(notice) if is_own => (Some(notice.standing), notice.filtered),
+            Some(_) => (Some(Standing::Nothing), None),
+            // A name may have addresses of both families, and the filter may allow only one.
+            None if from.is_v4() != self.protocols.own_address().is_v4() => return,
+            None => (None, None),
+        };
+        let (filtered, until) = (hash.or(Some(IdHash::UNKNOWN)), now + swim.wait_for_other_key());
+        let sign = Sign { source: from, filtered, standing, at: now, until };
+        self.outsiders.record(swim, sign, is_own && notice.is_some());
     }
 
     /// Handles a datagram if it is a key notice or a key probe.
@@ -231,7 +116,7 @@ impl<const N: usize> Node<N> {
             return if is_probe { Err(swim.reject_unproven()) } else { Ok(()) };
         };
         if !notice.is_answer {
-            self.key_notices.enqueue(from, Reason::Answer);
+            self.key_notices.enqueue(from, Reason::Answer(Barrier::of(notice.filtered)));
         }
         let is_own = swim.envelope().has_checksum(received.bytes);
         let longest = swim.wait_for_other_key();
@@ -241,13 +126,16 @@ impl<const N: usize> Node<N> {
                 (source, notice.standing, longest.min(Duration::from_secs(seconds.into())))
             }
             None => {
-                swim.report_missing_key(now, from);
+                if notice.filtered.is_none() {
+                    swim.report_missing_key(now, from);
+                }
                 (from, notice.standing, longest)
             }
         };
-        let outsider = Outsider { source, standing: Some(standing), at: now, until: now + time };
+        let (filtered, standing) = (notice.filtered, Some(standing));
+        let sign = Sign { source, filtered, standing, at: now, until: now + time };
         // A damaged notice looks like one of another cluster.
-        self.key_notices.record(swim, outsider, is_own && notice.relayed.is_none());
+        self.outsiders.record(swim, sign, is_own && notice.relayed.is_none());
         if is_own { Err(swim.reject_unproven()) } else { Ok(()) }
     }
 
@@ -271,7 +159,7 @@ impl<const N: usize> Node<N> {
         if swim.last_received_from(&from).is_some_and(|at| now < at + TIME_WITHOUT_NOTICE) {
             return;
         }
-        self.key_notices.enqueue(from, Reason::Rejection);
+        self.key_notices.enqueue(from, Reason::Rejection(Barrier::Key));
         let (standing, until) = match swim.plain_council_until(&from) {
             Some(until) if now < until => (Some(Standing::Council), until),
             _ if self.is_founding() && bytes.first() == Some(&VERSION_SEALED) => {
@@ -279,14 +167,15 @@ impl<const N: usize> Node<N> {
             }
             _ => return,
         };
-        self.key_notices.record(swim, Outsider { source: from, standing, at: now, until }, false);
+        let sign = Sign { source: from, filtered: None, standing, at: now, until };
+        self.outsiders.record(swim, sign, false);
     }
 
     /// Call this for each datagram of membership. The receiver may found or recover a council, so it has to learn of
     /// outsiders.
     pub(super) fn relay_key_notice(&mut self, now: Instant, to: Address) {
         let swim = &self.protocols.swim;
-        if self.key_notices.relayed(swim, now).is_some()
+        if self.outsiders.relayed(swim, now).is_some()
             && !self.may_have_leader(now)
             && swim.is_live(&to)
             && self.protocols.council.follows(Rule::RelayKeyNotice)
@@ -295,13 +184,16 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Sends key probes to the seeds that are no live members, because they may run the first release. Only a node that
-    /// requires sealing does so, and only while it knows no leader.
+    /// Sends key probes to the seeds that are no live members, because they may run the first release, or
+    /// have a filter. Only a node that requires sealing does so, and only while it knows no leader.
     pub(super) fn send_key_probes(&mut self, now: Instant) {
         // Only a founder is in a hurry.
         let pause = if self.is_founding() { FOUNDER_PROBE_PAUSE } else { PROBE_PAUSE };
         let pauses = now.since(self.key_notices.last_probe_at).as_millis() / pause.as_millis();
-        if pauses == 0 || self.protocols.swim.envelope().sealing() != Some(Sealing::Require) {
+        if pauses == 0
+            || self.protocols.swim.envelope().sealing() != Some(Sealing::Require)
+            || !self.protocols.council.follows(Rule::SendKeyProbe)
+        {
             return;
         }
         self.key_notices.last_probe_at = now;
@@ -326,13 +218,15 @@ impl<const N: usize> Node<N> {
             out.builder.clear();
             match reason {
                 Reason::Probe => encode_probe(&mut out.builder),
-                Reason::Relay => match self.key_notices.relayed(&self.protocols.swim, now) {
+                Reason::Relay => match self.outsiders.relayed(&self.protocols.swim, now) {
                     Some(notice) => notice.encode(&mut out.builder),
                     None => continue,
                 },
-                Reason::Rejection | Reason::Answer => {
-                    let is_answer = reason == Reason::Answer;
-                    KeyNotice { standing: self.standing(now), is_answer, relayed: None }
+                Reason::Rejection(barrier) | Reason::Answer(barrier) => {
+                    let is_answer = reason == Reason::Answer(barrier);
+                    let id = self.protocols.council.me().id;
+                    let filtered = (barrier == Barrier::Filter).then(|| IdHash::of(id));
+                    KeyNotice { standing: self.standing(now), is_answer, filtered, relayed: None }
                         .encode(&mut out.builder);
                 }
             }

@@ -52,18 +52,6 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.poll_member_with_other_key()
     }
 
-    /// A node with the same cluster name that has no key in common with this one, and knows a council or may found one.
-    /// That node or a member has said so in a [key notice](crate::wire::key_notice), which anybody can forge. A notice
-    /// expires after a minute, or five periods if that is longer. Section 2.14 of `docs/wire.md` says when a notice stays
-    /// valid for longer, and when a sealed datagram counts without one.
-    ///
-    /// While there is a result, this node founds no council. For the holder of [the founding claim](Self::found_by_claim),
-    /// only a node that knows a leader counts.
-    #[must_use]
-    pub fn unreadable_source(&self) -> Option<Address> {
-        self.key_notices.awaited(&self.protocols.swim, self.now, &self.tasks.founders)
-    }
-
     /// Whether this node has received sealed datagrams from the member at this address since that member started.
     #[must_use]
     pub fn has_sealed(&self, address: Address) -> bool {

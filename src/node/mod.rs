@@ -15,7 +15,7 @@
 //! - `ending`: how the last node ends the council
 //! - `claim`, `forgetting`: what the founding claim means for a council, and how a node forgets one
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
-//! - `key_notices`: how nodes without a common key avoid a second council
+//! - `key_notices`, `outsiders`: how nodes that a key or a filter keeps apart avoid a second council
 //! - `links`: which followers reach each other
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `predecessor_news`: how the members learn which council has given the claim back before theirs
@@ -52,6 +52,7 @@ mod locks;
 mod membership;
 mod messages;
 mod moved_voters;
+mod outsiders;
 mod parts;
 mod predecessor_news;
 mod protocols;
@@ -96,10 +97,12 @@ use key_notices::KeyNotices;
 pub use leadership::{Leadership, Validity, VoterStatus};
 pub use locks::WithLocks;
 pub use messages::WithMessages;
+use outsiders::Outsiders;
+pub use outsiders::{Barrier, OUTSIDERS, Outsider};
 pub use parts::WithParts;
 use predecessor_news::PredecessorNews;
 use protocols::Protocols;
-pub use recovery::{RecoverError, RecoveryObstacle, VoterCounts};
+pub use recovery::{RecoverError, RecoveryObstacle, RecoveryRefusal, VoterCounts};
 use removal_news::RemovalNews;
 use reports::Reports;
 use requests::Requests;
@@ -139,6 +142,7 @@ pub struct Node<const N: usize> {
     reports: Reports,
     id_conflicts: IdConflicts,
     key_notices: KeyNotices,
+    outsiders: Outsiders,
     /// When a new leader checks again whether earlier leases have ended.
     lease_check_at: Instant,
     /// See [`first_term`](Self::first_term).
@@ -172,6 +176,7 @@ impl<const N: usize> Node<N> {
         reports: Reports::EMPTY,
         id_conflicts: IdConflicts::NONE,
         key_notices: KeyNotices::NONE,
+        outsiders: Outsiders::NONE,
         lease_check_at: Instant::ZERO,
         first_term: Term::ZERO,
         refused_sections: 0,
@@ -227,6 +232,7 @@ impl<const N: usize> Node<N> {
         self.reports.note_persisted();
         self.id_conflicts = IdConflicts::NONE;
         self.key_notices = KeyNotices::new(now);
+        self.outsiders = Outsiders::NONE;
         self.lease_check_at = Instant::FAR_FUTURE;
         self.refused_sections = 0;
         Ok(())
@@ -252,7 +258,7 @@ impl<const N: usize> Node<N> {
         self.now = now;
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
-        self.key_notices.handle_timeout(&self.protocols.swim, now);
+        self.outsiders.handle_timeout(&self.protocols.swim, now);
         self.send_key_probes(now);
         self.review_abstention(now);
         if self.protocols.council.handle_doubt_timeout(now) {
@@ -480,8 +486,8 @@ impl<const N: usize> Node<N> {
     }
 
     fn run_tasks(&mut self, now: Instant) {
-        let Self { protocols, announcements, id_conflicts, key_notices, tasks, .. } = self;
-        tasks.handle_timeout(protocols, announcements, id_conflicts, key_notices, now);
+        let Self { protocols, announcements, id_conflicts, outsiders, tasks, .. } = self;
+        tasks.handle_timeout(protocols, announcements, id_conflicts, outsiders, now);
         if tasks.shutdown.take_wish_to_lead() {
             let to = protocols.council.me().id;
             // If this request fails, the next round of the check makes another one.

@@ -7,6 +7,7 @@ use heapless::Vec;
 use super::announcements::Announcements;
 use super::founding::DISCOVERY_TIME;
 use super::leadership::{VoterStatus, find_voters};
+use super::outsiders::Outsider;
 use super::protocols::{Protocols, may_be_live};
 use crate::address::Address;
 use crate::council::{Constants, LostCouncil, Rule, Term, Voter, Voters, majority_of};
@@ -18,8 +19,8 @@ const WAY_OUT: &str = ". If no leader is elected, see midge status on each voter
                        addresses of all voters but one that works and has the greatest version, and recover the \
                        council there";
 
-/// Why a council is not recovered. If the cause is another council, a key or a filter,
-/// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it.
+/// Why a council is not recovered. If the cause is another council,
+/// [`Node::recovery_obstacle`](crate::Node::recovery_obstacle) describes it. A [`RecoveryRefusal`] also names outsiders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoverError {
     /// This node knows of no council that it can recover, or [`init`](crate::Node::init) has not been called. A council
@@ -58,8 +59,26 @@ impl fmt::Display for RecoverError {
 
 impl core::error::Error for RecoverError {}
 
-/// A council that prevents a forced recovery, because it was founded separately, or a key or a filter keeps it out.
-/// Two such councils do not become one, so after a recovery, both could have a leader for good.
+/// Why [`Node::recover_without`](crate::Node::recover_without) does not recover the council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoveryRefusal {
+    /// The voters or the members show that a recovery here is needless or unsafe.
+    Council(RecoverError),
+    /// This outsider knows a council, so the voters may be with it.
+    Outsider(Outsider),
+}
+
+impl From<RecoveryRefusal> for RecoverError {
+    fn from(refusal: RecoveryRefusal) -> Self {
+        match refusal {
+            RecoveryRefusal::Council(error) => error,
+            RecoveryRefusal::Outsider(_) => Self::Suspected,
+        }
+    }
+}
+
+/// A council that prevents a forced recovery, because it was founded separately. Two such councils do not become one,
+/// so after a recovery, both could have a leader for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryObstacle {
     /// The live member at this address leads that council.
@@ -69,19 +88,13 @@ pub enum RecoveryObstacle {
     /// That council has greater fencing tokens, and the live member at this address belongs to it. If one of the two
     /// councils is recovered, it has to be that one.
     GreaterTokens(Address),
-    /// The node at this address knows a council, but has no key in common with this node. The voters may be with it.
-    OtherKey(Address),
-    /// The driver [drops the datagrams](crate::Node::filtered_seed) of the seed at this address. The voters may be with it.
-    FilteredSeed(Address),
 }
 
 impl From<RecoveryObstacle> for RecoverError {
     fn from(obstacle: RecoveryObstacle) -> Self {
         match obstacle {
             RecoveryObstacle::Leader(_) => Self::Majority,
-            RecoveryObstacle::Election
-            | RecoveryObstacle::OtherKey(_)
-            | RecoveryObstacle::FilteredSeed(_) => Self::Suspected,
+            RecoveryObstacle::Election => Self::Suspected,
             RecoveryObstacle::GreaterTokens(member) => Self::Newer(member),
         }
     }

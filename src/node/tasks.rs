@@ -4,7 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::{DISCOVERY_TIME, Founders};
 use super::id_conflicts::IdConflicts;
-use super::key_notices::KeyNotices;
+use super::outsiders::Outsiders;
 use super::protocols::{PAUSE, Protocols};
 use super::shutdown::{Progress, Shutdown};
 use super::voter_watch::VoterWatch;
@@ -71,7 +71,7 @@ impl Tasks {
         protocols: &mut Protocols<N>,
         announcements: &mut Announcements,
         id_conflicts: &IdConflicts,
-        key_notices: &KeyNotices,
+        outsiders: &Outsiders,
         now: Instant,
     ) {
         let mut next_run = Instant::FAR_FUTURE;
@@ -79,7 +79,7 @@ impl Tasks {
         if was_paused {
             protocols.clock.awake_since = now;
         }
-        if self.founders.run(protocols, announcements, key_notices, was_paused, now) {
+        if self.founders.run(protocols, announcements, outsiders, was_paused, now) {
             next_run = now + RETRY_INTERVAL;
         }
         if protocols.council.may_have_given_up_founding() {

@@ -23,6 +23,7 @@ mod confirmations;
 mod distant_voters;
 mod ended_councils;
 mod failed_disks;
+mod filters;
 mod founders;
 mod inferred_ends;
 mod inquiries;
@@ -146,6 +147,10 @@ struct Cluster {
     near: List<[u8; 2]>,
     /// The hosts whose datagrams come from another address: that of the host plus this number. Nobody receives there.
     other_sources: List<(u8, u8)>,
+    /// Pairs of a host, and a host whose datagrams the driver of the first one drops.
+    filters: List<[u8; 2]>,
+    /// Hosts that also receive at the address of the host plus this number, and use it for other such addresses.
+    second_addresses: List<(u8, u8)>,
     /// Datagrams that have not arrived yet: time of arrival, sender, receiver, bytes.
     travelling: List<(Instant, Address, Address, List<u8>)>,
     /// The hosts whose nodes speak only the protocol of the first release.
@@ -172,6 +177,8 @@ impl Cluster {
             distant: List::new(),
             near: List::new(),
             other_sources: List::new(),
+            filters: List::new(),
+            second_addresses: List::new(),
             travelling: List::new(),
             first_release: List::new(),
             diskless: List::new(),
@@ -304,8 +311,15 @@ impl Cluster {
                 }
                 let other = self.other_sources.iter().find(|(host, _)| *host == ends[0]);
                 let from = other.map_or(from, |(host, distance)| address(host + distance));
+                let second = self.second_addresses.iter().find(|it| it.0 + it.1 == ends[1]);
+                let (from, to) = second.map_or((from, to), |(host, distance)| {
+                    (address(ends[0] + distance), address(*host))
+                });
                 let is_receiver = |host: &&mut Host| host.address == to && !host.cut;
-                if let Some(host) = self.hosts.iter_mut().find(is_receiver) {
+                let Some(host) = self.hosts.iter_mut().find(is_receiver) else { continue };
+                if self.filters.contains(&[to, from].map(|address| address.octets()[15])) {
+                    host.node.handle_not_allowed(now, from, &bytes);
+                } else {
                     let _ = host.node.handle_datagram(now, from, &bytes);
                 }
             }

@@ -1,5 +1,5 @@
-//! Key notices: what two nodes tell each other if they have no key in common. Section 1.13 of `docs/wire.md` has the
-//! format.
+//! Key notices: what two nodes tell each other if they have no key in common, or if a filter keeps them apart.
+//! Section 1.13 of `docs/wire.md` has the format.
 
 use super::codec::{Builder, Reader, Token};
 use super::header::{self, ClusterCrc, FRONT_BYTES, Header};
@@ -16,6 +16,7 @@ mod flag {
     pub(super) const ANSWER: u8 = 4;
     pub(super) const RELAYED: u8 = 8;
     pub(super) const LEADER: u8 = 16;
+    pub(super) const FILTERED: u8 = 32;
 }
 
 /// What a node has to do with a council.
@@ -31,14 +32,31 @@ pub enum Standing {
     Leader,
 }
 
-/// A key notice is a datagram that needs no key. It has 17 bytes, or 27 if it relays an IPv6 address. Anybody who knows
-/// the name of the cluster can forge one.
+/// A short form of a node id. By it, a node recognises a member that sends from a second address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdHash(pub u32);
+
+impl IdHash {
+    /// Stands for a node that has not told its id.
+    pub(crate) const UNKNOWN: Self = Self(0);
+
+    /// The upper half of the id XOR the lower half, but never 0.
+    #[must_use]
+    pub fn of(id: u64) -> Self {
+        Self((((id >> 32) ^ id) as u32).max(1))
+    }
+}
+
+/// A key notice is a datagram that needs no key. It has 17 bytes, or up to 31 if it is relayed. Anybody who knows the
+/// name of the cluster can forge one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyNotice {
     /// The standing of the sender, or of the node in `relayed`.
     pub standing: Standing,
     /// Whether this notice answers another one. Then it gets no answer.
     pub is_answer: bool,
+    /// A filter keeps the nodes apart, not a key. The value names the node that has the `standing`.
+    pub filtered: Option<IdHash>,
     /// The sender only passes on what it knows of this node, and that is valid for so many seconds.
     pub relayed: Option<(Address, u16)>,
 }
@@ -59,11 +77,13 @@ impl KeyNotice {
             (false, true) => Standing::Founder,
             (false, false) => Standing::Nothing,
         };
+        let filtered = has(flag::FILTERED)
+            .then(|| IdHash(u32::from_le_bytes(core::array::from_fn(|_| reader.byte()))));
         let relayed = has(flag::RELAYED).then(|| {
             let seconds = u16::from_le_bytes([reader.byte(), reader.byte()]);
             (reader.address_with_family(), seconds)
         });
-        let notice = Self { standing, is_answer: has(flag::ANSWER), relayed };
+        let notice = Self { standing, is_answer: has(flag::ANSWER), filtered, relayed };
         reader.failure().is_none().then_some(notice)
     }
 
@@ -77,7 +97,11 @@ impl KeyNotice {
         };
         flags |= if self.is_answer { flag::ANSWER } else { 0 };
         flags |= if self.relayed.is_some() { flag::RELAYED } else { 0 };
+        flags |= if self.filtered.is_some() { flag::FILTERED } else { 0 };
         builder.put_array([FIRST_BYTE, 0, 0, 0, 0, flags]);
+        if let Some(IdHash(hash)) = self.filtered {
+            builder.put_array(hash.to_le_bytes());
+        }
         if let Some((address, seconds)) = &self.relayed {
             builder.put_array(seconds.to_le_bytes());
             builder.put_address_with_family(address);

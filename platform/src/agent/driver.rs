@@ -255,8 +255,9 @@ impl<E: Embedder> Driver<'_, E> {
             }
             match self.udp.receive(incoming) {
                 Received::Nothing => self.udp.is_readable = false,
-                Received::Datagram(from, _) if !allows(self.udp.allowed, from) => {
-                    self.node.handle_not_allowed(os::now(), from);
+                Received::Datagram(from, len) if !allows(self.udp.allowed, from) => {
+                    self.node.handle_not_allowed(os::now(), from, &incoming[..len]);
+                    self.flush();
                 }
                 Received::Datagram(from, len) => {
                     // The machine may have been paused since the last datagram. With the old clock reading, a former

@@ -2,18 +2,50 @@
 
 use core::fmt;
 
-use midge::node::{RecoverError, RecoveryObstacle};
+use heapless::Vec;
+use midge::Address;
+use midge::node::{OUTSIDERS, Outsider, RecoverError, RecoveryObstacle, RecoveryRefusal};
 
 use super::Api;
-use super::summary::TO_HAVE_ONE_CLUSTER;
+use super::arguments::NODE_BYTES;
+use super::summary::{TO_HAVE_ONE_CLUSTER, barrier_text};
+use crate::address::{DEFAULT_PORT, parse_address};
 use crate::council_file::Trouble;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values};
+use crate::text::parts;
+
+/// The outsiders of which the operator knows that they belong to another cluster.
+pub(super) type Unrelated = Vec<Address, OUTSIDERS>;
+
+/// Reads the argument `without`.
+pub(super) fn read_unrelated(request: &Request<'_>) -> Result<Unrelated, &'static str> {
+    const MALFORMED: &str =
+        "without=ADDR,... takes up to 8 IP addresses, each with a port if that is not 6434";
+    let mut space = [0; OUTSIDERS * NODE_BYTES];
+    let given = request.argument("without", &mut space).map_err(|_| MALFORMED)?;
+    let mut unrelated = Unrelated::new();
+    for text in parts(given.unwrap_or_default(), b',').filter(|text| !text.is_empty()) {
+        let address = parse_address(text, DEFAULT_PORT).map_err(|_| MALFORMED)?;
+        unrelated.push(address).map_err(|_| MALFORMED)?;
+    }
+    Ok(unrelated)
+}
 
 /// Why this node refuses a recovery.
 pub(super) enum Refusal {
     Council(RecoverError),
     OtherCouncil(RecoveryObstacle),
+    Outsider(Outsider),
     Disk(Trouble),
+}
+
+impl From<RecoveryRefusal> for Refusal {
+    fn from(refusal: RecoveryRefusal) -> Self {
+        match refusal {
+            RecoveryRefusal::Council(error) => Self::Council(error),
+            RecoveryRefusal::Outsider(outsider) => Self::Outsider(outsider),
+        }
+    }
 }
 
 impl fmt::Display for Refusal {
@@ -39,18 +71,11 @@ impl fmt::Display for Refusal {
                 "{member} is of another council, which has greater fencing tokens. If it has no leader, recover that \
                  council there. {TO_HAVE_ONE_CLUSTER}"
             ),
-            Self::OtherCouncil(RecoveryObstacle::OtherKey(source)) => write!(
+            Self::Outsider(Outsider { source, barrier }) => write!(
                 f,
-                "{source} knows a council, but has no key in common with this node. The voters may run there, so a \
-                 recovery could make a second leader. Give both nodes the same --key-file, or start this one with \
-                 --seal accept if that node has no key. If it belongs to another cluster, block its datagrams, and try \
-                 again in a minute"
-            ),
-            Self::OtherCouncil(RecoveryObstacle::FilteredSeed(seed)) => write!(
-                f,
-                "{seed} runs, but --allow-cidr drops its datagrams. The voters may run there, so a recovery could make \
-                 a second leader. Correct that option. If that node belongs to another cluster, remove the seed, or \
-                 block its datagrams with a firewall and try again in a minute"
+                "{source} may know a council, but {}. The voters may run there, so a recovery could make a second \
+                 leader. If that node belongs to another cluster, add: --without {source}",
+                barrier_text(*barrier)
             ),
         }
     }
@@ -58,21 +83,15 @@ impl fmt::Display for Refusal {
 
 impl<const N: usize> Api<'_, N> {
     /// Why this node would refuse a recovery now; `None` if it would not.
-    pub(super) fn refusal_of_recovery(&self) -> Option<Refusal> {
+    pub(super) fn refusal_of_recovery(&self, unrelated: &[Address]) -> Option<Refusal> {
         let has_leader = self.node.may_have_leader(self.now);
         let broken_disk = self.voting.disk.filter(|trouble| *trouble != Trouble::Slow);
         if let Some(trouble) = broken_disk.filter(|_| !has_leader) {
             return Some(Refusal::Disk(trouble));
         }
-        let error = self.node.check_recovery(self.now).err()?;
-        let obstacle = self.node.recovery_obstacle(self.now).filter(|obstacle| {
-            !has_leader
-                || matches!(
-                    obstacle,
-                    RecoveryObstacle::OtherKey(_) | RecoveryObstacle::FilteredSeed(_)
-                )
-        });
-        Some(obstacle.map_or(Refusal::Council(error), Refusal::OtherCouncil))
+        let refusal = self.node.check_recovery_without(self.now, unrelated).err()?;
+        let obstacle = self.node.recovery_obstacle(self.now).filter(|_| !has_leader);
+        Some(obstacle.map_or(refusal.into(), Refusal::OtherCouncil))
     }
 
     pub(super) fn recover(
@@ -86,8 +105,15 @@ impl<const N: usize> Api<'_, N> {
                        POST /v1/recover?force=1";
             return reply.error(StatusCode::BadRequest, content, &why);
         }
-        let refusal = self.refusal_of_recovery().or_else(|| {
-            self.node.recover_with(self.now, self.voting.constants).err().map(Refusal::Council)
+        let unrelated = match read_unrelated(request) {
+            Ok(unrelated) => unrelated,
+            Err(why) => return reply.error(StatusCode::BadRequest, content, &why),
+        };
+        let refusal = self.refusal_of_recovery(&unrelated).or_else(|| {
+            self.node
+                .recover_without(self.now, self.voting.constants, &unrelated)
+                .err()
+                .map(Refusal::from)
         });
         if let Some(refusal) = refusal {
             return reply.error(StatusCode::Conflict, content, &refusal);

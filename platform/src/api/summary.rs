@@ -5,7 +5,7 @@ use core::fmt;
 use midge::config::short_name;
 use midge::council::{Constants, NOBODY, NoClaim, Now, Role};
 use midge::limits::VOTERS;
-use midge::node::{FoundError, VoterCounts, VoterStatus};
+use midge::node::{Barrier, FoundError, Outsider, VoterCounts, VoterStatus};
 use midge::{Address, Instant, Leadership, Node, State, TimeWindow, Validity};
 
 use super::Api;
@@ -20,6 +20,16 @@ const DOUBT: &str = "no leader: a member has said that this cluster has ended. I
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
 Unless they merge, keep the one with the only leader or the greater token; stop midge on all nodes \
 of the other one, then remove the file `council` from their state directories, then start them";
+
+/// Says what keeps an outsider out, and which options to check. The text follows the word "but".
+pub(super) const fn barrier_text(barrier: Barrier) -> &'static str {
+    match barrier {
+        Barrier::Key => {
+            "has no key in common with this node, so compare their --key-file and --seal"
+        }
+        Barrier::Filter => "a filter keeps it apart from this node, so check --allow-cidr on both",
+    }
+}
 
 /// Why a node with `--require-clockbound` cannot vote or lead now.
 struct NoClock {
@@ -149,6 +159,10 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
             write!(f, " is of another council. {TO_HAVE_ONE_CLUSTER}")?;
         } else if let Some(loss) = self.voting.lost_claim {
             write!(f, "; {loss}")?;
+        } else if let Some(Outsider { source, barrier }) = self.node.outsider_with_leader()
+            && leader.is_some()
+        {
+            write!(f, "; {source} may have another leader, but {}", barrier_text(barrier))?;
         }
         if let Some(members) = self.node.id_conflict() {
             f.write_str("; ")?;
@@ -360,13 +374,8 @@ impl<const N: usize> Summary<'_, N> {
         {
             write!(f, "; this node is not a voter: {why}")?;
         }
-        if let Some(seed) = self.node.filtered_seed() {
-            write!(f, "; {seed} runs, but --allow-cidr drops its datagrams")?;
-        } else if let Some(source) = self.node.unreadable_source() {
-            write!(
-                f,
-                "; {source} has no key in common with this node, so compare their --key-file and --seal"
-            )?;
+        if let Some(Outsider { source, barrier }) = self.node.awaited_outsider() {
+            write!(f, "; {source} runs, but {}", barrier_text(barrier))?;
         }
         let is_hopeless = !has_majority(&counts) || self.node.check_recovery(self.now.mono).is_ok();
         // That voter may have other voters, of which too few are left.
@@ -446,13 +455,16 @@ impl<const N: usize> Summary<'_, N> {
         // A node that has only read the claim of another one waits for that node, whatever its keys are.
         let may_found = self.voting.founding_claim == 0
             || self.voting.founding_claim == self.node.council().me().id;
-        if let Some(source) = self.node.unreadable_source().filter(|_| may_found) {
+        let plain_source = self.node.plain_council_source();
+        // A plain datagram shows more of the cause than a notice.
+        let outsider = self.node.awaited_outsider().filter(|it| Some(it.source) != plain_source);
+        if let Some(Outsider { source, barrier }) = outsider.filter(|_| may_found) {
             write!(
                 f,
-                "{source} knows one or may found one, but has no key in common with this node. Give both the same \
-                 --key-file, or start this one with --seal accept if that node has no key. If it belongs to another \
-                 cluster, give the clusters different names with --cluster. If this message stays when it is \
-                 gone or renamed, restart all agents that show it, and wait for a minute"
+                "{source} knows one or may found one, but {}. If it belongs to another cluster, give the clusters \
+                 different names with --cluster. If this message stays when it is gone or renamed, restart all \
+                 agents that show it, and wait for a minute",
+                barrier_text(barrier)
             )
         } else if let Some(member) = self.node.remembering_member() {
             self.write_names(f, &mut [member].into_iter())?;
@@ -461,7 +473,7 @@ impl<const N: usize> Summary<'_, N> {
             } else {
                 " remembers one that has no leader; midge status there says why"
             })
-        } else if let Some(source) = self.node.plain_council_source() {
+        } else if let Some(source) = plain_source {
             write!(
                 f,
                 "{source} may belong to one, but sends without a key, so this node ignores it. If that node belongs to the \

@@ -5,6 +5,8 @@ use core::fmt::Write as _;
 use midge::council::{Constants, Version};
 use midge::node::VoterStatus;
 
+use super::arguments::refuse_with;
+use super::recover::{Unrelated, read_unrelated};
 use super::summary::has_majority;
 use super::table::{Row, printable, write_titles};
 use super::{Api, members};
@@ -63,7 +65,7 @@ impl<const N: usize> Api<'_, N> {
         content: ContentType,
         reply: &mut Reply<'_>,
     ) -> Next {
-        self.begin_voters(false, content, reply)
+        self.begin_voters(None, content, reply)
     }
 
     pub(super) fn resume_voters(
@@ -72,41 +74,55 @@ impl<const N: usize> Api<'_, N> {
         cursor: Cursor,
         reply: &mut Reply<'_>,
     ) -> Next {
-        self.write_voters(false, cursor, reply.page())
+        self.write_voters(None, cursor, reply.page())
     }
 
     pub(super) fn recovery_plan(
         &mut self,
-        _: &Request<'_>,
+        request: &Request<'_>,
         content: ContentType,
         reply: &mut Reply<'_>,
     ) -> Next {
-        self.begin_voters(true, content, reply)
+        match read_unrelated(request) {
+            Ok(unrelated) => self.begin_voters(Some(&unrelated), content, reply),
+            Err(why) => refuse_with(reply, content, (StatusCode::BadRequest, why)),
+        }
     }
 
     pub(super) fn resume_recovery_plan(
         &mut self,
-        _: &Request<'_>,
+        request: &Request<'_>,
         cursor: Cursor,
         reply: &mut Reply<'_>,
     ) -> Next {
-        self.write_voters(true, cursor, reply.page())
+        // `recovery_plan` has checked the argument.
+        self.write_voters(Some(&read_unrelated(request).unwrap_or_default()), cursor, reply.page())
     }
 
-    /// Begins the answer to `GET /v1/recover` if `is_plan` is true, and to `GET /v1/voters` if not.
-    fn begin_voters(&mut self, is_plan: bool, content: ContentType, reply: &mut Reply<'_>) -> Next {
+    /// Begins the answer to `GET /v1/recover` if there is a `plan`, and to `GET /v1/voters` if not.
+    fn begin_voters(
+        &mut self,
+        plan: Option<&Unrelated>,
+        content: ContentType,
+        reply: &mut Reply<'_>,
+    ) -> Next {
         let in_json = content != ContentType::Text;
         let page = reply.begin(StatusCode::Ok, content);
         if in_json {
-            self.write_frame(is_plan, in_json, if is_plan { PLAN_HEAD } else { HEAD }, page);
+            self.write_frame(plan, in_json, if plan.is_some() { PLAN_HEAD } else { HEAD }, page);
         } else {
             write_titles(Row::begin(page), &TITLES);
         }
-        self.write_voters(is_plan, Cursor { kind: in_json.into(), mask: 0, at: 0 }, page)
+        self.write_voters(plan, Cursor { kind: in_json.into(), mask: 0, at: 0 }, page)
     }
 
     /// Writes the voters from the cursor on, and then the end of the answer. Stops when the page is full.
-    fn write_voters(&self, is_plan: bool, mut cursor: Cursor, page: &mut TextBuffer<'_>) -> Next {
+    fn write_voters(
+        &self,
+        plan: Option<&Unrelated>,
+        mut cursor: Cursor,
+        page: &mut TextBuffer<'_>,
+    ) -> Next {
         let in_json = cursor.kind == JSON;
         for voter in self.node.voters(self.now).iter().skip(cursor.at as usize) {
             let mark = page.mark();
@@ -120,14 +136,14 @@ impl<const N: usize> Api<'_, N> {
             cursor.at += 1;
         }
         let mark = page.mark();
-        self.write_frame(is_plan, in_json, if is_plan { PLAN_TAIL } else { TAIL }, page);
+        self.write_frame(plan, in_json, if plan.is_some() { PLAN_TAIL } else { TAIL }, page);
         if page.keep(mark) { Next::Done } else { Next::More(cursor) }
     }
 
     /// Writes what comes before or after the rows.
     fn write_frame(
         &self,
-        is_plan: bool,
+        plan: Option<&Unrelated>,
         in_json: bool,
         templates: &str,
         page: &mut TextBuffer<'_>,
@@ -140,7 +156,7 @@ impl<const N: usize> Api<'_, N> {
             (record.cluster, record.term)
         };
         let is_tolerant = self.node.is_fault_tolerant(self.now);
-        let trouble = if is_plan { self.refusal_of_recovery() } else { None };
+        let trouble = plan.and_then(|unrelated| self.refusal_of_recovery(unrelated));
         let numbers = &[
             term.generation().into(),
             term.number(),

@@ -367,6 +367,12 @@ pub(super) static COMMANDS: [Command; 26] = [
                     text!("print the state of each voter, and whether --force is possible"),
                 ),
                 Opt::new("force", text!("make this node the only voter; others join it later")),
+                Opt::new(
+                    "without ADDR,...",
+                    text!(
+                        "ignore these nodes, which a refusal has named: they belong to another cluster"
+                    ),
+                ),
             ]),
             SHOW,
             ASK,

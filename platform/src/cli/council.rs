@@ -1,11 +1,11 @@
 //! The commands about the leader and its voters: `leader`, `voters`, `transfer`, `config`, `recover`.
 
-use super::client::{ask, content_type, get, push_argument, show, start_request};
+use super::client::{ask, content_type, get, list_argument, push_argument, show, start_request};
 use super::leadership::says_yes;
 use super::options::{Options, Value};
 use super::{Failure, client, write};
 use crate::api::CONSTANTS;
-use crate::http::PAGE_BYTES;
+use crate::http::{PAGE_BYTES, TextBuffer};
 use crate::lines::trim;
 use crate::text::{Excerpt, cut, parse_number};
 
@@ -87,16 +87,22 @@ pub(super) fn config(options: &Options) -> Result<(), Failure> {
     ask(options, &request, content_type(options), &mut write)
 }
 
-/// No environment variable can set `--force`.
+/// No environment variable can set `--force` or `--without`.
 pub(super) fn recover(options: &Options) -> Result<(), Failure> {
-    let force = options.last("force").is_some_and(|value| !value.from_environment);
-    match (options.has_unless("plan", "force"), force) {
+    let is_given = |name| options.last(name).is_some_and(|value| !value.from_environment);
+    let mut space = [0; client::REQUEST_BYTES];
+    let add_without = |name, request: &mut TextBuffer<'_>| {
+        if is_given("without") { list_argument(options, "without", name, request) } else { Ok(()) }
+    };
+    match (options.has_unless("plan", "force"), is_given("force")) {
         (true, false) => {
-            show(options, &start_request(&mut [0; client::REQUEST_BYTES], "GET /v1/recover"))
+            let mut request = start_request(&mut space, "GET /v1/recover");
+            add_without("?without=", &mut request)?;
+            show(options, &request)
         }
         (false, true) => {
-            let mut space = [0; client::REQUEST_BYTES];
-            let request = start_request(&mut space, "POST /v1/recover?force=1");
+            let mut request = start_request(&mut space, "POST /v1/recover?force=1");
+            add_without("&without=", &mut request)?;
             ask(options, &request, content_type(options), &mut write)
         }
         _ => Err(Failure::usage(format_args!(

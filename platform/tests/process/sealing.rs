@@ -77,10 +77,10 @@ fn founder_without_the_key_says_why_it_waits() {
 
 /// The voters run, and the network works.
 #[test]
-fn member_with_a_wrong_key_refuses_a_recovery() {
+fn member_with_a_wrong_key_refuses_a_recovery_until_the_operator_names_the_others() {
     let directory = Directory::new();
     let key = key_file(&directory, "key");
-    let council = Council::found(3, &["--state-dir=STATE", &key, "--seal=require"]);
+    let mut council = Council::found(3, &["--state-dir=STATE", &key, "--seal=require"]);
     council.wait_for_three_live_voters();
     let stray = &council.agents[2];
     key_file(&directory, "key");
@@ -91,6 +91,18 @@ fn member_with_a_wrong_key_refuses_a_recovery() {
         if words.join(" ").contains("has no key in common") { Ok(()) } else { Err(plan) }
     });
     assert!(!stray.client(&["recover", "--force"]).status.success());
+
+    // Their notices are still valid when the other two are gone.
+    let without = format!("--without={},{}", council.agents[0].addr(), council.agents[1].addr());
+    council.agents[..2].iter_mut().for_each(Agent::crash);
+    let stray = &council.agents[2];
+    assert!(!stdout(&stray.client(&["recover", "--plan", &without])).contains("No recovery"));
+    assert_eq!(stray.client(&["recover", "--plan", "--without=n1"]).status.code(), Some(2));
+    assert!(stray.client(&["recover", "--force", &without]).status.success());
+    eventually("the node leads", || {
+        let answer = stray.get("/v1/leader")?;
+        if answer["valid"] == "yes" { Ok(()) } else { Err(answer.to_string()) }
+    });
     council.check_claims();
 }
 

@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
+use crate::electing::{Council, voter};
 use crate::harness::{
     Agent, Directory, Options, eventually, midge, stderr, wait_for_one_view, wait_for_seeds,
 };
@@ -186,5 +187,21 @@ fn datagrams_from_other_networks_are_refused_and_counted() {
             error.starts_with(&format!("midge: --allow-cidr: `{value}` is no network")),
             "{error}"
         );
+    }
+}
+
+#[test]
+fn founder_names_the_seed_with_a_council_whichever_of_them_has_the_wrong_filter() {
+    let (wrong, right) = ("--allow-cidr=10.0.0.0/8", "--allow-cidr=127.0.0.0/8");
+    for (of_seed, of_founder) in [(wrong, right), (right, wrong)] {
+        let cluster = Council::found(1, &["--state-dir=STATE", of_seed]);
+        let seed = cluster.agents[0].addr();
+        let founder = voter(&["--state-dir=STATE", "--bootstrap", of_founder]);
+        let waiting = Council::start(vec![Options { join: vec![seed.into()], ..founder }]);
+        let why = format!("{seed} knows one or may found one, but a filter keeps it apart");
+        eventually("the founder names the seed", || {
+            let answer = waiting.agents[0].get("/v1/leader")?.to_string();
+            if answer.contains(&why) { Ok(()) } else { Err(answer) }
+        });
     }
 }

@@ -3,12 +3,12 @@
 use super::sealed::keyring;
 use super::*;
 use crate::seal::{SESSION_BYTES, Sealing};
-use crate::wire::key_notice::{KeyNotice, Standing};
+use crate::wire::key_notice::{IdHash, KeyNotice, Standing};
 use crate::wire::{Builder, header};
 
 impl Cluster {
     /// Starts a node with these seeds, and without a record. With `keys`, it requires sealing.
-    fn start_with_keys(&mut self, host: u8, keys: &[u8], seeds: &[u8]) -> usize {
+    pub(super) fn start_with_keys(&mut self, host: u8, keys: &[u8], seeds: &[u8]) -> usize {
         // `start` uses the first host in the list as a seed. So the list is empty while `start` runs.
         let others = core::mem::take(&mut self.hosts);
         self.start(host, None);
@@ -30,13 +30,13 @@ impl Cluster {
         at
     }
 
-    fn require_keys(&mut self, at: usize, keys: &[u8]) {
+    pub(super) fn require_keys(&mut self, at: usize, keys: &[u8]) {
         let session = [100 + self.hosts[at].address.octets()[15]; SESSION_BYTES];
         self.hosts[at].node.set_keys(keyring(keys), Sealing::Require, session);
     }
 
     /// Whether a node from this index on knows a council.
-    fn has_council_from(&self, first: usize) -> bool {
+    pub(super) fn has_council_from(&self, first: usize) -> bool {
         self.hosts[first..].iter().any(|host| host.node.knows_council())
     }
 
@@ -56,7 +56,7 @@ impl Cluster {
     }
 }
 
-fn encoded(cluster: &str, notice: KeyNotice) -> List<u8> {
+pub(super) fn encoded(cluster: &str, notice: KeyNotice) -> List<u8> {
     let mut buffer = [0; MTU_BYTES];
     let mut builder = Builder::new(&mut buffer);
     notice.encode(&mut builder);
@@ -64,8 +64,8 @@ fn encoded(cluster: &str, notice: KeyNotice) -> List<u8> {
     builder.bytes().to_vec()
 }
 
-const OF_LEADER: KeyNotice =
-    KeyNotice { standing: Standing::Leader, is_answer: false, relayed: None };
+pub(super) const OF_LEADER: KeyNotice =
+    KeyNotice { standing: Standing::Leader, is_answer: false, filtered: None, relayed: None };
 
 /// No member has a row for the founders, which have each other and host 3 as seeds.
 #[test]
@@ -137,7 +137,10 @@ fn founder_waits_if_one_of_its_members_has_a_notice() {
     let founder = cluster.start_founder_with_keys(10, &[1], &[9]);
     cluster.run(200_000);
     assert!(!cluster.has_council_from(4));
-    assert_eq!(cluster.hosts[founder].node.unreadable_source(), Some(address(3)));
+    assert_eq!(
+        cluster.hosts[founder].node.awaited_outsider().map(|it| it.source),
+        Some(address(3))
+    );
     // The other two do not keep the notice alive for each other.
     cluster.remove(4);
     cluster.run(70_000);
@@ -222,7 +225,7 @@ fn founder_does_not_wait_for_a_cluster_with_another_name() {
     let sealed = [0x81; 60];
     let mut awaits_after = |bytes: &[u8]| {
         assert_eq!(cluster.answers(&[bytes]).len(), 1);
-        cluster.hosts[0].node.unreadable_source() == Some(address(77))
+        cluster.hosts[0].node.awaited_outsider().map(|it| it.source) == Some(address(77))
     };
     assert!(awaits_after(&sealed));
     assert!(!awaits_after(&encoded("other", OF_LEADER)));
@@ -261,7 +264,8 @@ fn answers_to_a_stranger_are_no_longer_than_its_datagrams_and_come_to_an_end() {
 #[test]
 fn notices_have_the_format_of_the_specification() {
     let relayed = Some((address(2), 59));
-    let notice = KeyNotice { standing: Standing::Founder, is_answer: true, relayed };
+    let notice =
+        KeyNotice { standing: Standing::Founder, is_answer: true, filtered: None, relayed };
     let bytes = encoded("default", notice);
     assert_eq!((bytes[0], &bytes[5..8], bytes.len()), (0x7f, &[0x0d, 59, 0][..], 17));
     assert_eq!(KeyNotice::read(&bytes), Some(notice));
@@ -269,6 +273,10 @@ fn notices_have_the_format_of_the_specification() {
     let bytes = encoded("default", notice);
     assert_eq!((KeyNotice::read(&bytes), bytes.len()), (Some(notice), 27));
     assert_eq!(KeyNotice::read(&bytes[..26]), None);
+    let notice = KeyNotice { filtered: Some(IdHash::of(0x0f00_0000_0403_0201)), ..notice };
+    let bytes = encoded("default", notice);
+    assert_eq!((&bytes[5..12], bytes.len()), (&[0x2d, 1, 2, 3, 0x0b, 59, 0][..], 31));
+    assert_eq!(KeyNotice::read(&bytes), Some(notice));
 }
 
 /// A member that accepts both forms sends a sealed hello with each ping to a member without a key.
@@ -317,6 +325,14 @@ fn founder_that_requires_sealing_waits_for_a_seed_of_the_first_release() {
 }
 
 #[test]
+fn mutant_that_sends_no_key_probe_is_found() {
+    assert_needed(
+        Rule::SendKeyProbe,
+        founder_that_requires_sealing_waits_for_a_seed_of_the_first_release,
+    );
+}
+
+#[test]
 fn node_that_is_no_founder_does_not_forget_a_seed_of_the_first_release() {
     let mut cluster = Cluster::new();
     cluster.start_with_keys(2, &[1], &[1]);
@@ -344,31 +360,6 @@ fn node_refuses_a_recovery_if_one_of_its_members_has_a_notice() {
             cluster.hosts[3..].iter().all(|host| host.node.check_recovery(cluster.now).is_err())
         );
     }
-}
-
-/// The driver drops the answers of host 1.
-#[test]
-fn node_refuses_a_recovery_while_its_filter_drops_a_seed() {
-    let mut cluster = Cluster::founded(2);
-    cluster.run(60_000);
-    cluster.hosts = std::vec![cluster.remove(2)];
-    let mut run = |from: u8| {
-        for _ in 0..100 {
-            cluster
-                .hosts
-                .iter_mut()
-                .for_each(|it| it.node.handle_not_allowed(cluster.now, address(from)));
-            cluster.run(1_000);
-        }
-        cluster.hosts[0].node.check_recovery(cluster.now).is_ok()
-    };
-    assert!(!run(1));
-    assert!(run(77));
-}
-
-#[test]
-fn mutant_that_ignores_a_filtered_seed_is_found() {
-    assert_needed(Rule::AwaitFilteredSeed, node_refuses_a_recovery_while_its_filter_drops_a_seed);
 }
 
 /// The node returns at another address, so the seed has no row for it, and sends it nothing unasked.
@@ -461,8 +452,10 @@ fn node_with_a_wrong_key_refuses_a_recovery_while_the_voters_answer() {
             cluster.run(100);
             assert!(cluster.hosts[stray].node.check_recovery(cluster.now).is_err());
         }
-        let obstacle = cluster.hosts[stray].node.recovery_obstacle(cluster.now);
-        assert!(matches!(obstacle, Some(RecoveryObstacle::OtherKey(_))), "{obstacle:?}");
+        let refusal = cluster.hosts[stray].node.check_recovery_without(cluster.now, &[]);
+        assert!(
+            matches!(refusal, Err(RecoveryRefusal::Outsider(it)) if it.barrier == Barrier::Key)
+        );
         // Now the others are lost.
         cluster.hosts = std::vec![cluster.remove(stray)];
         cluster.run(61_000);
@@ -473,7 +466,36 @@ fn node_with_a_wrong_key_refuses_a_recovery_while_the_voters_answer() {
 #[test]
 fn mutant_that_recovers_beside_voters_with_another_key_is_found() {
     assert_needed(
-        Rule::RecoveryAwaitsKey,
+        Rule::RecoveryAwaitsOutsider,
         node_with_a_wrong_key_refuses_a_recovery_while_the_voters_answer,
     );
+}
+
+/// Hosts 2 and 3 are lost. Another cluster with the same name gets their addresses.
+#[test]
+fn operator_recovers_a_council_without_the_nodes_of_an_unrelated_cluster() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(60_000);
+    cluster.hosts.truncate(1);
+    let founder = cluster.start_with_keys(2, &[2], &[]);
+    cluster.found_at_once(founder);
+    cluster.walls = std::vec![[1, 2], [1, 3]];
+    cluster.start_with_keys(3, &[2], &[2]);
+    cluster.run(30_000);
+    cluster.walls.clear();
+    cluster.run(30_000);
+    let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
+    for (known, other) in [(2, 3), (3, 2)] {
+        let outsider = Outsider { source: address(other), barrier: Barrier::Key };
+        assert_eq!(
+            node.recover_without(now, Constants::DEFAULT, &[address(known)]),
+            Err(RecoveryRefusal::Outsider(outsider))
+        );
+    }
+    assert!(node.check_recovery(now).is_err());
+    assert_eq!(node.recover_without(now, Constants::DEFAULT, &[address(2), address(3)]), Ok(()));
+    cluster.run(30_000);
+    let node = &cluster.hosts[0].node;
+    assert!(matches!(node.leader(cluster.now, None).valid, Validity::Yes(_)));
+    assert!(node.outsider_with_leader().is_some());
 }

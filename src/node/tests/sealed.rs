@@ -109,7 +109,7 @@ fn founders_without_the_right_key_found_no_second_council() {
         for keys in [&[][..], &[1]] {
             let mut cluster = with_replaced_seeds(period_ms, off_ms, Sealing::Require, keys);
             cluster.run(10_000);
-            assert!(cluster.hosts[3..].iter().all(|host| host.node.unreadable_source().is_some()));
+            assert!(cluster.hosts[3..].iter().all(|host| host.node.awaited_outsider().is_some()));
             cluster.run(300_000);
             assert!(cluster.hosts[3..].iter().all(|host| !host.node.council().has_council()));
         }
@@ -142,7 +142,7 @@ fn founder_does_not_wait_for_a_member_with_a_further_key_and_another_source_addr
 
 #[test]
 fn mutant_that_ignores_sealed_datagrams_is_found() {
-    assert_needed(Rule::AwaitKey, founders_without_the_right_key_found_no_second_council);
+    assert_needed(Rule::AwaitOutsider, founders_without_the_right_key_found_no_second_council);
 }
 
 /// Host 3 ignores the plain hellos of the founders until a probe has failed, which takes minutes.

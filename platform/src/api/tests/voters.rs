@@ -255,6 +255,7 @@ fn last_voter_recovers_the_council_by_force() {
         ("", 400, "GET /v1/recover shows which voters remain"),
         ("?force=0", 400, "GET /v1/recover"),
         ("?force=yes", 400, "GET /v1/recover"),
+        ("?force=1&without=10.0.0.2,node-2", 400, "without=ADDR,... takes up to 8 IP addresses"),
         ("?force=1", 409, why),
     ] {
         let (given, answer) = world.request_json(&format!("POST /v1/recover{query}"));

@@ -103,6 +103,9 @@ fn key_notice(output: &mut Output<'_>, notice: &KeyNotice) {
     };
     output.text("key_notice", standing);
     output.flag("answer", notice.is_answer);
+    if let Some(hash) = notice.filtered {
+        output.number("filtered_id_hash", u64::from(hash.0));
+    }
     if let Some((source, seconds)) = &notice.relayed {
         output.display("about", source);
         output.number("valid_s", u64::from(*seconds));

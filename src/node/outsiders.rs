@@ -1,0 +1,192 @@
+//! What a node remembers of *outsiders*: nodes of its cluster that a key or a filter keeps out. They may have a
+//! council, so this node must not found or recover a second one. Section 2.14 of `docs/wire.md` has the rules, under
+//! "No common key".
+
+use heapless::Vec;
+
+use super::founding::Founders;
+use crate::address::Address;
+use crate::member::{Member, Swim};
+use crate::time::Instant;
+use crate::wire::key_notice::{IdHash, KeyNotice, Standing};
+
+/// How many outsiders a node remembers. One is enough for a wait, but a member with several keys may send a notice,
+/// too, just before it joins.
+pub const OUTSIDERS: usize = 8;
+
+/// A node with the same cluster name that cannot become a member. It or a member has said so in a
+/// [key notice](crate::wire::key_notice), which anybody can forge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outsider {
+    /// The source address of its datagrams.
+    pub source: Address,
+    /// What keeps it out.
+    pub barrier: Barrier,
+}
+
+/// What keeps two nodes apart although their datagrams arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Barrier {
+    /// They have no key in common.
+    Key,
+    /// The driver of one of them [drops](crate::Node::handle_not_allowed) the datagrams of the other one.
+    Filter,
+}
+
+impl Barrier {
+    /// The barrier that [this field](KeyNotice::filtered) of a notice shows.
+    pub(super) const fn of(filtered: Option<IdHash>) -> Self {
+        if filtered.is_some() { Self::Filter } else { Self::Key }
+    }
+}
+
+/// The last news of an outsider.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sign {
+    pub(super) source: Address,
+    /// As in [`KeyNotice::filtered`].
+    pub(super) filtered: Option<IdHash>,
+    /// `None` = the node has not answered the notice of this node yet.
+    pub(super) standing: Option<Standing>,
+    /// When the news has arrived.
+    pub(super) at: Instant,
+    /// When it expires.
+    pub(super) until: Instant,
+}
+
+impl Sign {
+    fn outsider(&self) -> Outsider {
+        Outsider { source: self.source, barrier: Barrier::of(self.filtered) }
+    }
+
+    /// A filter may drop only the second address of a member, or of this node. That keeps nobody out.
+    fn clear_if_member<const N: usize>(&mut self, swim: &Swim<N>) {
+        let Some(hash) = self.filtered else { return };
+        let has_id = |(_, it): (_, Member<'_>)| it.is_live() && IdHash::of(it.id) == hash;
+        if self.standing > Some(Standing::Nothing) && swim.members(0).any(has_id) {
+            self.standing = Some(Standing::Nothing);
+        }
+    }
+
+    /// Whether the filter drops a seed that has sent no notice. It may run the first release, and have a council.
+    fn is_unknown_seed<const N: usize>(&self, swim: &Swim<N>) -> bool {
+        self.filtered.is_some() && self.standing.is_none() && swim.seeds().contains(&self.source)
+    }
+
+    /// Whether a founder has to wait for this node.
+    fn stops_founding<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> bool {
+        let counts = match self.standing {
+            // The first release founds a council beside such a seed, which may be the second address of a member.
+            None if self.filtered.is_some() => {
+                let is_old =
+                    |(_, it): (_, Member<'_>)| it.is_live() && swim.runs_first_release(it.address);
+                now < self.until && self.is_unknown_seed(swim) && !swim.members(0).any(is_old)
+            }
+            // The sender may not receive the notices of this node. It may be a seed with another source address, or a
+            // member that looks for the node which this one has replaced.
+            None => {
+                let is_on_its_own = swim.seeds().is_empty() && !swim.has_live_peers();
+                now < self.until && (is_on_its_own || swim.silent_seeds().next().is_some())
+            }
+            Some(Standing::Nothing) => false,
+            Some(Standing::Founder) => now < self.until,
+            // The council of a seed may live on without it. A seed that seems silent may have sent from another address.
+            Some(Standing::Council | Standing::Leader) => {
+                now < self.until
+                    || swim.seeds().contains(&self.source)
+                    || swim.silent_seeds().next().is_some()
+            }
+        };
+        counts && !swim.is_live_source(&self.source)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Outsiders {
+    signs: Vec<Sign, OUTSIDERS>,
+}
+
+impl Outsiders {
+    pub(super) const NONE: Self = Self { signs: Vec::new() };
+
+    /// Forgets the outsiders that have turned out to be members, or that no longer count.
+    pub(super) fn handle_timeout<const N: usize>(&mut self, swim: &Swim<N>, now: Instant) {
+        self.signs.retain_mut(|it| {
+            it.clear_if_member(swim);
+            swim.last_received_from(&it.source).is_none_or(|heard| heard < it.at)
+                && (now < it.until || it.stops_founding(swim, now))
+        });
+    }
+
+    /// The outsider because of which this node founds no council. The founding claim says that earlier councils have
+    /// ended, so only a leader shows its holder that the claim is wrong.
+    pub(super) fn awaited<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+        founders: &Founders,
+    ) -> Option<Outsider> {
+        let shows_leader = |it: &&Sign| it.standing == Some(Standing::Leader) && now < it.until;
+        let has_claim = matches!(founders, Founders::Claimant(..));
+        self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(Sign::outsider)
+    }
+
+    /// The outsiders that have lately shown at least this standing.
+    pub(super) fn with_standing<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+        least: Standing,
+    ) -> impl Iterator<Item = Outsider> {
+        let counts = move |it: &&Sign| {
+            let assumed = it.is_unknown_seed(swim).then_some(Standing::Council);
+            it.standing.or(assumed) >= Some(least)
+                && now < it.until
+                && !swim.is_live_source(&it.source)
+        };
+        self.signs.iter().filter(counts).map(Sign::outsider)
+    }
+
+    fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Sign> {
+        let counting = self.signs.iter().filter(|it| it.stops_founding(swim, now));
+        counting.max_by_key(|it| (it.standing.is_some(), now < it.until, it.standing, it.until))
+    }
+
+    /// What this node tells its members while it knows no leader.
+    pub(super) fn relayed<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+    ) -> Option<KeyNotice> {
+        let Sign { source, filtered, standing, until, .. } = *self.strongest(swim, now)?;
+        let (standing, seconds) = if now < until {
+            // The time is rounded down, so members cannot keep a notice alive for each other.
+            (standing?, u16::try_from(until.since(now).as_millis() / 1_000).unwrap_or(u16::MAX))
+        } else {
+            // The receiver waits as long as for a notice of its own. An expired notice must not prevent a recovery.
+            (Standing::Founder, u16::MAX)
+        };
+        Some(KeyNotice { standing, is_answer: true, filtered, relayed: Some((source, seconds)) })
+    }
+
+    /// With `is_own_word`, the outsider itself has told of its standing. Other news never weakens what this node knows.
+    pub(super) fn record<const N: usize>(
+        &mut self,
+        swim: &Swim<N>,
+        mut new: Sign,
+        is_own_word: bool,
+    ) {
+        new.clear_if_member(swim);
+        let now = new.at;
+        if let Some(known) = self.signs.iter_mut().find(|it| it.source == new.source) {
+            if is_own_word || new.standing >= known.standing && new.until >= known.until {
+                *known = new;
+            }
+        } else if let Err(new) = self.signs.push(new) {
+            let weight = |it: &&mut Sign| (it.stops_founding(swim, now), it.standing, it.until);
+            if let Some(weakest) = self.signs.iter_mut().min_by_key(weight) {
+                *weakest = new;
+            }
+        }
+    }
+}

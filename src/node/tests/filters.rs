@@ -1,0 +1,146 @@
+//! Tests of founders and recoveries beside a cluster from which a filter for source addresses keeps them apart.
+
+use super::key_notices::{OF_LEADER, encoded};
+use super::*;
+use crate::wire::key_notice::KeyNotice;
+
+impl Cluster {
+    /// The drivers of the first hosts drop the datagrams of the second ones.
+    fn filter(&mut self, hosts: &[u8], dropped: &[u8]) {
+        let pairs = hosts.iter().flat_map(|host| dropped.iter().map(|other| [*host, *other]));
+        self.filters.extend(pairs);
+    }
+
+    /// The first node drops this datagram of a host. Returns the answers to that host.
+    fn answers_to_dropped(&mut self, host: u8, bytes: &[u8]) -> List<KeyNotice> {
+        let (node, mut buffer) = (&mut self.hosts[0].node, [0; MTU_BYTES]);
+        node.handle_not_allowed(self.now, address(host), bytes);
+        let mut answers = List::new();
+        while let Some(Transmit { to, len }) = node.poll_transmit(self.now, &mut buffer) {
+            if let Some(notice) = KeyNotice::read(&buffer[..len]).filter(|_| to == address(host)) {
+                assert!(len <= bytes.len());
+                answers.push(notice);
+            }
+        }
+        answers
+    }
+}
+
+/// Hosts 8 and 9 are in a new network. Only host 8 has a seed in the cluster.
+#[test]
+fn founders_found_no_second_council_whichever_side_has_the_wrong_filter() {
+    let (old, new) = (&[1, 2, 3, 4][..], &[8, 9][..]);
+    for keys in [&[][..], &[2]] {
+        for filters in [&[(old, new)][..], &[(new, old)], &[(old, new), (new, old)]] {
+            let mut cluster =
+                if keys.is_empty() { Cluster::founded(3) } else { Cluster::sealed(2) };
+            cluster.run(10_000);
+            filters.iter().for_each(|(hosts, dropped)| cluster.filter(hosts, dropped));
+            cluster.start_founder_with_keys(8, keys, &[3, 9]);
+            cluster.start_founder_with_keys(9, keys, &[8]);
+            cluster.run(200_000);
+            assert!(!cluster.has_council_from(4), "{keys:?} {filters:?}");
+            for host in &cluster.hosts[4..] {
+                let outsider = Outsider { source: address(3), barrier: Barrier::Filter };
+                assert_eq!(host.node.awaited_outsider(), Some(outsider));
+            }
+            let is_about_key = |event: &Event| matches!(event, Event::NoKey { .. });
+            assert!(!cluster.hosts.iter().flat_map(|host| &host.events).any(is_about_key));
+
+            cluster.filters.clear();
+            cluster.run(60_000);
+            assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 6));
+            assert!(cluster.leader().is_some_and(|leader| leader < 4));
+        }
+    }
+}
+
+#[test]
+fn mutant_that_sends_no_notice_about_a_filter_is_found() {
+    assert_needed(
+        Rule::SendFilterNotice,
+        founders_found_no_second_council_whichever_side_has_the_wrong_filter,
+    );
+}
+
+#[test]
+fn two_groups_of_founders_that_filter_each_other_wait() {
+    let mut cluster = Cluster::new();
+    cluster.filter(&[1, 2], &[3, 4]);
+    cluster.filter(&[3, 4], &[1, 2]);
+    (1..=4).for_each(|host| _ = cluster.start_founder_with_keys(host, &[], &[1, 2, 3, 4]));
+    cluster.run(200_000);
+    assert!(!cluster.has_council_from(0));
+}
+
+/// The name of each seed has two addresses, and the filter allows only the first ones.
+fn founders_with_second_addresses() -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.second_addresses = (1..=3).map(|host| (host, 100)).collect();
+    cluster.filter(&[1, 2, 3], &[101, 102, 103]);
+    for host in 1..=3 {
+        cluster.start_founder_with_keys(host, &[], &[101, 102, 103, 1, 2, 3]);
+    }
+    cluster
+}
+
+#[test]
+fn second_addresses_of_members_stop_neither_a_founding_nor_a_recovery() {
+    let mut cluster = founders_with_second_addresses();
+    cluster.run(70_000);
+    assert!(cluster.leader().is_some());
+    assert!(cluster.hosts[0].node.stats().rejects[Reject::NotAllowed.index()] > 0);
+    assert!(cluster.hosts.iter().all(|host| host.node.outsider_with_leader().is_none()));
+    cluster.hosts.truncate(1);
+    cluster.run(30_000);
+    assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Ok(()));
+}
+
+#[test]
+fn node_refuses_a_recovery_whichever_side_has_the_wrong_filter() {
+    for (hosts, dropped) in [(&[3][..], &[1, 2][..]), (&[1, 2], &[3])] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(60_000);
+        cluster.filter(hosts, dropped);
+        for _ in 0..200 {
+            cluster.run(1_000);
+            assert!(cluster.hosts[2].node.check_recovery(cluster.now).is_err());
+        }
+        // Now the others are lost.
+        cluster.hosts.drain(..2);
+        cluster.run(61_000);
+        assert_eq!(cluster.hosts[0].node.recover(cluster.now), Ok(()));
+    }
+}
+
+/// Host 9 answers each hello, but no notice.
+#[test]
+fn founder_waits_for_a_filtered_seed_of_the_first_release_unless_it_has_such_a_member() {
+    for has_old_member in [false, true] {
+        let mut cluster = Cluster::new();
+        cluster.first_release.extend(has_old_member.then_some(2));
+        cluster.start_founder_with_keys(1, &[], &[2, 9]);
+        cluster.start_with_keys(2, &[], &[1]);
+        for _ in 0..100 {
+            cluster.answers_to_dropped(9, &[wire::VERSION; 40]);
+            cluster.run(1_000);
+        }
+        assert_eq!(cluster.has_council_from(0), has_old_member);
+    }
+}
+
+/// A filter is meant to keep another cluster with the same name out, so that cluster delays nothing.
+#[test]
+fn filtered_stranger_gets_an_answer_only_with_the_cluster_name_and_delays_nothing() {
+    let mut cluster = Cluster::new();
+    cluster.start_founder_with_keys(1, &[], &[]);
+    let answer = encoded("default", KeyNotice { is_answer: true, ..OF_LEADER });
+    for bytes in [&[0x81; 60][..], &[wire::VERSION; 60], &[], &encoded("other", OF_LEADER), &answer]
+    {
+        assert_eq!(cluster.answers_to_dropped(77, bytes), []);
+    }
+    let answers = cluster.answers_to_dropped(77, &encoded("default", OF_LEADER));
+    assert!(matches!(answers[..], [KeyNotice { is_answer: true, filtered: Some(_), .. }]));
+    cluster.run(6_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
