@@ -35,10 +35,10 @@ impl Council {
 
     /// A reading that began at `read_at` has named this council, and shown no removal. The next one needs another rise.
     pub(crate) fn note_cleared_removal(&mut self, now: Instant, read_at: Instant) {
-        if self.may_clear_removal()
+        let is_cleared = self.may_clear_removal()
             && read_at >= self.removal.known_at
-            && self.follows(Rule::RiseAfterEachRemoval)
-        {
+            && self.follows(Rule::RiseAfterEachRemoval);
+        if is_cleared || self.removal.is_doubted_before(read_at) {
             self.removal.clear(now);
         }
     }
@@ -58,6 +58,9 @@ impl Council {
         if self.removal.is_cleared_since(read_at) {
             return false;
         }
+        if self.reads_before_rise(now) {
+            return false;
+        }
         let is_news = self.note_removed_claim(now, read_at);
         if self.record.state.configuration.contains(from) {
             self.removal.note_clock(now, from, clock);
@@ -73,6 +76,20 @@ impl Council {
             self.inquiry.ask_for_claim(now);
         }
         is_news
+    }
+
+    /// A member with a wrong store tells of its own removal again and again, and each rise would restart the leader's
+    /// jobs. So a leader that has cleared a removal first reads the claim itself. Returns whether it waits for that.
+    fn reads_before_rise(&mut self, now: Instant) -> bool {
+        let leads = self.role == Role::Leader && !self.inquiry.is_open();
+        let waits = leads
+            && self.removal.is_cleared()
+            && self.follows(Rule::ReadBeforeFurtherRise)
+            && self.removal.doubt(now);
+        if waits {
+            self.inquiry.ask_for_claim_since(now, self.removal.doubted_at.unwrap_or(now));
+        }
+        waits
     }
 
     /// A section that tells of the removal if this node knows of one, and of nothing else.

@@ -105,6 +105,8 @@ pub enum Rule {
     RiseAfterRemoval,
     /// A leader does so again after the next removal.
     RiseAfterEachRemoval,
+    /// But it first reads the claim itself if only a member has told of that removal.
+    ReadBeforeFurtherRise,
     /// They do not if the mark in that claim replaces their council.
     JudgeMarkBeforeRise,
     /// A reading does not confirm the council of a voter if its mark has a later generation.
@@ -251,6 +253,10 @@ pub enum Rule {
     CheckDisksForRise,
     /// An elected node that knows of the other leader rises before it begins to lead.
     RiseBeforeLeading,
+    /// An elected node waits for the leases of an unrelated council, unless the two have led side by side.
+    AwaitUnrelatedLeader,
+    /// Of two elected nodes that wait, the one with the greater token does not wait for the other one.
+    BreakTieOfWaits,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

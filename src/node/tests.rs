@@ -64,6 +64,7 @@ mod requests;
 mod restarts;
 mod restored_disks;
 mod restored_tokens;
+mod returning_councils;
 mod returning_voters;
 mod returns_after_end;
 mod sealed;

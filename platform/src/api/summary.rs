@@ -295,6 +295,10 @@ impl<const N: usize> Summary<'_, N> {
             return f.write_str(DOUBT);
         }
         f.write_str("no leader: this node is elected and ")?;
+        if let Some(leader) = self.node.awaited_leader(self.now.mono) {
+            f.write_str("waits until the leader of another council gives way: ")?;
+            return self.write_names(f, &mut [leader].into_iter());
+        }
         if let Some(at) = council.claim_starts_at(&self.now) {
             let mut awaited = self.node.awaited_members().peekable();
             if awaited.peek().is_some() {

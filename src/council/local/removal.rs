@@ -4,7 +4,10 @@ use heapless::Vec;
 
 use crate::council::term::Term;
 use crate::limits::VOTERS;
-use crate::time::Instant;
+use crate::time::{Duration, Instant};
+
+/// A leader leaves its own reading this much time. Members repeat the news of a removal after 10 to 15 s.
+const READING_TIME: Duration = Duration::from_secs(9);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RemovalStage {
@@ -28,6 +31,8 @@ pub(crate) struct Removal {
     pub(crate) risen_in: Term,
     /// When this node has found that the claim no longer shows an earlier removal.
     cleared_at: Instant,
+    /// When this leader has put off the news of a further removal, to read the claim itself.
+    pub(crate) doubted_at: Option<Instant>,
     /// The ids of other voters, and by how many seconds their clocks are ahead of this node's monotonic clock. A time
     /// service may step its own Unix time meanwhile.
     clocks: Vec<(u64, i64), VOTERS>,
@@ -40,6 +45,7 @@ impl Removal {
         read_at: Instant::ZERO,
         risen_in: Term::ZERO,
         cleared_at: Instant::ZERO,
+        doubted_at: None,
         clocks: Vec::new(),
     };
 
@@ -54,6 +60,21 @@ impl Removal {
 
     pub(crate) fn is_cleared_since(&self, read_at: Instant) -> bool {
         read_at < self.cleared_at
+    }
+
+    /// Whether this node has cleared a removal, and knows of no further one.
+    pub(crate) fn is_cleared(&self) -> bool {
+        self.stage == RemovalStage::Unknown && self.cleared_at != Instant::ZERO
+    }
+
+    /// Notes the news of a further removal. Returns `false` if it has waited for a reading of this node for too long.
+    pub(crate) fn doubt(&mut self, now: Instant) -> bool {
+        now.since(*self.doubted_at.get_or_insert(now)) < READING_TIME
+    }
+
+    /// Whether a reading that began at `read_at` can refute that news.
+    pub(crate) fn is_doubted_before(&self, read_at: Instant) -> bool {
+        self.doubted_at.is_some_and(|at| at <= read_at)
     }
 
     /// Lets a removal count as news again.

@@ -6,8 +6,9 @@ use heapless::Vec;
 use super::memory::time_to_elect;
 use super::{Announcements, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, Relation, Term, Voter};
+use crate::council::{Announcement, NOBODY, PROMISE_MS_MAX, Relation, Rule, Term, Voter};
 use crate::limits::BEACON_ADDRESSES;
+use crate::member::State;
 use crate::node::RecoveryObstacle;
 use crate::node::protocols::{Protocols, is_live};
 use crate::time::{Duration, Instant};
@@ -31,6 +32,12 @@ pub(super) struct UnrelatedCouncil {
     promise_ms: u32,
     /// When that leader said that it leads no more; `None` = it has not.
     retracted_at: Option<Instant>,
+    /// That leader has said that it has no lease before this instant.
+    waits_until: Instant,
+    /// When this node has learned of that leader's term.
+    term_known_at: Instant,
+    /// This node has heard of that council while its own one had a leader.
+    has_led_beside: bool,
     /// This node would rather belong to that council than to its own.
     pub(super) is_preferred: bool,
     /// A founding claim keeps this node from merging into that council.
@@ -46,6 +53,9 @@ impl UnrelatedCouncil {
         voters: Vec::new(),
         promise_ms: 0,
         retracted_at: None,
+        waits_until: Instant::ZERO,
+        term_known_at: Instant::ZERO,
+        has_led_beside: false,
         is_preferred: false,
         is_refused: false,
     };
@@ -99,12 +109,43 @@ impl UnrelatedCouncil {
         self.retracted_at.is_none().then_some(leader.address)
     }
 
-    /// Whether the council has lost its leader so lately that its voters may still elect another one.
-    fn may_elect<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+    /// When the council has lost its leader, if it has no [live one](Self::live_leader).
+    fn lost_at<const N: usize>(&self, protocols: &Protocols<N>) -> Option<Instant> {
         let row =
             self.voters.first().and_then(|it| protocols.swim.member_with_last_change(it.address));
-        let lost_at = self.retracted_at.or(row.map(|(_, changed_at)| changed_at));
-        lost_at.is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
+        self.retracted_at.or(row.map(|(_, changed_at)| changed_at))
+    }
+
+    /// Whether the council has lost its leader so lately that its voters may still elect another one.
+    fn may_elect<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        self.lost_at(protocols).is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
+    }
+
+    /// The leader, if it is live or has failed only lately. It may only be cut off from this node, or get a successor.
+    fn possible_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let has_failed =
+            |at: &Address| protocols.swim.member(*at).is_some_and(|it| it.state == State::Failed);
+        let failed = self.voters.first().map(|leader| leader.address).filter(has_failed);
+        self.live_leader(protocols).or(failed.filter(|_| self.may_elect(protocols, now)))
+    }
+
+    /// Whether this node is elected, and has to wait for the leader there and for its clients.
+    fn goes_first<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        let (council, own) = (&protocols.council, protocols.council.record());
+        // That node has waited for longer than an election takes, perhaps for this one. Then the greater token decides.
+        let is_stuck = now < self.waits_until
+            && now.since(self.term_known_at) >= time_to_elect(self.promise_ms)
+            && council.follows(Rule::BreakTieOfWaits);
+        council.is_before_first_lease()
+            && !self.has_led_beside
+            && self.is_unrelated(protocols)
+            && now.since(self.told_at) < UNRELATED_TIMEOUT
+            && (!is_stuck || (self.term, self.cluster) > (own.term, own.cluster))
+            && council.follows(Rule::AwaitUnrelatedLeader)
     }
 
     /// A voter that still runs. If its leader has failed, it announces nothing new.
@@ -168,7 +209,11 @@ impl Announcements {
                 // There is room for all addresses of an announcement.
                 let _ = known.voters.push(voter);
             }
-            (known.cluster, known.term) = (cluster, id.term);
+            if (known.cluster, known.term) != (cluster, id.term) {
+                known.has_led_beside &= known.cluster == cluster;
+                (known.cluster, known.term) = (cluster, id.term);
+                (known.term_known_at, known.waits_until) = (now, Instant::ZERO);
+            }
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
         } else if known.cluster == cluster
             && announcement.addresses.contains(&member)
@@ -176,6 +221,52 @@ impl Announcements {
         {
             // If the list is full, it has enough voters that were live.
             let _ = known.voters.push(known.member);
+        }
+        known.has_led_beside |=
+            known.cluster == cluster && protocols.council.has_had_leader_lately(now);
+    }
+
+    /// Notes the [wait](super::waiting) that has come with an announcement of any council.
+    pub(super) fn note_unrelated_wait(
+        &mut self,
+        now: Instant,
+        from: Address,
+        announcement: &Announcement,
+        wait_ms: u32,
+    ) {
+        let known = &mut self.unrelated;
+        if (known.cluster, known.term) == (announcement.cluster, announcement.id.term) {
+            let until = now + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
+            // Another member may have missed the news of the wait.
+            let is_own_word = announcement.leader() == Some(from);
+            known.waits_until = if is_own_word { until } else { until.max(known.waits_until) };
+        }
+    }
+
+    /// The leader of an unrelated council, if an elected node of this one [has to wait](Self::await_unrelated) for it.
+    pub(in crate::node) fn awaited_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let other = &self.unrelated;
+        other.possible_leader(protocols, now).filter(|_| other.goes_first(protocols, now))
+    }
+
+    /// An unrelated council may have got a leader while this one had none. Then this elected node does not begin to
+    /// lead before the leases there are over. Call this at least once a second.
+    pub(in crate::node) fn await_unrelated<const N: usize>(
+        &self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+    ) {
+        let other = &self.unrelated;
+        if other.goes_first(protocols, now) {
+            let led_at =
+                other.possible_leader(protocols, now).map(|_| now).or(other.lost_at(protocols));
+            protocols
+                .council
+                .wait_for_other_leader(led_at.unwrap_or(Instant::ZERO), other.promise_ms);
         }
     }
 

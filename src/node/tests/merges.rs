@@ -39,7 +39,7 @@ impl Cluster {
     }
 
     /// The versions of all nodes that say that they lead.
-    fn leading_versions(&self) -> List<Version> {
+    pub(super) fn leading_versions(&self) -> List<Version> {
         let leads = |it: &&Host| it.node.leader(self.now, None).own_token().is_some();
         self.hosts.iter().filter(leads).map(|it| it.node.council().committed()).collect()
     }

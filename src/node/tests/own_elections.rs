@@ -25,6 +25,45 @@ pub(super) fn find_removal(cluster: &mut Cluster, at: usize) {
     node.dismiss_told_end(cluster.now);
 }
 
+fn find_no_removal(cluster: &mut Cluster, at: usize) {
+    let node = &mut cluster.hosts[at].node;
+    let marked = node.council().mark().written_into(node.council().record().cluster);
+    node.note_claim_read_at(cluster.now);
+    node.handle_own_claim(cluster.now, marked);
+    node.pass_end_check(cluster.now);
+}
+
+/// The member has another store, in which nobody clears the removal.
+#[test]
+fn leader_rises_only_once_for_a_member_with_a_wrong_store_unless_its_own_store_fails() {
+    let mut cluster = Cluster { now: IN_2027, ..Cluster::new() }.found_with_the_claim(1_000);
+    let member = cluster.start(4, None);
+    cluster.run(30_000);
+    let leader = cluster.leader().unwrap();
+    cluster.hosts[leader].node.set_checks_end(true);
+    let mut round = |has_store: bool| {
+        let before = cluster.token(leader);
+        find_removal(&mut cluster, member);
+        cluster.run(5_000);
+        assert!(cluster.hosts[leader].node.end_check_since().is_some());
+        if has_store {
+            find_no_removal(&mut cluster, leader);
+        }
+        cluster.run(8_000);
+        cluster.token(leader) > before
+    };
+    let has_risen = [true, true, true, true, false, false].map(&mut round);
+    assert_eq!(has_risen, [true, false, false, false, false, true]);
+}
+
+#[test]
+fn mutant_that_rises_again_and_again_for_one_member_is_found() {
+    assert_needed(
+        Rule::ReadBeforeFurtherRise,
+        leader_rises_only_once_for_a_member_with_a_wrong_store_unless_its_own_store_fails,
+    );
+}
+
 #[test]
 fn leader_rises_after_each_removal() {
     for reader in 0..4 {
@@ -35,13 +74,14 @@ fn leader_rises_after_each_removal() {
             let (leader, lost) = (cluster.leader().unwrap(), cluster.term_of_the_clock());
             cluster.hosts[leader].node.set_checks_end(true);
             find_removal(&mut cluster, reader);
-            cluster.run(5_000);
+            cluster.run(500);
+            if cluster.hosts[leader].node.end_check_since().is_some() {
+                find_removal(&mut cluster, leader);
+            }
+            cluster.run(4_500);
             assert!(cluster.token(leader) > lost.token(), "{reader}");
+            find_no_removal(&mut cluster, leader);
             let node = &mut cluster.hosts[leader].node;
-            let marked = node.council().mark().written_into(node.council().record().cluster);
-            node.note_claim_read_at(cluster.now);
-            node.handle_own_claim(cluster.now, marked);
-            node.pass_end_check(cluster.now);
             let late = node.council().removal_news(cluster.now);
             node.protocols
                 .council
