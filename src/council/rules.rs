@@ -255,8 +255,10 @@ pub enum Rule {
     RiseBeforeLeading,
     /// An elected node waits for the leases of an unrelated council, unless the two have led side by side.
     AwaitUnrelatedLeader,
-    /// Of two elected nodes that wait, the one with the greater token does not wait for the other one.
+    /// An elected node does not wait without end for another one that waits, too.
     BreakTieOfWaits,
+    /// An elected node does not wait for an unrelated leader of the first release that has a lower token.
+    OvertakeOldUnrelatedLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

@@ -6,7 +6,7 @@ use heapless::Vec;
 use super::memory::time_to_elect;
 use super::{Announcements, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, NOBODY, PROMISE_MS_MAX, Relation, Rule, Term, Voter};
+use crate::council::{Announcement, Council, NOBODY, PROMISE_MS_MAX, Relation, Rule, Term, Voter};
 use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
 use crate::node::RecoveryObstacle;
@@ -16,6 +16,9 @@ use crate::time::{Duration, Instant};
 /// If a member does not repeat its announcement of an unrelated council within this time, it may have left that
 /// council.
 const UNRELATED_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// If two elected nodes wait, the one with the lower token gives the other one this much more time to get a lease.
+const HEAD_START: Duration = Duration::from_secs(60);
 
 /// The member that last announced an unrelated council with a leader.
 #[derive(Debug)]
@@ -34,9 +37,9 @@ pub(super) struct UnrelatedCouncil {
     retracted_at: Option<Instant>,
     /// That leader has said that it has no lease before this instant.
     waits_until: Instant,
-    /// When this node has learned of that leader's term.
+    /// When this node has learned of that leader's term, or of the first one of several elected nodes that all wait.
     term_known_at: Instant,
-    /// This node has heard of that council while its own one had a leader.
+    /// This node has heard of a leader there that did not wait, while its own council had a leader.
     has_led_beside: bool,
     /// This node would rather belong to that council than to its own.
     pub(super) is_preferred: bool,
@@ -136,15 +139,22 @@ impl UnrelatedCouncil {
     /// Whether this node is elected, and has to wait for the leader there and for its clients.
     fn goes_first<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
         let (council, own) = (&protocols.council, protocols.council.record());
-        // That node has waited for longer than an election takes, perhaps for this one. Then the greater token decides.
+        let has_lower_token = (self.term, self.cluster) < (own.term, own.cluster);
+        // That node has waited for longer than an election takes, perhaps for this one.
+        let head_start = if has_lower_token { Duration::ZERO } else { HEAD_START };
         let is_stuck = now < self.waits_until
-            && now.since(self.term_known_at) >= time_to_elect(self.promise_ms)
+            && now.since(self.term_known_at) >= time_to_elect(self.promise_ms) + head_start
             && council.follows(Rule::BreakTieOfWaits);
+        // The first release neither rises nor gives way, so resources would refuse the only leader for good.
+        let stays_low = has_lower_token
+            && self.voters.first().is_some_and(|it| protocols.swim.runs_first_release(it.address))
+            && council.follows(Rule::OvertakeOldUnrelatedLeader);
         council.is_before_first_lease()
             && !self.has_led_beside
             && self.is_unrelated(protocols)
             && now.since(self.told_at) < UNRELATED_TIMEOUT
-            && (!is_stuck || (self.term, self.cluster) > (own.term, own.cluster))
+            && !is_stuck
+            && !stays_low
             && council.follows(Rule::AwaitUnrelatedLeader)
     }
 
@@ -212,7 +222,11 @@ impl Announcements {
             if (known.cluster, known.term) != (cluster, id.term) {
                 known.has_led_beside &= known.cluster == cluster;
                 (known.cluster, known.term) = (cluster, id.term);
-                (known.term_known_at, known.waits_until) = (now, Instant::ZERO);
+                // The elected nodes of several councils replace each other here again and again.
+                if now >= known.waits_until {
+                    known.term_known_at = now;
+                }
+                known.waits_until = Instant::ZERO;
             }
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
         } else if known.cluster == cluster
@@ -222,13 +236,12 @@ impl Announcements {
             // If the list is full, it has enough voters that were live.
             let _ = known.voters.push(known.member);
         }
-        known.has_led_beside |=
-            known.cluster == cluster && protocols.council.has_had_leader_lately(now);
     }
 
     /// Notes the [wait](super::waiting) that has come with an announcement of any council.
     pub(super) fn note_unrelated_wait(
         &mut self,
+        council: &Council,
         now: Instant,
         from: Address,
         announcement: &Announcement,
@@ -240,6 +253,9 @@ impl Announcements {
             // Another member may have missed the news of the wait.
             let is_own_word = announcement.leader() == Some(from);
             known.waits_until = if is_own_word { until } else { until.max(known.waits_until) };
+            known.has_led_beside |= announcement.leader().is_some()
+                && now >= known.waits_until
+                && council.has_had_leader_lately(now);
         }
     }
 

@@ -24,6 +24,21 @@ impl Cluster {
         self.walls = pairs.collect();
     }
 
+    /// Makes all hosts refuse a merge, as different founding claims do.
+    fn forbid_merges(&mut self) {
+        let rules = mutation::rules().and_without(Rule::MergeCouncils);
+        self.hosts.iter_mut().for_each(|it| it.node.protocols.council.set_rules(rules));
+    }
+
+    /// Runs for this many seconds, in which no two nodes may lead at once.
+    #[track_caller]
+    fn run_with_at_most_one_leader(&mut self, secs: u64) {
+        for _ in 0..secs * 20 {
+            self.run(50);
+            assert!(self.leading_versions().len() <= 1);
+        }
+    }
+
     /// Two councils of three voters. The younger one also has a member without a vote.
     fn with_two_councils(seed: u64) -> Self {
         let mut cluster = Self::with_councils(seed, &[3, 3]);
@@ -51,10 +66,7 @@ fn returning_voters_do_not_lead_while_a_partition_delays_the_merge() {
         let awaited = cluster.hosts.iter().find_map(|it| it.node.awaited_leader(cluster.now));
         assert_eq!(awaited, Some(address(YOUNGER)));
         cluster.walls.clear();
-        for _ in 0..600 {
-            cluster.run(50);
-            assert!(cluster.leading_versions().len() <= 1);
-        }
+        cluster.run_with_at_most_one_leader(30);
         cluster.assert_merged_after(1);
     }
 }
@@ -134,13 +146,9 @@ fn one_of_two_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merg
         if is_divided {
             cluster.separate_voters();
         } else {
-            let rules = mutation::rules().and_without(Rule::MergeCouncils);
-            cluster.hosts.iter_mut().for_each(|it| it.node.protocols.council.set_rules(rules));
+            cluster.forbid_merges();
         }
-        for _ in 0..600 {
-            cluster.run(50);
-            assert!(cluster.leading_versions().len() <= 1, "{seed}");
-        }
+        cluster.run_with_at_most_one_leader(30);
         assert!(cluster.leader().is_some(), "{seed}");
     }
 }
@@ -151,4 +159,82 @@ fn mutant_whose_elected_nodes_wait_for_each_other_is_found() {
         Rule::BreakTieOfWaits,
         one_of_two_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge,
     );
+}
+
+#[test]
+fn one_of_three_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge() {
+    for seed in 0..4 {
+        let mut cluster = Cluster::with_councils(seed, &[3, 3, 3]);
+        let all = cluster.switch_off(9);
+        cluster.switch_on(all);
+        cluster.forbid_merges();
+        cluster.run_with_at_most_one_leader(30);
+        assert!(cluster.leader().is_some(), "{seed}");
+        cluster.run_with_at_most_one_leader(90);
+    }
+}
+
+/// The first release neither rises nor merges, so resources would refuse the tokens of the only leader for good.
+#[test]
+fn returning_voters_do_not_wait_for_a_leader_of_the_first_release_with_a_lower_token() {
+    let mut cluster = Cluster::with_councils(0, &[1, 3]);
+    let mut all = cluster.switch_off(4);
+    let younger = all.split_off(1);
+    cluster.first_release.push(OLDER);
+    cluster.switch_on(all);
+    cluster.run(10_000);
+    cluster.switch_on(younger);
+    cluster.forbid_merges();
+    cluster.run(15_000);
+    let [stray, returned] = cluster.leading_versions()[..] else { panic!("not two leaders") };
+    assert!(stray.term < returned.term);
+}
+
+#[test]
+fn mutant_that_waits_for_a_leader_that_never_rises_is_found() {
+    assert_needed(
+        Rule::OvertakeOldUnrelatedLeader,
+        returning_voters_do_not_wait_for_a_leader_of_the_first_release_with_a_lower_token,
+    );
+}
+
+#[test]
+fn council_with_the_lower_token_leads_if_the_other_elected_node_never_gets_a_lease() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    for (council, wait_secs) in [15, 3_600].map(|secs| (cluster.switch_off(3), secs)) {
+        cluster.switch_on(council);
+        cluster.forbid_merges();
+        let until = cluster.now + Duration::from_secs(wait_secs);
+        for host in cluster.hosts.iter_mut().rev().take(3) {
+            host.node.protocols.council.wait_for_other_leader(until, 0);
+        }
+        cluster.run_without_leader(5_000);
+    }
+    cluster.run_without_leader(60_000);
+    cluster.run(30_000);
+    assert!(cluster.leader().is_some_and(|at| at < 3));
+    assert!(
+        cluster.hosts[0].node.council().record().term
+            < cluster.hosts[3].node.council().record().term
+    );
+}
+
+#[test]
+fn council_that_has_led_beside_a_waiting_node_does_not_lead_beside_it_later() {
+    for seed in 0..4 {
+        let mut cluster = Cluster::with_councils(seed, &[3, 3]);
+        let older = cluster.switch_off(3);
+        cluster.run(20_000);
+        cluster.switch_on(older);
+        cluster.forbid_merges();
+        cluster.run_with_at_most_one_leader(30);
+        // The disks hang for so long that the other council begins to lead.
+        let leader = cluster.leader().unwrap();
+        cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
+        cluster.remove(leader);
+        cluster.run_until("a leader of the other council", |it| it.leader().is_some());
+        cluster.hosts[..2].iter_mut().for_each(|it| it.disk_hangs = false);
+        cluster.run_with_at_most_one_leader(60);
+        assert!(cluster.leader().is_some());
+    }
 }
