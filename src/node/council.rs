@@ -5,6 +5,7 @@ use heapless::Vec;
 use super::founding::{self, Founders};
 use super::leadership::{find_leader, find_voters};
 use super::links::are_followers_split;
+use super::outsiders::Sign;
 use super::protocols::{Protocols, may_be_live};
 use super::recovery;
 use super::requests::{Changes, LeaderRequest, Reply, Request};
@@ -151,7 +152,9 @@ impl<const N: usize> Node<N> {
     /// An outsider that has lately said that it knows a leader. That may be another leader than the one of this node.
     #[must_use]
     pub fn outsider_with_leader(&self) -> Option<Outsider> {
-        self.outsiders.with_standing(&self.protocols.swim, self.now, Standing::Leader).next()
+        let mut signs =
+            self.outsiders.with_standing(&self.protocols.swim, self.now, Standing::Leader);
+        signs.next().map(Sign::outsider)
     }
 
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no
@@ -401,11 +404,16 @@ impl<const N: usize> Node<N> {
         }
         // This refusal says more than an outsider does, which may itself be the node with the wrong key.
         recovery::check(protocols, announcements, now).map_err(RecoveryRefusal::Council)?;
-        outsiders
+        let mut signs = outsiders
             .with_standing(&protocols.swim, now, Standing::Council)
-            .find(|outsider| !unrelated.contains(&outsider.source))
-            .filter(|_| protocols.council.follows(Rule::RecoveryAwaitsOutsider))
-            .map_or(Ok(()), |outsider| Err(RecoveryRefusal::Outsider(outsider)))
+            .filter(|_| protocols.council.follows(Rule::RecoveryAwaitsOutsider));
+        let voters = self.voters(now);
+        if let Some(sign) = signs.clone().find(|it| voters.iter().any(|voter| it.has_id(voter.id)))
+        {
+            return Err(RecoveryRefusal::Voter(sign.outsider()));
+        }
+        let unknown = signs.find(|it| !unrelated.contains(&it.source));
+        unknown.map_or(Ok(()), |sign| Err(RecoveryRefusal::Outsider(sign.outsider())))
     }
 
     /// The constants that [`recover_with`](Self::recover_with) would take for these `given` ones. The recovery
@@ -435,7 +443,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Like [`recover_with`](Self::recover_with), but ignores the [outsiders](Outsider) with these source addresses.
-    /// Only an operator can know that they are `unrelated`: they belong to another cluster with the same name.
+    /// Only an operator can know that they are `unrelated`: they belong to another cluster with the same name. An
+    /// outsider that has shown the node id of a voter still counts.
     ///
     /// # Errors
     /// A [`RecoveryRefusal`]; nothing has changed.

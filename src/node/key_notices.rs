@@ -87,6 +87,8 @@ impl<const N: usize> Node<N> {
             Some(notice) if notice.relayed.is_some() => return,
             Some(notice) if is_own => (Some(notice.standing), notice.filtered),
             Some(_) => (Some(Standing::Nothing), None),
+            // That seed has another cluster name.
+            None if !is_own && bytes.first() == Some(&VERSION) => return,
             // A name may have addresses of both families, and the filter may allow only one.
             None if from.is_v4() != self.protocols.own_address().is_v4() => return,
             None => (None, None),

@@ -6,6 +6,7 @@ use heapless::Vec;
 
 use super::founding::Founders;
 use crate::address::Address;
+use crate::council::NOBODY;
 use crate::member::{Member, Swim};
 use crate::time::Instant;
 use crate::wire::key_notice::{IdHash, KeyNotice, Standing};
@@ -55,15 +56,21 @@ pub(super) struct Sign {
 }
 
 impl Sign {
-    fn outsider(&self) -> Outsider {
+    pub(super) fn outsider(&self) -> Outsider {
         Outsider { source: self.source, barrier: Barrier::of(self.filtered) }
+    }
+
+    /// Whether the outsider has shown this node id. Only a notice about a filter shows one.
+    pub(super) fn has_id(&self, id: u64) -> bool {
+        id != NOBODY && self.filtered == Some(IdHash::of(id))
     }
 
     /// A filter may drop only the second address of a member, or of this node. That keeps nobody out.
     fn clear_if_member<const N: usize>(&mut self, swim: &Swim<N>) {
-        let Some(hash) = self.filtered else { return };
-        let has_id = |(_, it): (_, Member<'_>)| it.is_live() && IdHash::of(it.id) == hash;
-        if self.standing > Some(Standing::Nothing) && swim.members(0).any(has_id) {
+        if self.filtered.is_some()
+            && self.standing > Some(Standing::Nothing)
+            && swim.members(0).any(|(_, it)| it.is_live() && self.has_id(it.id))
+        {
             self.standing = Some(Standing::Nothing);
         }
     }
@@ -131,20 +138,20 @@ impl Outsiders {
         self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(Sign::outsider)
     }
 
-    /// The outsiders that have lately shown at least this standing.
+    /// The news of the outsiders that have lately shown at least this standing.
     pub(super) fn with_standing<const N: usize>(
         &self,
         swim: &Swim<N>,
         now: Instant,
         least: Standing,
-    ) -> impl Iterator<Item = Outsider> {
+    ) -> impl Iterator<Item = &Sign> + Clone {
         let counts = move |it: &&Sign| {
             let assumed = it.is_unknown_seed(swim).then_some(Standing::Council);
             it.standing.or(assumed) >= Some(least)
                 && now < it.until
                 && !swim.is_live_source(&it.source)
         };
-        self.signs.iter().filter(counts).map(Sign::outsider)
+        self.signs.iter().filter(counts)
     }
 
     fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Sign> {

@@ -66,13 +66,15 @@ pub enum RecoveryRefusal {
     Council(RecoverError),
     /// This outsider knows a council, so the voters may be with it.
     Outsider(Outsider),
+    /// This outsider has the node id of a voter. So it belongs to this council, whatever the operator says.
+    Voter(Outsider),
 }
 
 impl From<RecoveryRefusal> for RecoverError {
     fn from(refusal: RecoveryRefusal) -> Self {
         match refusal {
             RecoveryRefusal::Council(error) => error,
-            RecoveryRefusal::Outsider(_) => Self::Suspected,
+            RecoveryRefusal::Outsider(_) | RecoveryRefusal::Voter(_) => Self::Suspected,
         }
     }
 }

@@ -36,6 +36,7 @@ pub(super) enum Refusal {
     Council(RecoverError),
     OtherCouncil(RecoveryObstacle),
     Outsider(Outsider),
+    Voter(Outsider),
     Disk(Trouble),
 }
 
@@ -44,6 +45,7 @@ impl From<RecoveryRefusal> for Refusal {
         match refusal {
             RecoveryRefusal::Council(error) => Self::Council(error),
             RecoveryRefusal::Outsider(outsider) => Self::Outsider(outsider),
+            RecoveryRefusal::Voter(outsider) => Self::Voter(outsider),
         }
     }
 }
@@ -74,7 +76,14 @@ impl fmt::Display for Refusal {
             Self::Outsider(Outsider { source, barrier }) => write!(
                 f,
                 "{source} may know a council, but {}. The voters may run there, so a recovery could make a second \
-                 leader. If that node belongs to another cluster, add: --without {source}",
+                 leader. Only if you have checked on that machine that it belongs to another cluster, add: --without \
+                 {source}",
+                barrier_text(*barrier)
+            ),
+            Self::Voter(Outsider { source, barrier }) => write!(
+                f,
+                "a voter of this council runs at {source}, but {}. A recovery could make a second leader. If you \
+                 stop that voter for good, try again a minute later",
                 barrier_text(*barrier)
             ),
         }

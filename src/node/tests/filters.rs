@@ -106,6 +106,9 @@ fn node_refuses_a_recovery_whichever_side_has_the_wrong_filter() {
             cluster.run(1_000);
             assert!(cluster.hosts[2].node.check_recovery(cluster.now).is_err());
         }
+        let all = [address(1), address(2)];
+        let refusal = cluster.hosts[2].node.check_recovery_without(cluster.now, &all);
+        assert!(matches!(refusal, Err(RecoveryRefusal::Voter(it)) if all.contains(&it.source)));
         // Now the others are lost.
         cluster.hosts.drain(..2);
         cluster.run(61_000);
@@ -115,17 +118,22 @@ fn node_refuses_a_recovery_whichever_side_has_the_wrong_filter() {
 
 /// Host 9 answers each hello, but no notice.
 #[test]
-fn founder_waits_for_a_filtered_seed_of_the_first_release_unless_it_has_such_a_member() {
-    for has_old_member in [false, true] {
+fn founder_waits_for_a_filtered_seed_of_the_first_release_that_may_be_an_outsider() {
+    for (name, has_old_member, founds) in
+        [("default", false, false), ("default", true, true), ("other", false, true)]
+    {
+        // The checksum does not cover the first byte.
+        let mut plain = encoded(name, OF_LEADER);
+        plain[0] = wire::VERSION;
         let mut cluster = Cluster::new();
         cluster.first_release.extend(has_old_member.then_some(2));
         cluster.start_founder_with_keys(1, &[], &[2, 9]);
         cluster.start_with_keys(2, &[], &[1]);
         for _ in 0..100 {
-            cluster.answers_to_dropped(9, &[wire::VERSION; 40]);
+            cluster.answers_to_dropped(9, &plain);
             cluster.run(1_000);
         }
-        assert_eq!(cluster.has_council_from(0), has_old_member);
+        assert_eq!(cluster.has_council_from(0), founds, "{name} {has_old_member}");
     }
 }
 
