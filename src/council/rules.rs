@@ -257,8 +257,10 @@ pub enum Rule {
     AwaitUnrelatedLeader,
     /// An elected node does not wait without end for another one that waits, too.
     BreakTieOfWaits,
-    /// An elected node does not wait for an unrelated leader of the first release that has a lower token.
-    OvertakeOldUnrelatedLeader,
+    /// It does not wait for a leader of the first release, or if claims bind both councils and its own token is greater.
+    LeadBesideLastingLeader,
+    /// If the other council has lost its leader, the waiting node rises before it begins to lead.
+    RiseAboveLostLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

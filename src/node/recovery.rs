@@ -79,7 +79,7 @@ impl From<RecoveryRefusal> for RecoverError {
     }
 }
 
-/// A council that prevents a forced recovery, because it was founded separately. Two such councils do not become one,
+/// A council that prevents a forced recovery, because it was founded separately. Not all such councils can merge,
 /// so after a recovery, both could have a leader for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryObstacle {

@@ -6,7 +6,9 @@ use heapless::Vec;
 use super::memory::time_to_elect;
 use super::{Announcements, may_be_other};
 use crate::address::Address;
-use crate::council::{Announcement, Council, NOBODY, PROMISE_MS_MAX, Relation, Rule, Term, Voter};
+use crate::council::{
+    Announcement, Council, NOBODY, PROMISE_MS_MAX, Relation, Rule, Term, Version, Voter,
+};
 use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
 use crate::node::RecoveryObstacle;
@@ -17,14 +19,15 @@ use crate::time::{Duration, Instant};
 /// council.
 const UNRELATED_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// If two elected nodes wait, the one with the lower token gives the other one this much more time to get a lease.
+/// If two elected nodes wait, the one with the lower token gives the other one at least this much more time to get a
+/// lease.
 const HEAD_START: Duration = Duration::from_secs(60);
 
 /// The member that last announced an unrelated council with a leader.
 #[derive(Debug)]
 pub(super) struct UnrelatedCouncil {
     cluster: u64,
-    term: Term,
+    version: Version,
     /// The member, with the node id that it had then.
     member: Voter,
     told_at: Instant,
@@ -50,7 +53,7 @@ pub(super) struct UnrelatedCouncil {
 impl UnrelatedCouncil {
     pub(super) const NONE: Self = Self {
         cluster: 0,
-        term: Term::ZERO,
+        version: Version::ZERO,
         member: Voter::NONE,
         told_at: Instant::ZERO,
         voters: Vec::new(),
@@ -72,7 +75,7 @@ impl UnrelatedCouncil {
         member: Address,
         announcement: &Announcement,
     ) -> bool {
-        let is_later = announcement.id.term > self.term;
+        let is_later = announcement.id.term > self.version.term;
         if announcement.leader() == Some(member) || !self.is_unrelated(protocols) {
             return true;
         }
@@ -92,7 +95,7 @@ impl UnrelatedCouncil {
     /// Whether there is such a council, and it is still unrelated to that of this node.
     fn is_unrelated<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
         self.cluster != 0
-            && protocols.council.relation_to(self.cluster, self.term) == Relation::Unrelated
+            && protocols.council.relation_to(self.cluster, self.version.term) == Relation::Unrelated
     }
 
     /// Whether that council also has a [live leader](Self::live_leader).
@@ -136,26 +139,24 @@ impl UnrelatedCouncil {
         self.live_leader(protocols).or(failed.filter(|_| self.may_elect(protocols, now)))
     }
 
-    /// Whether this node is elected, and has to wait for the leader there and for its clients.
-    fn goes_first<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
-        let (council, own) = (&protocols.council, protocols.council.record());
-        let has_lower_token = (self.term, self.cluster) < (own.term, own.cluster);
-        // That node has waited for longer than an election takes, perhaps for this one.
-        let head_start = if has_lower_token { Duration::ZERO } else { HEAD_START };
-        let is_stuck = now < self.waits_until
+    /// Whether that council has a lower token than the one of this node.
+    fn is_below(&self, council: &Council) -> bool {
+        let own = council.record();
+        (self.version.term, self.cluster) < (own.term, own.cluster)
+    }
+
+    /// Whether the elected node there has waited for longer than an election takes, perhaps for this one. The node with
+    /// the greater token finds that first, and has begun to lead before the other one does.
+    fn is_stuck(&self, council: &Council, now: Instant) -> bool {
+        let own_promise = council.record().state.constants.promise();
+        let head_start = if self.is_below(council) {
+            Duration::ZERO
+        } else {
+            HEAD_START + own_promise + own_promise
+        };
+        now < self.waits_until
             && now.since(self.term_known_at) >= time_to_elect(self.promise_ms) + head_start
-            && council.follows(Rule::BreakTieOfWaits);
-        // The first release neither rises nor gives way, so resources would refuse the only leader for good.
-        let stays_low = has_lower_token
-            && self.voters.first().is_some_and(|it| protocols.swim.runs_first_release(it.address))
-            && council.follows(Rule::OvertakeOldUnrelatedLeader);
-        council.is_before_first_lease()
-            && !self.has_led_beside
-            && self.is_unrelated(protocols)
-            && now.since(self.told_at) < UNRELATED_TIMEOUT
-            && !is_stuck
-            && !stays_low
-            && council.follows(Rule::AwaitUnrelatedLeader)
+            && council.follows(Rule::BreakTieOfWaits)
     }
 
     /// A voter that still runs. If its leader has failed, it announces nothing new.
@@ -219,15 +220,15 @@ impl Announcements {
                 // There is room for all addresses of an announcement.
                 let _ = known.voters.push(voter);
             }
-            if (known.cluster, known.term) != (cluster, id.term) {
+            if (known.cluster, known.version.term) != (cluster, id.term) {
                 known.has_led_beside &= known.cluster == cluster;
-                (known.cluster, known.term) = (cluster, id.term);
                 // The elected nodes of several councils replace each other here again and again.
                 if now >= known.waits_until {
                     known.term_known_at = now;
                 }
                 known.waits_until = Instant::ZERO;
             }
+            (known.cluster, known.version) = (cluster, id);
             (known.promise_ms, known.retracted_at) = (promise_ms, None);
         } else if known.cluster == cluster
             && announcement.addresses.contains(&member)
@@ -248,7 +249,7 @@ impl Announcements {
         wait_ms: u32,
     ) {
         let known = &mut self.unrelated;
-        if (known.cluster, known.term) == (announcement.cluster, announcement.id.term) {
+        if (known.cluster, known.version.term) == (announcement.cluster, announcement.id.term) {
             let until = now + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
             // Another member may have missed the news of the wait.
             let is_own_word = announcement.leader() == Some(from);
@@ -259,30 +260,53 @@ impl Announcements {
         }
     }
 
+    /// Whether this node is elected, and has to wait for the leader of the unrelated council and for its clients.
+    fn yields<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        let (Protocols { council, swim, .. }, other) = (protocols, &self.unrelated);
+        // The first release does not say that it has lost its lease, so the wait might never end.
+        let is_old = || other.voters.first().is_some_and(|it| swim.runs_first_release(it.address));
+        // Neither council gives way or rises, so resources would refuse the only leader for good.
+        let stays_low =
+            other.is_refused && other.cluster == self.bound_cluster && other.is_below(council);
+        council.is_before_first_lease()
+            && !other.has_led_beside
+            && other.is_unrelated(protocols)
+            && now.since(other.told_at) < UNRELATED_TIMEOUT
+            && !other.is_stuck(council, now)
+            && !((stays_low || is_old()) && council.follows(Rule::LeadBesideLastingLeader))
+            && council.follows(Rule::AwaitUnrelatedLeader)
+    }
+
     /// The leader of an unrelated council, if an elected node of this one [has to wait](Self::await_unrelated) for it.
     pub(in crate::node) fn awaited_leader<const N: usize>(
         &self,
         protocols: &Protocols<N>,
         now: Instant,
     ) -> Option<Address> {
-        let other = &self.unrelated;
-        other.possible_leader(protocols, now).filter(|_| other.goes_first(protocols, now))
+        self.unrelated.possible_leader(protocols, now).filter(|_| self.yields(protocols, now))
     }
 
     /// An unrelated council may have got a leader while this one had none. Then this elected node does not begin to
-    /// lead before the leases there are over. Call this at least once a second.
+    /// lead before the leases there are over, and has greater tokens by then. Call this at least once a second.
     pub(in crate::node) fn await_unrelated<const N: usize>(
         &self,
         protocols: &mut Protocols<N>,
         now: Instant,
     ) {
+        if !self.yields(protocols, now) {
+            return;
+        }
         let other = &self.unrelated;
-        if other.goes_first(protocols, now) {
-            let led_at =
-                other.possible_leader(protocols, now).map(|_| now).or(other.lost_at(protocols));
-            protocols
-                .council
-                .wait_for_other_leader(led_at.unwrap_or(Instant::ZERO), other.promise_ms);
+        let led_at =
+            other.possible_leader(protocols, now).map(|_| now).or(other.lost_at(protocols));
+        let (Some(led_at), council) = (led_at, &mut protocols.council) else { return };
+        council.wait_for_other_leader(led_at, other.promise_ms);
+        // An earlier rise could chase the election in which the other council rises above this one.
+        if now.since(led_at) >= Duration::from_millis(other.promise_ms.into())
+            && !other.is_refused
+            && council.follows(Rule::RiseAboveLostLeader)
+        {
+            council.rise_above(other.version);
         }
     }
 
@@ -327,7 +351,7 @@ impl Announcements {
         // A member without a vote does not store each term.
         let own_term = council.record().term.max(self.told_of(council.record().cluster).0);
         let member = leaderless.filter(|it| it.term > own_term).map(|it| it.member.address);
-        let voter = || led.filter(|it| it.term > own_term)?.live_voter(protocols);
+        let voter = || led.filter(|it| it.version.term > own_term)?.live_voter(protocols);
         member.or_else(voter).map(RecoveryObstacle::GreaterTokens)
     }
 
@@ -338,7 +362,7 @@ impl Announcements {
 
     /// The cluster id and the term of the unrelated council that was announced last.
     pub(in crate::node) const fn unrelated_term(&self) -> (u64, Term) {
-        (self.unrelated.cluster, self.unrelated.term)
+        (self.unrelated.cluster, self.unrelated.version.term)
     }
 
     /// Notes an announcement without a leader, which `from` has sent.
@@ -355,7 +379,7 @@ impl Announcements {
         if address == other.voters.first().map(|leader| leader.address)
             && cluster == other.cluster
             // A leader that has restarted with a disk from a backup announces an earlier term.
-            && (id.term >= other.term || address == Some(from))
+            && (id.term >= other.version.term || address == Some(from))
         {
             other.retracted_at.get_or_insert(now);
         }

@@ -2,6 +2,7 @@
 
 use super::merges::{OLDER, YOUNGER};
 use super::*;
+use crate::council::OF_CLAIMANT;
 
 impl Cluster {
     /// Stops the first `count` hosts, and returns them.
@@ -47,6 +48,18 @@ impl Cluster {
         cluster.hosts.splice(..0, older);
         cluster.run(5_000);
         cluster
+    }
+}
+
+/// The cluster id of these stopped hosts shows a founding claim.
+fn give_claim(hosts: &mut [Host]) {
+    hosts.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.cluster |= OF_CLAIMANT);
+}
+
+/// The next leader of these stopped hosts has greater tokens than all other councils.
+fn raise_tokens(hosts: &mut [Host]) {
+    for record in hosts.iter_mut().flat_map(|it| &mut it.disk) {
+        record.term = Term::from_token(record.term.token() + 1_000_000).unwrap();
     }
 }
 
@@ -174,27 +187,81 @@ fn one_of_three_councils_gets_a_leader_after_a_power_cut_although_they_cannot_me
     }
 }
 
-/// The first release neither rises nor merges, so resources would refuse the tokens of the only leader for good.
+/// The first release does not say that it has lost its lease.
 #[test]
-fn returning_voters_do_not_wait_for_a_leader_of_the_first_release_with_a_lower_token() {
-    let mut cluster = Cluster::with_councils(0, &[1, 3]);
-    let mut all = cluster.switch_off(4);
-    let younger = all.split_off(1);
-    cluster.first_release.push(OLDER);
-    cluster.switch_on(all);
-    cluster.run(10_000);
+fn returning_voters_do_not_wait_for_a_leader_of_the_first_release() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    let (older, younger) = (cluster.switch_off(3), cluster.switch_off(1));
+    cluster.first_release.push(YOUNGER);
     cluster.switch_on(younger);
+    cluster.run(10_000);
+    cluster.switch_on(older);
     cluster.forbid_merges();
     cluster.run(15_000);
-    let [stray, returned] = cluster.leading_versions()[..] else { panic!("not two leaders") };
-    assert!(stray.term < returned.term);
+    assert_eq!(cluster.leading_versions().len(), 2);
+}
+
+/// Neither council gives way or rises, so resources would refuse the only leader for good.
+#[test]
+fn of_two_councils_with_claims_only_the_one_with_the_lower_token_waits() {
+    for has_returning_one_risen in [false, true] {
+        let mut cluster = Cluster::with_councils(0, &[3, 3]);
+        let (mut older, mut younger) = (cluster.switch_off(3), cluster.switch_off(3));
+        let risen = if has_returning_one_risen { &mut older } else { &mut younger };
+        raise_tokens(risen);
+        for mut council in [younger, older] {
+            give_claim(&mut council);
+            cluster.switch_on(council);
+            cluster.run(20_000);
+        }
+        assert_eq!(cluster.leading_versions().len(), 1 + usize::from(has_returning_one_risen));
+    }
 }
 
 #[test]
-fn mutant_that_waits_for_a_leader_that_never_rises_is_found() {
+fn mutant_that_waits_for_a_leader_that_never_gives_way_is_found() {
     assert_needed(
-        Rule::OvertakeOldUnrelatedLeader,
-        returning_voters_do_not_wait_for_a_leader_of_the_first_release_with_a_lower_token,
+        Rule::LeadBesideLastingLeader,
+        returning_voters_do_not_wait_for_a_leader_of_the_first_release,
+    );
+    assert_needed(
+        Rule::LeadBesideLastingLeader,
+        of_two_councils_with_claims_only_the_one_with_the_lower_token_waits,
+    );
+}
+
+/// The returning voters would change over, but do not reach the followers of the other council.
+#[test]
+fn waiting_node_rises_before_it_follows_a_leader_that_is_lost() {
+    for is_leader_lost in [false, true] {
+        let mut cluster = Cluster::with_councils(0, &[3, 3]);
+        let (older, mut younger) = (cluster.switch_off(3), cluster.switch_off(3));
+        give_claim(&mut younger);
+        raise_tokens(&mut younger);
+        cluster.switch_on(younger);
+        cluster.run(20_000);
+        let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
+        let followers = (0..3).filter(|at| usize::from(*at) != leader);
+        cluster.walls =
+            followers.flat_map(|at| (0..3).map(move |old| [OLDER + old, YOUNGER + at])).collect();
+        cluster.switch_on(older);
+        cluster.run(20_000);
+        assert_eq!(cluster.leading_versions(), [before]);
+        (0..3)
+            .filter(|at| (*at == leader) == is_leader_lost)
+            .for_each(|at| cluster.hosts[at].cut = true);
+        cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
+        cluster.run(2_000);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(cluster.leading_versions()[0].is_above(before));
+    }
+}
+
+#[test]
+fn mutant_that_follows_a_lost_leader_with_a_lower_token_is_found() {
+    assert_needed(
+        Rule::RiseAboveLostLeader,
+        waiting_node_rises_before_it_follows_a_leader_that_is_lost,
     );
 }
 
