@@ -63,8 +63,8 @@ impl KeyNotices {
 impl<const N: usize> Node<N> {
     /// Handles a datagram that the driver's filter for source addresses has dropped, and
     /// [counts](Self::note_not_allowed) it. The filter may be wrong, and one of the two nodes may be about to found or
-    /// recover a second council. So a seed, or a node that knows the cluster name, gets a
-    /// [key notice](crate::wire::key_notice). Only the notices of seeds count, and no datagram changes a member.
+    /// recover a second council. So a seed, a voter, or a node that knows the cluster name gets a
+    /// [key notice](crate::wire::key_notice). Only the notices of seeds and voters count, and no datagram changes a member.
     pub fn handle_not_allowed(&mut self, now: Instant, from: Address, bytes: &[u8]) {
         self.note_not_allowed();
         let swim = &self.protocols.swim;
@@ -74,20 +74,22 @@ impl<const N: usize> Node<N> {
         {
             return;
         }
-        let (is_seed, is_own) = (swim.seeds().contains(&from), swim.envelope().has_checksum(bytes));
+        let is_known =
+            swim.seeds().contains(&from) || self.voters(now).iter().any(|it| it.address == from);
+        let is_own = swim.envelope().has_checksum(bytes);
         let notice = KeyNotice::read(bytes);
-        if (is_seed || is_own) && !notice.is_some_and(|it| it.is_answer) {
-            // This node needs an answer only from a seed.
-            let asks = is_seed && notice.is_none();
+        if (is_known || is_own) && !notice.is_some_and(|it| it.is_answer) {
+            // This node needs an answer only from a seed or a voter.
+            let asks = is_known && notice.is_none();
             let reason = if asks { Reason::Rejection } else { Reason::Answer };
             self.key_notices.enqueue(from, reason(Barrier::Filter));
         }
         let (standing, hash) = match notice {
-            _ if !is_seed => return,
+            _ if !is_known => return,
             Some(notice) if notice.relayed.is_some() => return,
             Some(notice) if is_own => (Some(notice.standing), notice.filtered),
             Some(_) => (Some(Standing::Nothing), None),
-            // That seed has another cluster name.
+            // That node has another cluster name.
             None if !is_own && bytes.first() == Some(&VERSION) => return,
             // A name may have addresses of both families, and the filter may allow only one.
             None if from.is_v4() != self.protocols.own_address().is_v4() => return,

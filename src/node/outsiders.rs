@@ -75,19 +75,22 @@ impl Sign {
         }
     }
 
-    /// Whether the filter drops a seed that has sent no notice. It may run the first release, and have a council.
-    fn is_unknown_seed<const N: usize>(&self, swim: &Swim<N>) -> bool {
-        self.filtered.is_some() && self.standing.is_none() && swim.seeds().contains(&self.source)
+    /// Whether the filter drops a seed or a voter that has sent no notice. It may run the first release, and have a
+    /// council.
+    fn is_unknown(&self) -> bool {
+        self.filtered.is_some() && self.standing.is_none()
     }
 
     /// Whether a founder has to wait for this node.
     fn stops_founding<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> bool {
         let counts = match self.standing {
             // The first release founds a council beside such a seed, which may be the second address of a member.
-            None if self.filtered.is_some() => {
+            None if self.is_unknown() => {
                 let is_old =
                     |(_, it): (_, Member<'_>)| it.is_live() && swim.runs_first_release(it.address);
-                now < self.until && self.is_unknown_seed(swim) && !swim.members(0).any(is_old)
+                now < self.until
+                    && swim.seeds().contains(&self.source)
+                    && !swim.members(0).any(is_old)
             }
             // The sender may not receive the notices of this node. It may be a seed with another source address, or a
             // member that looks for the node which this one has replaced.
@@ -146,7 +149,7 @@ impl Outsiders {
         least: Standing,
     ) -> impl Iterator<Item = &Sign> + Clone {
         let counts = move |it: &&Sign| {
-            let assumed = it.is_unknown_seed(swim).then_some(Standing::Council);
+            let assumed = it.is_unknown().then_some(Standing::Council);
             it.standing.or(assumed) >= Some(least)
                 && now < it.until
                 && !swim.is_live_source(&it.source)

@@ -152,3 +152,22 @@ fn filtered_stranger_gets_an_answer_only_with_the_cluster_name_and_delays_nothin
     cluster.run(6_000);
     assert_eq!(cluster.leader(), Some(0));
 }
+
+/// Host 1 is the only seed of the others, and has left.
+#[test]
+fn node_refuses_a_recovery_while_its_filter_drops_voters_that_are_not_its_seeds() {
+    for mut cluster in [Cluster::founded(4), Cluster::sealed(2)] {
+        cluster.run(60_000);
+        let (now, seed) = (cluster.now, &mut cluster.hosts[0].node);
+        seed.leave(now);
+        cluster.run(30_000);
+        cluster.remove(0);
+        cluster.run(60_000);
+        let others: List<u8> = cluster.hosts.iter().map(|it| it.address.octets()[15]).collect();
+        cluster.filter(&others[..1], &others[1..]);
+        for _ in 0..200 {
+            cluster.run(1_000);
+            assert!(cluster.hosts[0].node.check_recovery(cluster.now).is_err());
+        }
+    }
+}
