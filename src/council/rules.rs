@@ -253,7 +253,7 @@ pub enum Rule {
     CheckDisksForRise,
     /// An elected node that knows of the other leader rises before it begins to lead.
     RiseBeforeLeading,
-    /// An elected node waits for the leases of an unrelated council, unless the two have led side by side.
+    /// An elected node waits for the leases of an unrelated council, unless its own council has led beside that one.
     AwaitUnrelatedLeader,
     /// An elected node does not wait without end for another one that waits, too.
     BreakTieOfWaits,

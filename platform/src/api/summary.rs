@@ -296,7 +296,9 @@ impl<const N: usize> Summary<'_, N> {
         }
         f.write_str("no leader: this node is elected and ")?;
         if let Some(leader) = self.node.awaited_leader(self.now.mono) {
-            f.write_str("waits until the leader of another council gives way: ")?;
+            f.write_str(
+                "waits until the leader of another council has given way, or its leases are over: ",
+            )?;
             return self.write_names(f, &mut [leader].into_iter());
         }
         if let Some(at) = council.claim_starts_at(&self.now) {

@@ -23,6 +23,17 @@ const UNRELATED_TIMEOUT: Duration = Duration::from_secs(60);
 /// lease.
 const HEAD_START: Duration = Duration::from_secs(60);
 
+/// What this node has heard of an unrelated council while its own one had a leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Overlap {
+    /// It has heard nothing then, or the other council has got a leader since its own one has had none.
+    None,
+    /// The elected node there has waited. It goes on waiting through an ordinary election here.
+    WithWait,
+    /// The two councils have led side by side.
+    WithLeader,
+}
+
 /// The member that last announced an unrelated council with a leader.
 #[derive(Debug)]
 pub(super) struct UnrelatedCouncil {
@@ -42,8 +53,7 @@ pub(super) struct UnrelatedCouncil {
     waits_until: Instant,
     /// When this node has learned of that leader's term, or of the first one of several elected nodes that all wait.
     term_known_at: Instant,
-    /// This node has heard of a leader there that did not wait, while its own council had a leader.
-    has_led_beside: bool,
+    overlap: Overlap,
     /// This node would rather belong to that council than to its own.
     pub(super) is_preferred: bool,
     /// A founding claim keeps this node from merging into that council.
@@ -61,7 +71,7 @@ impl UnrelatedCouncil {
         retracted_at: None,
         waits_until: Instant::ZERO,
         term_known_at: Instant::ZERO,
-        has_led_beside: false,
+        overlap: Overlap::None,
         is_preferred: false,
         is_refused: false,
     };
@@ -127,7 +137,8 @@ impl UnrelatedCouncil {
         self.lost_at(protocols).is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
     }
 
-    /// The leader, if it is live or has failed only lately. It may only be cut off from this node, or get a successor.
+    /// The leader, if it was announced within the last minute, and is live or has failed only lately. It may only be cut
+    /// off from this node, or get a successor.
     fn possible_leader<const N: usize>(
         &self,
         protocols: &Protocols<N>,
@@ -136,7 +147,9 @@ impl UnrelatedCouncil {
         let has_failed =
             |at: &Address| protocols.swim.member(*at).is_some_and(|it| it.state == State::Failed);
         let failed = self.voters.first().map(|leader| leader.address).filter(has_failed);
-        self.live_leader(protocols).or(failed.filter(|_| self.may_elect(protocols, now)))
+        let leader =
+            self.live_leader(protocols).or(failed.filter(|_| self.may_elect(protocols, now)));
+        leader.filter(|_| now.since(self.told_at) < UNRELATED_TIMEOUT)
     }
 
     /// Whether that council has a lower token than the one of this node.
@@ -221,7 +234,9 @@ impl Announcements {
                 let _ = known.voters.push(voter);
             }
             if (known.cluster, known.version.term) != (cluster, id.term) {
-                known.has_led_beside &= known.cluster == cluster;
+                if known.cluster != cluster {
+                    known.overlap = Overlap::None;
+                }
                 // The elected nodes of several councils replace each other here again and again.
                 if now >= known.waits_until {
                     known.term_known_at = now;
@@ -254,9 +269,15 @@ impl Announcements {
             // Another member may have missed the news of the wait.
             let is_own_word = announcement.leader() == Some(from);
             known.waits_until = if is_own_word { until } else { until.max(known.waits_until) };
-            known.has_led_beside |= announcement.leader().is_some()
-                && now >= known.waits_until
-                && council.has_had_leader_lately(now);
+            if announcement.leader().is_some() && known.overlap != Overlap::WithLeader {
+                known.overlap = match (council.has_had_leader_lately(now), now < known.waits_until)
+                {
+                    (true, true) => Overlap::WithWait,
+                    (true, false) => Overlap::WithLeader,
+                    (false, true) => known.overlap,
+                    (false, false) => Overlap::None,
+                };
+            }
         }
     }
 
@@ -269,9 +290,8 @@ impl Announcements {
         let stays_low =
             other.is_refused && other.cluster == self.bound_cluster && other.is_below(council);
         council.is_before_first_lease()
-            && !other.has_led_beside
+            && other.overlap == Overlap::None
             && other.is_unrelated(protocols)
-            && now.since(other.told_at) < UNRELATED_TIMEOUT
             && !other.is_stuck(council, now)
             && !((stays_low || is_old()) && council.follows(Rule::LeadBesideLastingLeader))
             && council.follows(Rule::AwaitUnrelatedLeader)
@@ -297,8 +317,8 @@ impl Announcements {
             return;
         }
         let other = &self.unrelated;
-        let led_at =
-            other.possible_leader(protocols, now).map(|_| now).or(other.lost_at(protocols));
+        let lost_at = other.lost_at(protocols).filter(|_| other.live_leader(protocols).is_none());
+        let led_at = other.possible_leader(protocols, now).map(|_| now).or(lost_at);
         let (Some(led_at), council) = (led_at, &mut protocols.council) else { return };
         council.wait_for_other_leader(led_at, other.promise_ms);
         // An earlier rise could chase the election in which the other council rises above this one.

@@ -56,6 +56,11 @@ fn give_claim(hosts: &mut [Host]) {
     hosts.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.cluster |= OF_CLAIMANT);
 }
 
+fn set_promise(hosts: &mut [Host], promise_ms: u32) {
+    let records = hosts.iter_mut().flat_map(|it| &mut it.disk);
+    records.for_each(|it| it.state.constants.promise_ms = promise_ms);
+}
+
 /// The next leader of these stopped hosts has greater tokens than all other councils.
 fn raise_tokens(hosts: &mut [Host]) {
     for record in hosts.iter_mut().flat_map(|it| &mut it.disk) {
@@ -233,13 +238,14 @@ fn mutant_that_waits_for_a_leader_that_never_gives_way_is_found() {
 /// The returning voters would change over, but do not reach the followers of the other council.
 #[test]
 fn waiting_node_rises_before_it_follows_a_leader_that_is_lost() {
-    for is_leader_lost in [false, true] {
+    for (is_leader_lost, promise_ms) in [(false, 2_000), (true, 2_000), (true, 70_000)] {
         let mut cluster = Cluster::with_councils(0, &[3, 3]);
         let (older, mut younger) = (cluster.switch_off(3), cluster.switch_off(3));
         give_claim(&mut younger);
         raise_tokens(&mut younger);
+        set_promise(&mut younger, promise_ms);
         cluster.switch_on(younger);
-        cluster.run(20_000);
+        cluster.run(20_000 + u64::from(promise_ms));
         let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
         let followers = (0..3).filter(|at| usize::from(*at) != leader);
         cluster.walls =
@@ -251,7 +257,7 @@ fn waiting_node_rises_before_it_follows_a_leader_that_is_lost() {
             .filter(|at| (*at == leader) == is_leader_lost)
             .for_each(|at| cluster.hosts[at].cut = true);
         cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
-        cluster.run(2_000);
+        cluster.run(u64::from(promise_ms) * 5 / 4);
         cluster.run_until("a leader", |it| it.leader().is_some());
         assert!(cluster.leading_versions()[0].is_above(before));
     }
@@ -303,5 +309,27 @@ fn council_that_has_led_beside_a_waiting_node_does_not_lead_beside_it_later() {
         cluster.hosts[..2].iter_mut().for_each(|it| it.disk_hangs = false);
         cluster.run_with_at_most_one_leader(60);
         assert!(cluster.leader().is_some());
+    }
+}
+
+/// The returning voters wait for their own earlier leases, for longer than the test runs.
+#[test]
+fn running_council_does_not_wait_for_a_node_that_has_had_no_lease_beside_it() {
+    for merges in [true, false] {
+        let mut cluster = Cluster::with_councils(0, &[3, 3]);
+        let (running, mut stray) = (cluster.switch_off(3), cluster.switch_off(3));
+        raise_tokens(&mut stray);
+        set_promise(&mut stray, 120_000);
+        cluster.switch_on(running);
+        cluster.run(20_000);
+        cluster.switch_on(stray);
+        if !merges {
+            cluster.forbid_merges();
+        }
+        cluster.run(10_000);
+        let leader = cluster.leader().expect("a leader after the meeting");
+        cluster.remove(leader);
+        cluster.run(5_000);
+        assert!(cluster.leader().is_some(), "{merges}");
     }
 }
