@@ -11,9 +11,12 @@ use crate::member::{Member, Swim};
 use crate::time::Instant;
 use crate::wire::key_notice::{IdHash, KeyNotice, Standing};
 
-/// How many outsiders a node remembers. One is enough for a wait, but a member with several keys may send a notice,
-/// too, just before it joins.
+/// How many outsiders an operator can [exclude](crate::Node::recover_without) from a recovery.
 pub const OUTSIDERS: usize = 8;
+
+/// How many outsiders a node remembers. If it has to forget one that prevents a recovery, the operator cannot exclude
+/// all that remain.
+const SIGNS: usize = OUTSIDERS + 1;
 
 /// A node with the same cluster name that cannot become a member. It or a member has said so in a
 /// [key notice](crate::wire::key_notice), which anybody can forge.
@@ -81,6 +84,14 @@ impl Sign {
         self.filtered.is_some() && self.standing.is_none()
     }
 
+    /// Whether the outsider has lately shown at least this standing.
+    fn shows<const N: usize>(&self, swim: &Swim<N>, now: Instant, least: Standing) -> bool {
+        let assumed = self.is_unknown().then_some(Standing::Council);
+        self.standing.or(assumed) >= Some(least)
+            && now < self.until
+            && !swim.is_live_source(&self.source)
+    }
+
     /// Whether a founder has to wait for this node.
     fn stops_founding<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> bool {
         let counts = match self.standing {
@@ -113,7 +124,7 @@ impl Sign {
 
 #[derive(Debug)]
 pub(super) struct Outsiders {
-    signs: Vec<Sign, OUTSIDERS>,
+    signs: Vec<Sign, SIGNS>,
 }
 
 impl Outsiders {
@@ -148,13 +159,7 @@ impl Outsiders {
         now: Instant,
         least: Standing,
     ) -> impl Iterator<Item = &Sign> + Clone {
-        let counts = move |it: &&Sign| {
-            let assumed = it.is_unknown().then_some(Standing::Council);
-            it.standing.or(assumed) >= Some(least)
-                && now < it.until
-                && !swim.is_live_source(&it.source)
-        };
-        self.signs.iter().filter(counts)
+        self.signs.iter().filter(move |it| it.shows(swim, now, least))
     }
 
     fn strongest<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<&Sign> {
@@ -193,8 +198,12 @@ impl Outsiders {
                 *known = new;
             }
         } else if let Err(new) = self.signs.push(new) {
-            let weight = |it: &&mut Sign| (it.stops_founding(swim, now), it.standing, it.until);
-            if let Some(weakest) = self.signs.iter_mut().min_by_key(weight) {
+            let weight = |it: &Sign| {
+                let stops_recovery = it.shows(swim, now, Standing::Council);
+                (stops_recovery, it.stops_founding(swim, now), it.standing, it.until)
+            };
+            let weakest = self.signs.iter_mut().min_by_key(|it| weight(it));
+            if let Some(weakest) = weakest.filter(|it| weight(it) <= weight(&new)) {
                 *weakest = new;
             }
         }

@@ -171,3 +171,25 @@ fn node_refuses_a_recovery_while_its_filter_drops_voters_that_are_not_its_seeds(
         }
     }
 }
+
+/// The notices of the other cluster's nodes must not push that of the voters out of the table.
+#[test]
+fn operator_cannot_name_so_many_outsiders_that_a_further_one_is_forgotten() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(60_000);
+    cluster.hosts.truncate(1);
+    cluster.run(30_000);
+    let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
+    let named: List<_> = (50..).take(2 * OUTSIDERS).map(address).collect();
+    let _ = node.handle_datagram(now, address(2), &encoded("default", OF_LEADER));
+    for (count, source) in (1..).zip(&named) {
+        let later = now + Duration::from_millis(count);
+        let _ = node.handle_datagram(later, *source, &encoded("default", OF_LEADER));
+        assert!(node.check_recovery_without(later, &named).is_err(), "{count}");
+    }
+    let later = now + Duration::from_secs(1);
+    for source in (100..).take(2 * OUTSIDERS).map(address) {
+        let _ = node.handle_datagram(later, source, &encoded("other", OF_LEADER));
+        assert!(node.check_recovery_without(later, &named).is_err());
+    }
+}
