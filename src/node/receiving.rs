@@ -306,7 +306,7 @@ impl<const N: usize> Node<N> {
     pub(super) fn handle_introduction(&mut self, now: Instant) {
         let introduced = self.protocols.swim.take_introduced();
         if let Some(member) = introduced {
-            self.announcements.handle_introduction(&self.protocols, member);
+            self.announcements.handle_introduction(&self.protocols, now, member);
             self.end_news.note_member(now, member);
             self.predecessor_news.note_member(&self.protocols, now, member);
         }

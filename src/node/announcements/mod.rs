@@ -435,11 +435,12 @@ impl Announcements {
     pub(super) fn handle_introduction<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
+        now: Instant,
         member: Address,
     ) {
         self.correct_id(protocols, member);
         self.memory.learn_id(protocols);
-        self.learn_unrelated_ids(protocols);
+        self.learn_unrelated_ids(protocols, now);
         self.ask_introduced_successor(protocols, member);
     }
 

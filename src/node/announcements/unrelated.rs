@@ -47,12 +47,13 @@ pub(super) struct UnrelatedCouncil {
     voters: Vec<Voter, BEACON_ADDRESSES>,
     /// The longest promise there.
     promise_ms: u32,
-    /// When that leader said that it leads no more; `None` = it has not.
+    /// When that leader said that it leads no more, or another node took its address; `None` = neither has happened.
     retracted_at: Option<Instant>,
     /// That leader has said that it has no lease before this instant.
     waits_until: Instant,
-    /// When this node has learned of that leader's term, or of the first one of several elected nodes that all wait.
-    term_known_at: Instant,
+    /// Since when all elected nodes of unrelated councils have said that they wait; `None` = the last one has not. They
+    /// may replace each other here, or restart again and again.
+    waits_since: Option<Instant>,
     overlap: Overlap,
     /// This node would rather belong to that council than to its own.
     pub(super) is_preferred: bool,
@@ -70,7 +71,7 @@ impl UnrelatedCouncil {
         promise_ms: 0,
         retracted_at: None,
         waits_until: Instant::ZERO,
-        term_known_at: Instant::ZERO,
+        waits_since: None,
         overlap: Overlap::None,
         is_preferred: false,
         is_refused: false,
@@ -147,8 +148,8 @@ impl UnrelatedCouncil {
         let has_failed =
             |at: &Address| protocols.swim.member(*at).is_some_and(|it| it.state == State::Failed);
         let failed = self.voters.first().map(|leader| leader.address).filter(has_failed);
-        let leader =
-            self.live_leader(protocols).or(failed.filter(|_| self.may_elect(protocols, now)));
+        let may_return = self.retracted_at.is_none() && self.may_elect(protocols, now);
+        let leader = self.live_leader(protocols).or(failed.filter(|_| may_return));
         leader.filter(|_| now.since(self.told_at) < UNRELATED_TIMEOUT)
     }
 
@@ -158,17 +159,19 @@ impl UnrelatedCouncil {
         (self.version.term, self.cluster) < (own.term, own.cluster)
     }
 
-    /// Whether the elected node there has waited for longer than an election takes, perhaps for this one. The node with
-    /// the greater token finds that first, and has begun to lead before the other one does.
-    fn is_stuck(&self, council: &Council, now: Instant) -> bool {
+    /// Whether the elected node there has got no lease: it is gone, or has waited for longer than an election takes,
+    /// perhaps for this one. The node with the greater token finds that first, and has begun to lead before the other
+    /// one does.
+    fn is_stuck<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        let council = &protocols.council;
         let own_promise = council.record().state.constants.promise();
         let head_start = if self.is_below(council) {
             Duration::ZERO
         } else {
             HEAD_START + own_promise + own_promise
         };
-        now < self.waits_until
-            && now.since(self.term_known_at) >= time_to_elect(self.promise_ms) + head_start
+        let is_overdue = |since| now.since(since) >= time_to_elect(self.promise_ms) + head_start;
+        self.waits_since.is_some_and(|it| is_overdue(it) || self.live_leader(protocols).is_none())
             && council.follows(Rule::BreakTieOfWaits)
     }
 
@@ -217,6 +220,9 @@ impl Announcements {
             return;
         }
         let Announcement { cluster, id, promise_ms, leader_id, .. } = *announcement;
+        if now.since(known.told_at) >= UNRELATED_TIMEOUT {
+            known.waits_since = None;
+        }
         (known.member, known.told_at) = (member_at(protocols, member), now);
         if known.is_replaced_by(protocols, now, member, announcement) {
             let leader = announcement.leader().map(|address| Voter { id: leader_id, address });
@@ -236,10 +242,6 @@ impl Announcements {
             if (known.cluster, known.version.term) != (cluster, id.term) {
                 if known.cluster != cluster {
                     known.overlap = Overlap::None;
-                }
-                // The elected nodes of several councils replace each other here again and again.
-                if now >= known.waits_until {
-                    known.term_known_at = now;
                 }
                 known.waits_until = Instant::ZERO;
             }
@@ -269,15 +271,17 @@ impl Announcements {
             // Another member may have missed the news of the wait.
             let is_own_word = announcement.leader() == Some(from);
             known.waits_until = if is_own_word { until } else { until.max(known.waits_until) };
-            if announcement.leader().is_some() && known.overlap != Overlap::WithLeader {
-                known.overlap = match (council.has_had_leader_lately(now), now < known.waits_until)
-                {
-                    (true, true) => Overlap::WithWait,
-                    (true, false) => Overlap::WithLeader,
-                    (false, true) => known.overlap,
-                    (false, false) => Overlap::None,
-                };
+            if announcement.leader().is_none() {
+                return;
             }
+            let waits = now < known.waits_until;
+            known.waits_since = waits.then(|| known.waits_since.unwrap_or(now));
+            known.overlap = match (known.overlap, council.has_had_leader_lately(now), waits) {
+                (Overlap::WithLeader, ..) | (_, true, false) => Overlap::WithLeader,
+                (_, true, true) => Overlap::WithWait,
+                (overlap, false, true) => overlap,
+                (_, false, false) => Overlap::None,
+            };
         }
     }
 
@@ -292,7 +296,7 @@ impl Announcements {
         council.is_before_first_lease()
             && other.overlap == Overlap::None
             && other.is_unrelated(protocols)
-            && !other.is_stuck(council, now)
+            && !other.is_stuck(protocols, now)
             && !((stays_low || is_old()) && council.follows(Rule::LeadBesideLastingLeader))
             && council.follows(Rule::AwaitUnrelatedLeader)
     }
@@ -330,9 +334,19 @@ impl Announcements {
         }
     }
 
-    /// Notes node ids that were unknown so far, because other nodes may take over the addresses later.
-    pub(super) fn learn_unrelated_ids<const N: usize>(&mut self, protocols: &Protocols<N>) {
+    /// Notes node ids that were unknown so far, because other nodes may take over the addresses later. If one has taken
+    /// that of the leader, its later failures say nothing about that council.
+    pub(super) fn learn_unrelated_ids<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) {
         let Self { unrelated, leaderless, .. } = self;
+        if let Some(leader) = unrelated.voters.first().filter(|it| it.id != NOBODY)
+            && protocols.swim.present_id(leader.address).is_some_and(|id| id != leader.id)
+        {
+            unrelated.retracted_at.get_or_insert(now);
+        }
         let members =
             unrelated.voters.iter_mut().chain([&mut unrelated.member, &mut leaderless.member]);
         for member in members.filter(|member| member.id == NOBODY) {

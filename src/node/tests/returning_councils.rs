@@ -333,3 +333,38 @@ fn running_council_does_not_wait_for_a_node_that_has_had_no_lease_beside_it() {
         assert!(cluster.leader().is_some(), "{merges}");
     }
 }
+
+#[test]
+fn former_leader_of_a_merged_council_delays_no_later_election() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    let (older, mut stray) = (cluster.switch_off(3), cluster.switch_off(1));
+    set_promise(&mut stray, 20_000);
+    cluster.switch_on(stray);
+    cluster.run(30_000);
+    cluster.switch_on(older);
+    cluster.run(120_000);
+    cluster.assert_all_in_council_of(OLDER);
+    cluster.remove(0);
+    cluster.run(10_000);
+    cluster.remove(cluster.leader().unwrap());
+    assert!(cluster.run_until("a successor", |it| it.leader().is_some()) < 3_200);
+}
+
+#[test]
+fn voter_that_crashes_again_and_again_before_its_lease_does_not_stop_another_council() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    let (mut healthy, mut stray) = (cluster.switch_off(3), cluster.switch_off(1));
+    give_claim(&mut healthy);
+    give_claim(&mut stray);
+    raise_tokens(&mut stray);
+    stray[0].disk.as_mut().unwrap().state.id.seq = 2;
+    set_promise(&mut stray, 3_000);
+    cluster.switch_on(healthy);
+    for _ in 0..12 {
+        cluster.switch_on(stray);
+        cluster.run(2_200);
+        stray = std::vec![cluster.remove(3)];
+        cluster.run(7_000);
+    }
+    assert!(cluster.leader().is_some());
+}
