@@ -4,7 +4,7 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::Address;
-use midge::node::{OUTSIDERS, Outsider, RecoverError, RecoveryObstacle, RecoveryRefusal};
+use midge::node::{OUTSIDERS, Outsider, RecoveryObstacle, RecoveryRefusal};
 
 use super::Api;
 use super::arguments::NODE_BYTES;
@@ -33,27 +33,15 @@ pub(super) fn read_unrelated(request: &Request<'_>) -> Result<Unrelated, &'stati
 
 /// Why this node refuses a recovery.
 pub(super) enum Refusal {
-    Council(RecoverError),
+    Node(RecoveryRefusal),
     OtherCouncil(RecoveryObstacle),
-    Outsider(Outsider),
-    Voter(Outsider),
     Disk(Trouble),
-}
-
-impl From<RecoveryRefusal> for Refusal {
-    fn from(refusal: RecoveryRefusal) -> Self {
-        match refusal {
-            RecoveryRefusal::Council(error) => Self::Council(error),
-            RecoveryRefusal::Outsider(outsider) => Self::Outsider(outsider),
-            RecoveryRefusal::Voter(outsider) => Self::Voter(outsider),
-        }
-    }
 }
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Council(error) => error.fmt(f),
+            Self::Node(RecoveryRefusal::Council(error)) => error.fmt(f),
             Self::Disk(trouble) => write!(
                 f,
                 "this node cannot store its vote, so it could not lead: {trouble}. Repair the disk, or stop midge here \
@@ -73,14 +61,14 @@ impl fmt::Display for Refusal {
                 "{member} is of another council, which has greater fencing tokens. If it has no leader, recover that \
                  council there. {TO_HAVE_ONE_CLUSTER}"
             ),
-            Self::Outsider(Outsider { source, barrier }) => write!(
+            Self::Node(RecoveryRefusal::Outsider(Outsider { source, barrier })) => write!(
                 f,
                 "{source} may know a council, but {}. The voters may run there, so a recovery could make a second \
                  leader. Only if you have checked on that machine that it belongs to another cluster, add: --without \
                  {source}",
                 barrier_text(*barrier)
             ),
-            Self::Voter(Outsider { source, barrier }) => write!(
+            Self::Node(RecoveryRefusal::Voter(Outsider { source, barrier })) => write!(
                 f,
                 "a voter of this council runs at {source}, but {}. A recovery could make a second leader. If you \
                  stop that voter for good, try again a minute later",
@@ -100,7 +88,7 @@ impl<const N: usize> Api<'_, N> {
         }
         let refusal = self.node.check_recovery_without(self.now, unrelated).err()?;
         let obstacle = self.node.recovery_obstacle(self.now).filter(|_| !has_leader);
-        Some(obstacle.map_or(refusal.into(), Refusal::OtherCouncil))
+        Some(obstacle.map_or(Refusal::Node(refusal), Refusal::OtherCouncil))
     }
 
     pub(super) fn recover(
@@ -122,7 +110,7 @@ impl<const N: usize> Api<'_, N> {
             self.node
                 .recover_without(self.now, self.voting.constants, &unrelated)
                 .err()
-                .map(Refusal::from)
+                .map(Refusal::Node)
         });
         if let Some(refusal) = refusal {
             return reply.error(StatusCode::Conflict, content, &refusal);

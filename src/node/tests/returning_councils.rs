@@ -25,12 +25,6 @@ impl Cluster {
         self.walls = pairs.collect();
     }
 
-    /// Makes all hosts refuse a merge, as different founding claims do.
-    fn forbid_merges(&mut self) {
-        let rules = mutation::rules().and_without(Rule::MergeCouncils);
-        self.hosts.iter_mut().for_each(|it| it.node.protocols.council.set_rules(rules));
-    }
-
     /// Runs for this many seconds, in which no two nodes may lead at once.
     #[track_caller]
     fn run_with_at_most_one_leader(&mut self, secs: u64) {
@@ -164,7 +158,7 @@ fn one_of_two_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merg
         if is_divided {
             cluster.separate_voters();
         } else {
-            cluster.forbid_merges();
+            cluster.keep_councils_apart();
         }
         cluster.run_with_at_most_one_leader(30);
         assert!(cluster.leader().is_some(), "{seed}");
@@ -185,7 +179,7 @@ fn one_of_three_councils_gets_a_leader_after_a_power_cut_although_they_cannot_me
         let mut cluster = Cluster::with_councils(seed, &[3, 3, 3]);
         let all = cluster.switch_off(9);
         cluster.switch_on(all);
-        cluster.forbid_merges();
+        cluster.keep_councils_apart();
         cluster.run_with_at_most_one_leader(30);
         assert!(cluster.leader().is_some(), "{seed}");
         cluster.run_with_at_most_one_leader(90);
@@ -201,7 +195,7 @@ fn returning_voters_do_not_wait_for_a_leader_of_the_first_release() {
     cluster.switch_on(younger);
     cluster.run(10_000);
     cluster.switch_on(older);
-    cluster.forbid_merges();
+    cluster.keep_councils_apart();
     cluster.run(15_000);
     assert_eq!(cluster.leading_versions().len(), 2);
 }
@@ -276,7 +270,7 @@ fn council_with_the_lower_token_leads_if_the_other_elected_node_never_gets_a_lea
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
     for (council, wait_secs) in [15, 3_600].map(|secs| (cluster.switch_off(3), secs)) {
         cluster.switch_on(council);
-        cluster.forbid_merges();
+        cluster.keep_councils_apart();
         let until = cluster.now + Duration::from_secs(wait_secs);
         for host in cluster.hosts.iter_mut().rev().take(3) {
             host.node.protocols.council.wait_for_other_leader(until, 0);
@@ -299,7 +293,7 @@ fn council_that_has_led_beside_a_waiting_node_does_not_lead_beside_it_later() {
         let older = cluster.switch_off(3);
         cluster.run(20_000);
         cluster.switch_on(older);
-        cluster.forbid_merges();
+        cluster.keep_councils_apart();
         cluster.run_with_at_most_one_leader(30);
         // The disks hang for so long that the other council begins to lead.
         let leader = cluster.leader().unwrap();
@@ -324,7 +318,7 @@ fn running_council_does_not_wait_for_a_node_that_has_had_no_lease_beside_it() {
         cluster.run(20_000);
         cluster.switch_on(stray);
         if !merges {
-            cluster.forbid_merges();
+            cluster.keep_councils_apart();
         }
         cluster.run(10_000);
         let leader = cluster.leader().expect("a leader after the meeting");
