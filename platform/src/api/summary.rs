@@ -462,9 +462,9 @@ impl<const N: usize> Summary<'_, N> {
         let may_found = self.voting.founding_claim == 0
             || self.voting.founding_claim == self.node.council().me().id;
         let plain_source = self.node.plain_council_source();
-        // A plain datagram shows more of the cause than a notice.
-        let outsider = self.node.awaited_outsider().filter(|it| Some(it.source) != plain_source);
-        if let Some(Outsider { source, barrier }) = outsider.filter(|_| may_found) {
+        // A plain datagram shows more of the cause than a notice, which may be from another member of the same cluster.
+        let outsider = self.node.awaited_outsider().filter(|_| may_found && plain_source.is_none());
+        if let Some(Outsider { source, barrier }) = outsider {
             write!(
                 f,
                 "{source} knows one or may found one, but {}. If it belongs to another cluster, give the clusters \

@@ -1,8 +1,11 @@
 //! What the status says about a council that is not founded yet.
 
-use midge::council::Constants;
+use std::collections::BTreeSet;
 
-use super::cluster::{id, started, world};
+use midge::council::Constants;
+use midge::seal::{Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
+
+use super::cluster::{founded, id, started, world};
 use super::*;
 
 #[test]
@@ -171,4 +174,31 @@ fn status_says_that_a_missing_or_inexact_clock_prevents_voting() {
     let leases =
         "leases       none: this node neither votes nor leads without a bound of 500 ms or less\n";
     assert!(clock.contains(leases), "{clock}");
+}
+
+/// Both members send plain datagrams, but only the leader receives key notices, and answers them.
+#[test]
+fn founder_with_a_key_gives_one_advice_whichever_plain_member_has_sent_last() {
+    let mut world = founded(3, 1);
+    let (cluster, now) = (&mut world.app, world.now);
+    cluster.nodes[0] = Box::new(Node::EMPTY);
+    cluster.broken_way = Some((0, 2));
+    let founder = &mut cluster.nodes[0];
+    founder
+        .init(&Config { id: id(3), ..Config::new("founder", address(0)) }, [3; 32], 3, now)
+        .unwrap();
+    let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
+    founder.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
+    founder.found(now, Constants::DEFAULT).unwrap();
+    world.run_ms(2_000);
+    let mut sources = BTreeSet::new();
+    for _ in 0..100 {
+        world.run_ms(100);
+        let source = world.app.nodes[0].plain_council_source().expect("a plain member").to_string();
+        let (_, answer) = world.request_json("GET /v1/leader");
+        let trouble = answer["trouble"].as_str().unwrap();
+        assert!(trouble.contains(&source) && trouble.contains("--seal accept"), "{trouble}");
+        sources.insert(source);
+    }
+    assert_eq!(sources.len(), 2);
 }
