@@ -3,7 +3,7 @@
 //! read the claim. The section "Ending" of `docs/council.md` has the rules.
 
 use super::local::{CLAIM_TIME, FAILURE_TIME};
-use super::{Council, EndedCouncil, Role, Rule, Term, ToldClaim, ToldEnd};
+use super::{Council, EndedCouncil, Role, Rule, Term, ToldClaim, ToldEnd, Version};
 use crate::address::Address;
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
@@ -96,6 +96,20 @@ pub enum ClaimStep {
         /// A founding claim keeps a voter of the council from merging into another one.
         is_bound: bool,
     },
+    /// The sender follows the receiver, which has no lease yet. The cluster id is that of an unrelated council, and the
+    /// age says for how many more milliseconds the receiver has to wait for the leases there.
+    Awaited(AwaitedLeader),
+}
+
+/// The leader of an unrelated council, for which an elected node has to wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct AwaitedLeader {
+    /// The address of that leader.
+    pub address: Address,
+    /// The last version that it has announced.
+    pub version: Version,
+    /// That leader is lost, so the elected node has to get greater tokens than this version.
+    pub rises: bool,
 }
 
 impl ClaimStep {

@@ -1,7 +1,6 @@
 //! Two councils that were founded separately become one. The council that remains first *rises* above the fencing
 //! tokens of the other one. See "Merging" in `docs/council.md`.
 
-use super::local::NEWS_TIME;
 use super::{
     Announcement, ChangeError, Constants, Council, Now, OF_CLAIMANT, Record, Role, Rule, Term,
     Version, has_origin_of_claim, suggests_claim,
@@ -128,10 +127,9 @@ impl Council {
         !self.attendance.has_been_absent_long(now, &self.record.state.constants)
     }
 
-    /// An unrelated council with this longest promise had a leader at `led_at`, and perhaps for a second after that. This
-    /// node does not lead before the leases there are over.
-    pub(crate) fn wait_for_other_leader(&mut self, led_at: Instant, promise_ms: u32) {
-        self.attendance.await_news(led_at + Duration::from_millis(promise_ms.into()) + NEWS_TIME);
+    /// This node does not lead before `until`, because an unrelated council may have leases until then.
+    pub(crate) fn wait_for_other_leader(&mut self, until: Instant) {
+        self.attendance.await_news(until);
     }
 
     /// The block of lock tokens that the next version has to exceed. A rise needs no more than that if the term of this

@@ -92,7 +92,7 @@ pub(crate) use change_timeouts::{DISK_STALL, LONG_DISK_STALL};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};
 pub(crate) use configuration::{are_most, majority_of};
-pub use doubt::{ClaimCheck, ClaimStep};
+pub use doubt::{AwaitedLeader, ClaimCheck, ClaimStep};
 pub(crate) use doubt::{Rumour, TELLING_TIME};
 pub use ended::{EndedCouncil, ToldEnd};
 pub(crate) use ended::{

@@ -261,6 +261,10 @@ pub enum Rule {
     LeadBesideLastingLeader,
     /// If the other council has lost its leader, the waiting node rises before it begins to lead.
     RiseAboveLostLeader,
+    /// The time for a tie of two elected nodes does not run while they wait for the leader of a third council.
+    BreakTieAfterThirdLeader,
+    /// A follower tells its elected node of an unrelated leader for which that node has to wait.
+    TellOfUnrelatedLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

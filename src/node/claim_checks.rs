@@ -289,6 +289,10 @@ impl<const N: usize> Node<N> {
             _ => {}
         }
         let answer = match check.step {
+            ClaimStep::Awaited(leader) => {
+                let yielding = &mut self.announcements.yielding;
+                return yielding.handle_news(council, now, from, (cluster, leader), check.age_ms);
+            }
             ClaimStep::QuestionAfterRestart { term, .. } if council.claimant().is_none() => {
                 self.answer_without_council(now, at, EndedCouncil { cluster, term })
             }

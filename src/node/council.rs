@@ -127,10 +127,10 @@ impl<const N: usize> Node<N> {
         self.announcements.unrelated_council(&self.protocols, self.now)
     }
 
-    /// The leader of such a council, if this node is elected and waits until that one has given way.
+    /// The leader of such a council, if this node is elected and waits for that one, or for the end of its leases.
     #[must_use]
     pub fn awaited_leader(&self, now: Instant) -> Option<Address> {
-        self.announcements.awaited_leader(&self.protocols, now)
+        self.announcements.yielding.awaited_leader(&self.protocols, now)
     }
 
     /// Says why a separately founded council prevents a forced recovery on this node, if one does.

@@ -446,7 +446,7 @@ impl<const N: usize> Node<N> {
         if leads {
             tasks.watch.silences.count(&protocols.council, now);
             announcements.follow_successor(protocols, now);
-            announcements.await_unrelated(protocols, now);
+            announcements.yielding.apply_waits(protocols, now);
             announcements.follow_council(protocols, now);
         }
         if leads || announcements.has_taken_over_address(protocols) {

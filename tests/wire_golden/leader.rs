@@ -3,7 +3,7 @@
 
 use midge::Address;
 use midge::council::{
-    ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, KnownConstants, NOBODY,
+    AwaitedLeader, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, KnownConstants, NOBODY,
     PROMISE_MS_MAX, Reading, ToldEnd, Version, VoterLimits,
 };
 use midge::limits::BEACON_ADDRESSES;
@@ -217,8 +217,9 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (any::<u32>(), prop_oneof![Just(0), any::<u32>()]).prop_map(voter_limits),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_term(), 0..16_usize).prop_map(
-            |(cluster, [age_ms, news], term, step)| {
+        (1..=u64::MAX, any::<[u32; 2]>(), any_announcement(), 0..18_usize).prop_map(
+            |(cluster, [age_ms, news], other, step)| {
+                let (term, version, address) = (other.id.term, other.id, other.addresses[0]);
                 let step = [
                     ClaimStep::Question,
                     ClaimStep::QuestionOfElected,
@@ -236,6 +237,8 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Announced { has_old_origin: false, is_bound: true },
                     ClaimStep::Announced { has_old_origin: true, is_bound: false },
                     ClaimStep::Announced { has_old_origin: true, is_bound: true },
+                    ClaimStep::Awaited(AwaitedLeader { address, version, rises: false }),
+                    ClaimStep::Awaited(AwaitedLeader { address, version, rises: true }),
                 ][step];
                 OwnedSection::ClaimCheck(ClaimCheck { cluster, age_ms, step })
             }

@@ -5,7 +5,7 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry,
+    Announcement, Answered, AwaitedLeader, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry,
     KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading, Term, ToldEnd,
     VoterLimits,
 };
@@ -50,6 +50,8 @@ const OLD_ORIGIN: u8 = 12;
 const BOUND: u8 = 13;
 const BOUND_WITH_OLD_ORIGIN: u8 = 14;
 const ANNOUNCED: u8 = 15;
+const AWAITED: u8 = 16;
+const AWAITED_WITH_RISE: u8 = 17;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -255,6 +257,10 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             has_old_origin: matches!(step, OLD_ORIGIN | BOUND_WITH_OLD_ORIGIN),
             is_bound: matches!(step, BOUND | BOUND_WITH_OLD_ORIGIN),
         },
+        step @ (AWAITED | AWAITED_WITH_RISE) => {
+            let (version, address) = (read_version(r), r.address_with_family());
+            ClaimStep::Awaited(AwaitedLeader { address, version, rises: step == AWAITED_WITH_RISE })
+        }
         MAJORITY => ClaimStep::Majority,
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
@@ -418,6 +424,11 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                     (true, true) => BOUND_WITH_OLD_ORIGIN,
                     (false, false) => ANNOUNCED,
                 }]);
+            }
+            ClaimStep::Awaited(AwaitedLeader { address, version, rises }) => {
+                b.put(&[if rises { AWAITED_WITH_RISE } else { AWAITED }]);
+                put_version(b, version);
+                b.put_address_with_family(&address);
             }
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),

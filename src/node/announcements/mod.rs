@@ -11,6 +11,7 @@ mod intention;
 mod memory;
 mod merging;
 mod old_voters;
+mod other_leader;
 mod remarks;
 mod replaced_voters;
 mod rival;
@@ -18,6 +19,7 @@ mod successor;
 mod unrelated;
 mod voter_ids;
 mod waiting;
+mod yielding;
 
 use heapless::Vec;
 
@@ -42,6 +44,7 @@ use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
 use waiting::Wait;
+use yielding::Yielding;
 
 /// At most once in this time, this node announces its own council to the leader of another one, or to a member that
 /// knows no leader.
@@ -99,6 +102,7 @@ pub(super) struct Announcements {
     intention: Intention,
     unrelated: UnrelatedCouncil,
     leaderless: LeaderlessCouncil,
+    pub(super) yielding: Yielding,
     /// The last other council that a founding claim is known to bind; 0 = none.
     bound_cluster: u64,
     former_locks_end_at: Instant,
@@ -144,6 +148,7 @@ impl Announcements {
         intention: Intention::NONE,
         unrelated: UnrelatedCouncil::NONE,
         leaderless: LeaderlessCouncil::NONE,
+        yielding: Yielding::NONE,
         bound_cluster: 0,
         former_locks_end_at: Instant::ZERO,
         other_told_at: Instant::ZERO,
@@ -158,7 +163,7 @@ impl Announcements {
     }
 
     pub(super) fn poll_timeout(&self) -> Instant {
-        self.broadcast.poll_timeout()
+        self.broadcast.poll_timeout().min(self.yielding.poll_timeout())
     }
 
     pub(super) fn handle_announcement<const N: usize>(

@@ -90,7 +90,7 @@ impl Announcements {
         announcement: &Announcement,
         wait_ms: u32,
     ) {
-        self.note_unrelated_wait(&protocols.council, now, from, announcement, wait_ms);
+        self.yielding.note_wait(&protocols.council, now, from, announcement, wait_ms);
         // Members that pass the wait back and forth would prolong it.
         let counts = self.latest.leader() == Some(from) || self.term_known_at == now;
         if counts && *announcement == self.latest {

@@ -2,7 +2,7 @@
 
 use super::merges::{OLDER, YOUNGER};
 use super::*;
-use crate::council::OF_CLAIMANT;
+use crate::council::{AwaitedLeader, ClaimCheck, ClaimStep, OF_CLAIMANT};
 
 impl Cluster {
     /// Stops the first `count` hosts, and returns them.
@@ -273,7 +273,7 @@ fn council_with_the_lower_token_leads_if_the_other_elected_node_never_gets_a_lea
         cluster.keep_councils_apart();
         let until = cluster.now + Duration::from_secs(wait_secs);
         for host in cluster.hosts.iter_mut().rev().take(3) {
-            host.node.protocols.council.wait_for_other_leader(until, 0);
+            host.node.protocols.council.wait_for_other_leader(until);
         }
         cluster.run_without_leader(5_000);
     }
@@ -361,4 +361,95 @@ fn voter_that_crashes_again_and_again_before_its_lease_does_not_stop_another_cou
         cluster.run(7_000);
     }
     assert!(cluster.leader().is_some());
+}
+
+/// The two returning councils hear each other, too. Then the running one loses its quorum.
+#[test]
+fn two_returning_councils_wait_for_the_leader_of_a_third_one_and_then_for_each_other() {
+    for (seed, size) in [(0, 3), (1, 1), (3, 1), (5, 1)] {
+        let mut cluster = Cluster::with_councils(seed, &[3, size, size]);
+        let mut running = cluster.switch_off(3);
+        let mut returning = cluster.switch_off(cluster.hosts.len());
+        // A lone founder at its first version would change over in any case.
+        returning.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq += 1);
+        raise_tokens(&mut running);
+        cluster.switch_on(running);
+        cluster.run(20_000);
+        let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
+        cluster.switch_on(returning);
+        cluster.keep_councils_apart();
+        cluster.run_with_at_most_one_leader(90);
+        let awaited = cluster.hosts.iter().filter_map(|it| it.node.awaited_leader(cluster.now));
+        assert_eq!(awaited.collect::<List<_>>(), [cluster.hosts[leader].address; 2], "{seed}");
+        (0..3).filter(|at| *at != leader).for_each(|at| cluster.hosts[at].cut = true);
+        cluster.run_with_at_most_one_leader(120);
+        assert!(cluster.leading_versions()[0].is_above(before), "{seed}");
+    }
+}
+
+/// Only one of the returning voters reaches the other council.
+#[test]
+fn elected_node_waits_for_a_leader_that_only_its_follower_hears() {
+    for hearing in 0..3 {
+        let mut cluster = Cluster::with_councils(0, &[3, 3]);
+        let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(3));
+        raise_tokens(&mut running);
+        cluster.switch_on(running);
+        cluster.run(20_000);
+        let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
+        let deaf = (0..3).filter(|at| *at != hearing);
+        cluster.walls =
+            deaf.flat_map(|old| (0..3).map(move |new| [OLDER + old, YOUNGER + new])).collect();
+        cluster.switch_on(returning);
+        cluster.keep_councils_apart();
+        cluster.run_with_at_most_one_leader(100);
+        let awaited = cluster.hosts.iter().find_map(|it| it.node.awaited_leader(cluster.now));
+        assert_eq!(awaited, Some(cluster.hosts[leader].address));
+        cluster.switch_off(3);
+        cluster.run_until("a leader", |it| it.leader().is_some());
+        assert!(cluster.leading_versions()[0].is_above(before), "{hearing}");
+    }
+}
+
+#[test]
+fn mutant_whose_followers_do_not_tell_of_an_unrelated_leader_is_found() {
+    assert_needed(
+        Rule::TellOfUnrelatedLeader,
+        elected_node_waits_for_a_leader_that_only_its_follower_hears,
+    );
+}
+
+#[test]
+fn mutant_that_breaks_a_tie_beside_a_third_leader_is_found() {
+    assert_needed(
+        Rule::BreakTieAfterThirdLeader,
+        two_returning_councils_wait_for_the_leader_of_a_third_one_and_then_for_each_other,
+    );
+}
+
+#[test]
+fn elected_node_yields_only_to_news_of_a_voter_and_only_before_its_first_lease() {
+    let mut cluster = Cluster::with_councils(0, &[4]);
+    let leader = AwaitedLeader { address: address(YOUNGER), version: Version::ZERO, rises: false };
+    let news = ClaimCheck { cluster: 7 << 32, age_ms: 60_000, step: ClaimStep::Awaited(leader) };
+    let tell = |cluster: &mut Cluster, has_vote| {
+        let is_elected = |it: &Host| it.node.council().role() == Role::Leader;
+        let is_sender = |it: &&Host| !is_elected(it) && it.node.council().has_vote() == has_vote;
+        let from = cluster.hosts.iter().find(is_sender).unwrap().address;
+        let elected = cluster.hosts.iter_mut().find(|it| is_elected(it)).unwrap();
+        elected.node.handle_claim_check(cluster.now, from, news);
+    };
+    tell(&mut cluster, true);
+    cluster.run(1_000);
+    assert_eq!(cluster.leader(), Some(0));
+    for is_from_voter in [false, true] {
+        let all = cluster.switch_off(4);
+        cluster.switch_on(all);
+        cluster.run_until("an elected node", |it| {
+            it.hosts.iter().any(|host| host.node.council().is_before_first_lease())
+        });
+        tell(&mut cluster, is_from_voter);
+        cluster.run(20_000);
+        assert_eq!(cluster.leader().is_none(), is_from_voter);
+    }
 }

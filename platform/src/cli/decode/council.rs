@@ -95,6 +95,13 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 output.flag("bound", is_bound);
                 ("announced", None)
             }
+            ClaimStep::Awaited(leader) => {
+                output.display("leader", &leader.address);
+                output.number("term", leader.version.term.token());
+                output.number("seq", leader.version.seq);
+                output.flag("rises", leader.rises);
+                ("awaited", None)
+            }
             ClaimStep::FirstFounder { founder } => {
                 output.hex("founder", founder, 16);
                 ("first_founder", None)

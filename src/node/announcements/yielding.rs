@@ -1,0 +1,361 @@
+//! An unrelated council may have got a leader while this one had none. Then an elected node of this one *yields*: it does
+//! not begin to lead before the leases there are over. See "Merging" in `docs/council.md`.
+
+use heapless::Vec;
+
+use super::memory::time_to_elect;
+use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
+use crate::address::Address;
+use crate::council::{
+    Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME, PROMISE_MS_MAX, Role,
+    Rule,
+};
+use crate::member::State;
+use crate::node::protocols::Protocols;
+use crate::time::{Duration, Instant};
+use crate::wire::{Outgoing, leader};
+
+/// How many unrelated councils a node can yield to.
+const COUNCILS: usize = 4;
+
+/// If two elected nodes wait, the one with the lower token gives the other one at least this much more time to get a
+/// lease.
+const HEAD_START: Duration = Duration::from_secs(60);
+
+/// A follower tells its elected node this often for which leaders that node has to wait.
+const NEWS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What this node has heard of an unrelated council while its own one had a leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Overlap {
+    /// It has heard nothing then, or the other council has got a leader since its own one has had none.
+    None,
+    /// The elected node there has waited. It goes on waiting through an ordinary election here.
+    WithWait,
+    /// The two councils have led side by side.
+    WithLeader,
+}
+
+/// What this node knows of the leadership in one unrelated council.
+#[derive(Debug)]
+struct OtherCouncil {
+    leader: OtherLeader,
+    /// When a member last announced the council with a leader.
+    told_at: Instant,
+    /// That leader has said that it has no lease before this instant.
+    waits_until: Instant,
+    /// Since when all elected nodes there have said that they wait; `None` = the last one has not. They may replace each
+    /// other, or restart again and again.
+    waits_since: Option<Instant>,
+    overlap: Overlap,
+    /// A founding claim keeps this node from merging into that council.
+    is_refused: bool,
+    /// A founding claim keeps that council from merging into this one.
+    is_bound: bool,
+}
+
+impl OtherCouncil {
+    fn is_recent(&self, now: Instant) -> bool {
+        now.since(self.told_at) < UNRELATED_TIMEOUT
+    }
+
+    /// Whether the leader was announced lately, and is live or has failed only lately. It may only be cut off from this
+    /// node, or get a successor.
+    fn may_lead<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
+        let Self { leader, .. } = self;
+        let member = protocols.swim.member(leader.node.address);
+        let may_return = member.is_some_and(|it| it.state == State::Failed)
+            && leader.retracted_at.is_none()
+            && leader.may_get_successor(protocols, now);
+        (leader.is_live(protocols) || may_return) && self.is_recent(now)
+    }
+
+    /// Whether that council has a lower token than the one of this node.
+    fn is_below(&self, council: &Council) -> bool {
+        let own = council.record();
+        (self.leader.version.term, self.leader.cluster) < (own.term, own.cluster)
+    }
+
+    /// Whether the elected node there has got no lease: it is gone, or has waited for longer than an election takes,
+    /// perhaps for this one. The node with the greater token finds that first, and has begun to lead before the other
+    /// one does. Until `held_until`, both may wait for the leader of a third council.
+    fn is_stuck<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        held_until: Instant,
+    ) -> bool {
+        let council = &protocols.council;
+        let own_promise = council.record().state.constants.promise();
+        let head_start = if self.is_below(council) {
+            Duration::ZERO
+        } else {
+            HEAD_START + own_promise + own_promise
+        };
+        let time = time_to_elect(self.leader.promise_ms) + head_start;
+        let is_overdue = |since: Instant| now.since(since.max(held_until)) >= time;
+        self.waits_since.is_some_and(|it| is_overdue(it) || !self.leader.is_live(protocols))
+            && council.follows(Rule::BreakTieOfWaits)
+    }
+
+    /// What an elected node has to do about that council, unless it is [stuck](Self::is_stuck).
+    fn wait<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> Option<Wait> {
+        let (Protocols { council, swim, .. }, Self { leader, .. }) = (protocols, self);
+        // The first release does not say that it has lost its lease, so the wait might never end.
+        let is_old = swim.runs_first_release(leader.node.address);
+        // Neither council gives way or rises, so resources would refuse the only leader for good.
+        let stays_low = self.is_refused && self.is_bound && self.is_below(council);
+        if self.overlap != Overlap::None
+            || !leader.is_unrelated(protocols)
+            || (stays_low || is_old) && council.follows(Rule::LeadBesideLastingLeader)
+            || !council.follows(Rule::AwaitUnrelatedLeader)
+        {
+            return None;
+        }
+        let led_at = if self.may_lead(protocols, now) {
+            now
+        } else {
+            leader.lost_at(protocols).filter(|_| !leader.is_live(protocols))?
+        };
+        let leases_end_at = led_at + Duration::from_millis(leader.promise_ms.into());
+        // An earlier rise could chase the election in which the other council rises above this one.
+        let rises =
+            now >= leases_end_at && !self.is_refused && council.follows(Rule::RiseAboveLostLeader);
+        Some(Wait {
+            cluster: leader.cluster,
+            leader: AwaitedLeader { address: leader.node.address, version: leader.version, rises },
+            // This node may have learned of the loss a second late.
+            until: leases_end_at + NEWS_TIME,
+        })
+    }
+}
+
+/// An elected node does not lead before `until`, because of this leader of another council.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    cluster: u64,
+    leader: AwaitedLeader,
+    until: Instant,
+}
+
+impl Wait {
+    fn apply(&self, council: &mut Council) {
+        council.wait_for_other_leader(self.until);
+        if self.leader.rises {
+            council.rise_above(self.leader.version);
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::node) struct Yielding {
+    councils: Vec<OtherCouncil, COUNCILS>,
+    /// The last wait of which a follower has told this node.
+    told: Option<Wait>,
+    /// When this follower tells its elected node of the waits again; `None` = as soon as there is one.
+    next_round_at: Option<Instant>,
+    /// How many waits it has told of in the present round.
+    sent: usize,
+}
+
+impl Yielding {
+    pub(super) const NONE: Self =
+        Self { councils: Vec::new(), told: None, next_round_at: None, sent: 0 };
+
+    /// Notes an announcement of an unrelated council with a leader, which `from` has sent. `is_bound` = a member has said
+    /// that a founding claim binds that council.
+    pub(super) fn note_leader<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        from: Address,
+        announcement: &Announcement,
+        is_bound: bool,
+    ) {
+        let leader = OtherLeader::of(announcement);
+        let is_refused = protocols.council.is_bound(announcement);
+        let Some(known) = self.councils.iter_mut().find(|it| it.leader.cluster == leader.cluster)
+        else {
+            let (waits_until, waits_since, overlap) = (Instant::ZERO, None, Overlap::None);
+            let told_at = now;
+            let new = OtherCouncil {
+                leader,
+                told_at,
+                waits_until,
+                waits_since,
+                overlap,
+                is_refused,
+                is_bound,
+            };
+            return self.insert(protocols, now, new);
+        };
+        // Other members may repeat old announcements.
+        let is_news = from == leader.node.address
+            || leader.version.term > known.leader.version.term
+            || !known.leader.is_unrelated(protocols);
+        if is_news {
+            if leader.version.term != known.leader.version.term {
+                known.waits_until = Instant::ZERO;
+            }
+            known.leader = leader;
+        }
+        known.waits_since = known.waits_since.filter(|_| known.is_recent(now));
+        (known.told_at, known.is_refused) = (now, is_refused);
+        known.is_bound |= is_bound;
+    }
+
+    /// If the list is full, this node forgets the council that is the least likely to lead.
+    fn insert<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        new: OtherCouncil,
+    ) {
+        let weight = |it: &&mut OtherCouncil| {
+            let may_lead = it.leader.is_unrelated(protocols) && it.may_lead(protocols, now);
+            (may_lead, it.waits_since.is_none(), it.told_at)
+        };
+        if let Err(new) = self.councils.push(new)
+            && let Some(weakest) = self.councils.iter_mut().min_by_key(weight)
+        {
+            *weakest = new;
+        }
+    }
+
+    /// Notes the [wait](super::waiting) that has come with an announcement of any council.
+    pub(super) fn note_wait(
+        &mut self,
+        council: &Council,
+        now: Instant,
+        from: Address,
+        announcement: &Announcement,
+        wait_ms: u32,
+    ) {
+        let Some(leader) = announcement.leader() else { return };
+        let is_announced = |it: &&mut OtherCouncil| {
+            (it.leader.cluster, it.leader.version.term)
+                == (announcement.cluster, announcement.id.term)
+        };
+        let Some(known) = self.councils.iter_mut().find(is_announced) else { return };
+        let until = now + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
+        // Another member may have missed the news of the wait.
+        known.waits_until = if leader == from { until } else { until.max(known.waits_until) };
+        let waits = now < known.waits_until;
+        known.waits_since = waits.then(|| known.waits_since.unwrap_or(now));
+        known.overlap = match (known.overlap, council.has_had_leader_lately(now), waits) {
+            (Overlap::WithLeader, ..) | (_, true, false) => Overlap::WithLeader,
+            (_, true, true) => Overlap::WithWait,
+            (overlap, false, true) => overlap,
+            (_, false, false) => Overlap::None,
+        };
+    }
+
+    pub(super) fn leaders_mut(&mut self) -> impl Iterator<Item = &mut OtherLeader> {
+        self.councils.iter_mut().map(|it| &mut it.leader)
+    }
+
+    /// The waits of an elected node, by the knowledge of this node. Those for leaders with a lease come first.
+    fn waits<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> Vec<Wait, COUNCILS> {
+        let (mut waits, mut held_until) = (Vec::new(), Instant::ZERO);
+        for has_lease in [true, false] {
+            for other in self.councils.iter().filter(|it| it.waits_since.is_none() == has_lease) {
+                let wait = other.wait(protocols, now);
+                let Some(wait) = wait.filter(|_| !other.is_stuck(protocols, now, held_until))
+                else {
+                    continue;
+                };
+                if has_lease && protocols.council.follows(Rule::BreakTieAfterThirdLeader) {
+                    held_until = held_until.max(wait.until);
+                }
+                // There is room for each council.
+                let _ = waits.push(wait);
+            }
+        }
+        waits
+    }
+
+    /// The leader of an unrelated council, if this node is elected and has to wait for it or for its leases.
+    pub(in crate::node) fn awaited_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Option<Address> {
+        let mut waits = self.waits(protocols, now).into_iter().chain(self.told);
+        let wait = waits.find(|it| now < it.until)?;
+        protocols.council.is_before_first_lease().then_some(wait.leader.address)
+    }
+
+    /// Delays the first lease of this elected node. Call this at least once a second.
+    pub(in crate::node) fn apply_waits<const N: usize>(
+        &self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+    ) {
+        if protocols.council.is_before_first_lease() {
+            self.waits(protocols, now).iter().for_each(|it| it.apply(&mut protocols.council));
+        }
+    }
+
+    /// The member `from` says that this node has to wait for `wait_ms` for a leader of the council `cluster`.
+    pub(in crate::node) fn handle_news(
+        &mut self,
+        council: &mut Council,
+        now: Instant,
+        from: Address,
+        (cluster, leader): (u64, AwaitedLeader),
+        wait_ms: u32,
+    ) {
+        // The follower may have missed the end of that leadership, or have restarted since the councils both led.
+        let knows_better = self.councils.iter().any(|it| {
+            let is_current = it.is_recent(now) && it.leader.version.term >= leader.version.term;
+            it.leader.cluster == cluster && (is_current || it.overlap == Overlap::WithLeader)
+        });
+        if council.is_before_first_lease()
+            && council.peers().any(|it| it.voter.address == from)
+            && !knows_better
+        {
+            let longest = Duration::from_millis(PROMISE_MS_MAX.into()) + NEWS_TIME;
+            let until = now + longest.min(Duration::from_millis(wait_ms.into()));
+            self.told.insert(Wait { cluster, leader, until }).apply(council);
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Instant {
+        self.next_round_at.unwrap_or(Instant::FAR_FUTURE)
+    }
+
+    /// The elected node may not hear the other council. So its followers tell it of their waits until it has a lease.
+    /// Returns `false` if no datagram is due.
+    pub(in crate::node) fn encode_news<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        now: Instant,
+        out: &mut Outgoing<'_>,
+    ) -> bool {
+        if self.next_round_at.is_some_and(|at| now < at) {
+            return false;
+        }
+        let next = waiting_leader(protocols, now)
+            .and_then(|to| Some((to, *self.waits(protocols, now).get(self.sent)?)));
+        let Some((to, Wait { cluster, leader, until })) = next else {
+            self.next_round_at = (core::mem::take(&mut self.sent) > 0).then(|| now + NEWS_INTERVAL);
+            return false;
+        };
+        self.sent += 1;
+        let (age_ms, step) = (until.millis_since(now), ClaimStep::Awaited(leader));
+        protocols.swim.start_datagram(&to, out)
+            && leader::encode_claim_check(&ClaimCheck { cluster, age_ms, step }, &mut out.builder)
+    }
+}
+
+/// The elected node that this one follows, if it has no lease yet, and can yield.
+fn waiting_leader<const N: usize>(protocols: &Protocols<N>, now: Instant) -> Option<Address> {
+    let Protocols { council, swim, .. } = protocols;
+    let (leader, _, heard_at) = council.last_leader()?;
+    let waits = council.role() == Role::Follower
+        && council.has_heard_of_wait()
+        && now.since(heard_at) < council.record().state.constants.lease()
+        && !swim.runs_first_release(leader.address)
+        && council.follows(Rule::TellOfUnrelatedLeader);
+    waits.then_some(leader.address)
+}
