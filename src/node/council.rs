@@ -5,7 +5,7 @@ use heapless::Vec;
 use super::founding::{self, Founders};
 use super::leadership::{find_leader, find_voters};
 use super::links::are_followers_split;
-use super::outsiders::{OUTSIDERS, Sign};
+use super::outsiders::{NAMED_OUTSIDERS, Sign};
 use super::protocols::{Protocols, may_be_live};
 use super::recovery;
 use super::requests::{Changes, LeaderRequest, Reply, Request};
@@ -412,7 +412,8 @@ impl<const N: usize> Node<N> {
         {
             return Err(RecoveryRefusal::Voter(sign.outsider()));
         }
-        let unknown = signs.find(|it| !unrelated.iter().take(OUTSIDERS).any(|at| *at == it.source));
+        let unknown =
+            signs.find(|it| !unrelated.iter().take(NAMED_OUTSIDERS).any(|at| *at == it.source));
         unknown.map_or(Ok(()), |sign| Err(RecoveryRefusal::Outsider(sign.outsider())))
     }
 
@@ -445,7 +446,7 @@ impl<const N: usize> Node<N> {
     /// Like [`recover_with`](Self::recover_with), but ignores the [outsiders](Outsider) with these source addresses.
     /// Only an operator can know that they are `unrelated`: they belong to another cluster with the same name. An
     /// outsider that has shown the node id of a voter still counts, and so do those after the first
-    /// [`OUTSIDERS`] addresses.
+    /// [`NAMED_OUTSIDERS`] addresses.
     ///
     /// # Errors
     /// A [`RecoveryRefusal`]; nothing has changed.

@@ -4,6 +4,7 @@
 use heapless::Deque;
 
 use super::Node;
+use super::leadership::is_voter_at;
 use super::outsiders::{Barrier, Sign};
 use crate::address::Address;
 use crate::council::Rule;
@@ -75,7 +76,7 @@ impl<const N: usize> Node<N> {
             return;
         }
         let is_known =
-            swim.seeds().contains(&from) || self.voters(now).iter().any(|it| it.address == from);
+            swim.seeds().contains(&from) || is_voter_at(&self.protocols, &self.announcements, from);
         let is_own = swim.envelope().has_checksum(bytes);
         let notice = KeyNotice::read(bytes);
         if (is_known || is_own) && !notice.is_some_and(|it| it.is_answer) {

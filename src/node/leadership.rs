@@ -104,18 +104,32 @@ pub(super) fn find_voters<const N: usize>(
     now: Instant,
 ) -> Vec<VoterStatus, BEACON_ADDRESSES> {
     let leader = announcements.named_leader(protocols, now).map(|(address, _)| address);
-    let mut voters = Vec::new();
-    let mut add = |address, id| {
-        // There is room for all voters.
-        let _ = voters.push(voter_status(protocols, now, leader, address, id));
-    };
+    let status = |(address, id)| voter_status(protocols, now, leader, address, id);
+    listed_voters(protocols, announcements).into_iter().map(status).collect()
+}
+
+/// Whether a voter is listed at this address, and has not moved. This reads the member table only for such a voter.
+pub(super) fn is_voter_at<const N: usize>(
+    protocols: &Protocols<N>,
+    announcements: &Announcements,
+    address: Address,
+) -> bool {
+    let has_moved = |id| find_moved(&protocols.swim, &Voter { id, address }, None).is_some();
+    let mut voters = listed_voters(protocols, announcements).into_iter();
+    voters.any(|(at, id)| at == address && !id.is_some_and(has_moved))
+}
+
+/// The addresses and the known ids of the voters in the newest configuration, or else in the announcement.
+fn listed_voters<const N: usize>(
+    protocols: &Protocols<N>,
+    announcements: &Announcements,
+) -> Vec<(Address, Option<u64>), BEACON_ADDRESSES> {
     if announcements.is_configuration_known(protocols) {
-        let configuration = &protocols.council.record().state.configuration;
-        configuration.voters().for_each(|voter| add(voter.address, Some(voter.id)));
+        let voters = protocols.council.record().state.configuration.voters();
+        voters.take(BEACON_ADDRESSES).map(|voter| (voter.address, Some(voter.id))).collect()
     } else {
-        announcements.voters().for_each(|(address, id)| add(address, id));
+        announcements.voters().collect()
     }
-    voters
 }
 
 #[allow(deprecated, reason = "programs may still read `is_there`")]

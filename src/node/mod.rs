@@ -98,7 +98,7 @@ pub use leadership::{Leadership, Validity, VoterStatus};
 pub use locks::WithLocks;
 pub use messages::WithMessages;
 use outsiders::Outsiders;
-pub use outsiders::{Barrier, OUTSIDERS, Outsider};
+pub use outsiders::{Barrier, NAMED_OUTSIDERS, Outsider};
 pub use parts::WithParts;
 use predecessor_news::PredecessorNews;
 use protocols::Protocols;

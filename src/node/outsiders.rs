@@ -12,11 +12,11 @@ use crate::time::Instant;
 use crate::wire::key_notice::{IdHash, KeyNotice, Standing};
 
 /// How many outsiders an operator can [exclude](crate::Node::recover_without) from a recovery.
-pub const OUTSIDERS: usize = 8;
+pub const NAMED_OUTSIDERS: usize = 8;
 
 /// How many outsiders a node remembers. If it has to forget one that prevents a recovery, the operator cannot exclude
 /// all that remain.
-const SIGNS: usize = OUTSIDERS + 1;
+const SIGNS: usize = NAMED_OUTSIDERS + 1;
 
 /// A node with the same cluster name that cannot become a member. It or a member has said so in a
 /// [key notice](crate::wire::key_notice), which anybody can forge.

@@ -4,7 +4,7 @@ use core::fmt;
 
 use heapless::Vec;
 use midge::Address;
-use midge::node::{OUTSIDERS, Outsider, RecoveryObstacle, RecoveryRefusal};
+use midge::node::{NAMED_OUTSIDERS, Outsider, RecoveryObstacle, RecoveryRefusal};
 
 use super::Api;
 use super::arguments::NODE_BYTES;
@@ -15,13 +15,13 @@ use crate::http::{ContentType, Reply, Request, StatusCode, Values};
 use crate::text::parts;
 
 /// The outsiders of which the operator knows that they belong to another cluster.
-pub(super) type Unrelated = Vec<Address, OUTSIDERS>;
+pub(super) type Unrelated = Vec<Address, NAMED_OUTSIDERS>;
 
 /// Reads the argument `without`.
 pub(super) fn read_unrelated(request: &Request<'_>) -> Result<Unrelated, &'static str> {
     const MALFORMED: &str =
         "without=ADDR,... takes up to 8 IP addresses, each with a port if that is not 6434";
-    let mut space = [0; OUTSIDERS * NODE_BYTES];
+    let mut space = [0; NAMED_OUTSIDERS * NODE_BYTES];
     let given = request.argument("without", &mut space).map_err(|_| MALFORMED)?;
     let mut unrelated = Unrelated::new();
     for text in parts(given.unwrap_or_default(), b',').filter(|text| !text.is_empty()) {

@@ -180,7 +180,7 @@ fn operator_cannot_name_so_many_outsiders_that_a_further_one_is_forgotten() {
     cluster.hosts.truncate(1);
     cluster.run(30_000);
     let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
-    let named: List<_> = (50..).take(2 * OUTSIDERS).map(address).collect();
+    let named: List<_> = (50..).take(2 * NAMED_OUTSIDERS).map(address).collect();
     let _ = node.handle_datagram(now, address(2), &encoded("default", OF_LEADER));
     for (count, source) in (1..).zip(&named) {
         let later = now + Duration::from_millis(count);
@@ -188,7 +188,7 @@ fn operator_cannot_name_so_many_outsiders_that_a_further_one_is_forgotten() {
         assert!(node.check_recovery_without(later, &named).is_err(), "{count}");
     }
     let later = now + Duration::from_secs(1);
-    for source in (100..).take(2 * OUTSIDERS).map(address) {
+    for source in (100..).take(2 * NAMED_OUTSIDERS).map(address) {
         let _ = node.handle_datagram(later, source, &encoded("other", OF_LEADER));
         assert!(node.check_recovery_without(later, &named).is_err());
     }
