@@ -181,7 +181,7 @@ fn status_says_that_a_missing_or_inexact_clock_prevents_voting() {
 fn founder_with_a_key_gives_one_advice_whichever_plain_member_has_sent_last() {
     let mut world = founded(3, 1);
     let (cluster, now) = (&mut world.app, world.now);
-    cluster.nodes[0] = Box::new(Node::EMPTY);
+    *cluster.nodes[0] = Node::EMPTY;
     cluster.broken_way = Some((0, 2));
     let founder = &mut cluster.nodes[0];
     founder
