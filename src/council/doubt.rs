@@ -95,6 +95,8 @@ pub enum ClaimStep {
         has_old_origin: bool,
         /// A founding claim keeps a voter of the council from merging into another one.
         is_bound: bool,
+        /// The announced leader runs the first release.
+        has_old_leader: bool,
     },
     /// The sender follows the receiver, which has no lease yet. The cluster id is that of an unrelated council, and the
     /// age says for how many more milliseconds the receiver has to wait for the leases there.

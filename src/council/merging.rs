@@ -127,6 +127,11 @@ impl Council {
         !self.attendance.has_been_absent_long(now, &self.record.state.constants)
     }
 
+    /// Whether this node has led after the instant `at`, or has heard a leader with a lease since then.
+    pub(crate) fn has_had_leader_since(&self, at: Instant) -> bool {
+        self.attendance.has_known_leader_since(at)
+    }
+
     /// This node does not lead before `until`, because an unrelated council may have leases until then.
     pub(crate) fn wait_for_other_leader(&mut self, until: Instant) {
         self.attendance.await_news(until);

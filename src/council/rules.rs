@@ -261,8 +261,12 @@ pub enum Rule {
     LeadBesideLastingLeader,
     /// If the other council has lost its leader, the waiting node rises before it begins to lead.
     RiseAboveLostLeader,
-    /// The time for a tie of two elected nodes does not run while they wait for the leader of a third council.
-    BreakTieAfterThirdLeader,
+    /// The time for a tie of two elected nodes does not run while they wait for a third council.
+    BreakTiesInOrder,
+    /// What a node or its follower has heard of an unrelated council before the last lease of its own delays no election.
+    YieldOnlyAfterAbsence,
+    /// A member that passes on the announcement of a leader of the first release says so.
+    TellOfOldLeader,
     /// A follower tells its elected node of an unrelated leader for which that node has to wait.
     TellOfUnrelatedLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.

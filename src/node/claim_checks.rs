@@ -330,7 +330,7 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.told_first_founder = founder;
                 None
             }
-            ClaimStep::Announced { has_old_origin, is_bound } => {
+            ClaimStep::Announced { has_old_origin, is_bound, .. } => {
                 if is_bound {
                     council.note_bound_voter();
                 }

@@ -130,7 +130,7 @@ impl<const N: usize> Node<N> {
     /// The leader of such a council, if this node is elected and waits for that one, or for the end of its leases.
     #[must_use]
     pub fn awaited_leader(&self, now: Instant) -> Option<Address> {
-        self.announcements.yielding.awaited_leader(&self.protocols, now)
+        self.announcements.yielding.awaited_leader(&self.protocols.council, now)
     }
 
     /// Says why a separately founded council prevents a forced recovery on this node, if one does.

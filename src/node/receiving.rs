@@ -88,7 +88,9 @@ impl<const N: usize> Node<N> {
                 self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
                 let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement.clone(), added);
-                self.announcements.handle_wait(&self.protocols, now, from, &announcement, wait_ms);
+                let Self { protocols, announcements, .. } = self;
+                announcements.yielding.note_remarks(protocols, now, from, &announcement, remarks);
+                announcements.handle_wait(protocols, now, from, &announcement, wait_ms);
                 true
             }
             // The code for `BEACON` uses this section.

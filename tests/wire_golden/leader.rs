@@ -220,6 +220,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (1..=u64::MAX, any::<[u32; 2]>(), any_announcement(), 0..18_usize).prop_map(
             |(cluster, [age_ms, news], other, step)| {
                 let (term, version, address) = (other.id.term, other.id, other.addresses[0]);
+                let has_old_leader = news % 2 == 1;
                 let step = [
                     ClaimStep::Question,
                     ClaimStep::QuestionOfElected,
@@ -233,10 +234,10 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Held { is_unchecked: false, generation: term.generation() },
                     ClaimStep::Held { is_unchecked: true, generation: 0 },
                     ClaimStep::FirstFounder { founder: !cluster },
-                    ClaimStep::Announced { has_old_origin: false, is_bound: false },
-                    ClaimStep::Announced { has_old_origin: false, is_bound: true },
-                    ClaimStep::Announced { has_old_origin: true, is_bound: false },
-                    ClaimStep::Announced { has_old_origin: true, is_bound: true },
+                    ClaimStep::Announced { has_old_origin: false, is_bound: false, has_old_leader },
+                    ClaimStep::Announced { has_old_origin: false, is_bound: true, has_old_leader },
+                    ClaimStep::Announced { has_old_origin: true, is_bound: false, has_old_leader },
+                    ClaimStep::Announced { has_old_origin: true, is_bound: true, has_old_leader },
                     ClaimStep::Awaited(AwaitedLeader { address, version, rises: false }),
                     ClaimStep::Awaited(AwaitedLeader { address, version, rises: true }),
                 ][step];

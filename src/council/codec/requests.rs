@@ -46,12 +46,15 @@ const HELD_UNCHECKED: u8 = 8;
 const HELD_QUESTION: u8 = 9;
 const QUESTION_OF_ELECTED: u8 = 10;
 const FIRST_FOUNDER: u8 = 11;
-const OLD_ORIGIN: u8 = 12;
-const BOUND: u8 = 13;
-const BOUND_WITH_OLD_ORIGIN: u8 = 14;
-const ANNOUNCED: u8 = 15;
-const AWAITED: u8 = 16;
-const AWAITED_WITH_RISE: u8 = 17;
+/// The first and the last of eight steps that follow an announcement. [`REMARKS`] says what they mean.
+const ANNOUNCED: u8 = 12;
+const LAST_ANNOUNCED: u8 = 19;
+const AWAITED: u8 = 20;
+const AWAITED_WITH_RISE: u8 = 21;
+
+/// Whether the council has an old origin, and whether it is bound, for four steps in a row. The next four say the same of a
+/// council whose leader runs the first release.
+const REMARKS: [(bool, bool); 4] = [(true, false), (false, true), (true, true), (false, false)];
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -253,10 +256,11 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             }
         }
         DENIAL => ClaimStep::Denial,
-        step @ (OLD_ORIGIN | BOUND | BOUND_WITH_OLD_ORIGIN | ANNOUNCED) => ClaimStep::Announced {
-            has_old_origin: matches!(step, OLD_ORIGIN | BOUND_WITH_OLD_ORIGIN),
-            is_bound: matches!(step, BOUND | BOUND_WITH_OLD_ORIGIN),
-        },
+        step @ ANNOUNCED..=LAST_ANNOUNCED => {
+            let at = usize::from(step - ANNOUNCED);
+            let (has_old_origin, is_bound) = REMARKS[at % REMARKS.len()];
+            ClaimStep::Announced { has_old_origin, is_bound, has_old_leader: at >= REMARKS.len() }
+        }
         step @ (AWAITED | AWAITED_WITH_RISE) => {
             let (version, address) = (read_version(r), r.address_with_family());
             ClaimStep::Awaited(AwaitedLeader { address, version, rises: step == AWAITED_WITH_RISE })
@@ -417,13 +421,9 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 put_term(b, term);
                 b.put_varint(news);
             }
-            ClaimStep::Announced { has_old_origin, is_bound } => {
-                b.put(&[match (has_old_origin, is_bound) {
-                    (true, false) => OLD_ORIGIN,
-                    (false, true) => BOUND,
-                    (true, true) => BOUND_WITH_OLD_ORIGIN,
-                    (false, false) => ANNOUNCED,
-                }]);
+            ClaimStep::Announced { has_old_origin, is_bound, has_old_leader } => {
+                let at = REMARKS.iter().take_while(|it| **it != (has_old_origin, is_bound)).count();
+                b.put(&[ANNOUNCED + (at + usize::from(has_old_leader) * REMARKS.len()) as u8]);
             }
             ClaimStep::Awaited(AwaitedLeader { address, version, rises }) => {
                 b.put(&[if rises { AWAITED_WITH_RISE } else { AWAITED }]);

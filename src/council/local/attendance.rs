@@ -118,6 +118,10 @@ impl Attendance {
         self.news_until
     }
 
+    pub(crate) fn has_known_leader_since(&self, at: Instant) -> bool {
+        self.has_known_leader && self.present_at > Some(at)
+    }
+
     /// Whether this node has known no leader for longer than any ordinary election takes.
     pub(crate) fn has_been_absent_long(&self, now: Instant, constants: &Constants) -> bool {
         !self.has_known_leader || self.is_absent_for(now, constants.promise() + SHORT_ABSENCE)

@@ -13,6 +13,8 @@ pub(in crate::node) struct Remarks {
     pub(in crate::node) has_old_origin: bool,
     /// A founding claim keeps a voter of the council from merging into another one.
     pub(in crate::node) is_bound: bool,
+    /// The leader runs the first release. The receiver may never meet it.
+    pub(in crate::node) has_old_leader: bool,
     /// For how many more milliseconds the leader [waits](super::waiting) at least.
     pub(in crate::node) wait_ms: u32,
 }
@@ -21,8 +23,8 @@ impl Remarks {
     /// The remarks on an announcement of this `cluster`. `check` is the claim check in the same datagram.
     pub(in crate::node) fn of(cluster: u64, check: Option<ClaimCheck>) -> Self {
         match check.filter(|it| it.cluster == cluster).map(|it| (it.step, it.age_ms)) {
-            Some((ClaimStep::Announced { has_old_origin, is_bound }, wait_ms)) => {
-                Self { has_old_origin, is_bound, wait_ms }
+            Some((ClaimStep::Announced { has_old_origin, is_bound, has_old_leader }, wait_ms)) => {
+                Self { has_old_origin, is_bound, has_old_leader, wait_ms }
             }
             _ => Self::default(),
         }
@@ -44,8 +46,11 @@ impl Announcements {
             && council.follows(Rule::TellOldOrigin);
         let is_bound = self.is_bound(protocols, cluster);
         let age_ms = self.wait_ms(protocols, now, announcement);
-        if has_old_origin || is_bound || age_ms > 0 {
-            let step = ClaimStep::Announced { has_old_origin, is_bound };
+        let has_old_leader =
+            announcement.leader().is_some_and(|it| protocols.swim.runs_first_release(it))
+                && council.follows(Rule::TellOfOldLeader);
+        if has_old_origin || is_bound || has_old_leader || age_ms > 0 {
+            let step = ClaimStep::Announced { has_old_origin, is_bound, has_old_leader };
             leader::encode_claim_check(&ClaimCheck { cluster, age_ms, step }, &mut out.builder);
         }
     }

@@ -90,7 +90,6 @@ impl Announcements {
         announcement: &Announcement,
         wait_ms: u32,
     ) {
-        self.yielding.note_wait(&protocols.council, now, from, announcement, wait_ms);
         // Members that pass the wait back and forth would prolong it.
         let counts = self.latest.leader() == Some(from) || self.term_known_at == now;
         if counts && *announcement == self.latest {

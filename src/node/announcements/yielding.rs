@@ -3,12 +3,13 @@
 
 use heapless::Vec;
 
+use super::Remarks;
 use super::memory::time_to_elect;
 use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
 use crate::address::Address;
 use crate::council::{
     Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME, PROMISE_MS_MAX, Role,
-    Rule,
+    Rule, Term, Voter,
 };
 use crate::member::State;
 use crate::node::protocols::Protocols;
@@ -24,6 +25,9 @@ const HEAD_START: Duration = Duration::from_secs(60);
 
 /// A follower tells its elected node this often for which leaders that node has to wait.
 const NEWS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// An elected node that has heard an announcement within this time needs no news of that term from its followers.
+const CURRENT_TIME: Duration = Duration::from_secs(5);
 
 /// What this node has heard of an unrelated council while its own one had a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,11 +51,17 @@ struct OtherCouncil {
     /// Since when all elected nodes there have said that they wait; `None` = the last one has not. They may replace each
     /// other, or restart again and again.
     waits_since: Option<Instant>,
+    /// When this node last waited for a council that [comes first](Self::precedence).
+    held_at: Instant,
+    /// The end of the longest wait for that council so far. An elected node cannot take a wait back.
+    awaited_until: Instant,
     overlap: Overlap,
     /// A founding claim keeps this node from merging into that council.
     is_refused: bool,
     /// A founding claim keeps that council from merging into this one.
     is_bound: bool,
+    /// A member has shown that the leader may run the first release.
+    may_be_old: bool,
 }
 
 impl OtherCouncil {
@@ -76,15 +86,19 @@ impl OtherCouncil {
         (self.leader.version.term, self.leader.cluster) < (own.term, own.cluster)
     }
 
+    /// A node waits for the councils in this order, from the greatest value: those with a lease, those with a lower token
+    /// than its own, and then the others, from the greatest token. Two nodes that wait for a third one would otherwise
+    /// find each other [stuck](Self::is_stuck) meanwhile, and begin to lead at once when that one is gone.
+    fn precedence(&self, council: &Council) -> (bool, bool, Option<(Term, u64)>) {
+        let is_below = self.is_below(council);
+        let token = (self.leader.version.term, self.leader.cluster);
+        (self.waits_since.is_none(), is_below, (!is_below).then_some(token))
+    }
+
     /// Whether the elected node there has got no lease: it is gone, or has waited for longer than an election takes,
     /// perhaps for this one. The node with the greater token finds that first, and has begun to lead before the other
-    /// one does. Until `held_until`, both may wait for the leader of a third council.
-    fn is_stuck<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        now: Instant,
-        held_until: Instant,
-    ) -> bool {
+    /// one does.
+    fn is_stuck<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
         let council = &protocols.council;
         let own_promise = council.record().state.constants.promise();
         let head_start = if self.is_below(council) {
@@ -93,20 +107,25 @@ impl OtherCouncil {
             HEAD_START + own_promise + own_promise
         };
         let time = time_to_elect(self.leader.promise_ms) + head_start;
-        let is_overdue = |since: Instant| now.since(since.max(held_until)) >= time;
+        let is_overdue = |since: Instant| now.since(since.max(self.held_at)) >= time;
         self.waits_since.is_some_and(|it| is_overdue(it) || !self.leader.is_live(protocols))
             && council.follows(Rule::BreakTieOfWaits)
     }
 
-    /// What an elected node has to do about that council, unless it is [stuck](Self::is_stuck).
+    /// What an elected node has to do about that council.
     fn wait<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> Option<Wait> {
         let (Protocols { council, swim, .. }, Self { leader, .. }) = (protocols, self);
         // The first release does not say that it has lost its lease, so the wait might never end.
-        let is_old = swim.runs_first_release(leader.node.address);
+        let Voter { id, address } = leader.node;
+        let is_old = swim.runs_first_release(address)
+            || self.may_be_old && !swim.runs_later_release(address, id);
         // Neither council gives way or rises, so resources would refuse the only leader for good.
         let stays_low = self.is_refused && self.is_bound && self.is_below(council);
         if self.overlap != Overlap::None
+            || council.has_had_leader_since(self.told_at)
+                && council.follows(Rule::YieldOnlyAfterAbsence)
             || !leader.is_unrelated(protocols)
+            || self.is_stuck(protocols, now)
             || (stays_low || is_old) && council.follows(Rule::LeadBesideLastingLeader)
             || !council.follows(Rule::AwaitUnrelatedLeader)
         {
@@ -123,7 +142,7 @@ impl OtherCouncil {
             now >= leases_end_at && !self.is_refused && council.follows(Rule::RiseAboveLostLeader);
         Some(Wait {
             cluster: leader.cluster,
-            leader: AwaitedLeader { address: leader.node.address, version: leader.version, rises },
+            leader: AwaitedLeader { address, version: leader.version, rises },
             // This node may have learned of the loss a second late.
             until: leases_end_at + NEWS_TIME,
         })
@@ -150,7 +169,7 @@ impl Wait {
 #[derive(Debug)]
 pub(in crate::node) struct Yielding {
     councils: Vec<OtherCouncil, COUNCILS>,
-    /// The last wait of which a follower has told this node.
+    /// The longest wait of which a follower has told this node.
     told: Option<Wait>,
     /// When this follower tells its elected node of the waits again; `None` = as soon as there is one.
     next_round_at: Option<Instant>,
@@ -183,9 +202,12 @@ impl Yielding {
                 told_at,
                 waits_until,
                 waits_since,
+                held_at: Instant::ZERO,
+                awaited_until: Instant::ZERO,
                 overlap,
                 is_refused,
                 is_bound,
+                may_be_old: false,
             };
             return self.insert(protocols, now, new);
         };
@@ -195,7 +217,7 @@ impl Yielding {
             || !known.leader.is_unrelated(protocols);
         if is_news {
             if leader.version.term != known.leader.version.term {
-                known.waits_until = Instant::ZERO;
+                (known.waits_until, known.may_be_old) = (Instant::ZERO, false);
             }
             known.leader = leader;
         }
@@ -222,22 +244,25 @@ impl Yielding {
         }
     }
 
-    /// Notes the [wait](super::waiting) that has come with an announcement of any council.
-    pub(super) fn note_wait(
+    /// Notes the remarks that have come with an announcement of any council.
+    pub(in crate::node) fn note_remarks<const N: usize>(
         &mut self,
-        council: &Council,
+        protocols: &Protocols<N>,
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        wait_ms: u32,
+        remarks: Remarks,
     ) {
+        let Protocols { council, swim, .. } = protocols;
         let Some(leader) = announcement.leader() else { return };
         let is_announced = |it: &&mut OtherCouncil| {
             (it.leader.cluster, it.leader.version.term)
                 == (announcement.cluster, announcement.id.term)
         };
         let Some(known) = self.councils.iter_mut().find(is_announced) else { return };
-        let until = now + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
+        // A member of the first release adds no remarks.
+        known.may_be_old |= remarks.has_old_leader || swim.runs_first_release(from);
+        let until = now + Duration::from_millis(remarks.wait_ms.min(PROMISE_MS_MAX).into());
         // Another member may have missed the news of the wait.
         known.waits_until = if leader == from { until } else { until.max(known.waits_until) };
         let waits = now < known.waits_until;
@@ -254,45 +279,55 @@ impl Yielding {
         self.councils.iter_mut().map(|it| &mut it.leader)
     }
 
-    /// The waits of an elected node, by the knowledge of this node. Those for leaders with a lease come first.
-    fn waits<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> Vec<Wait, COUNCILS> {
-        let (mut waits, mut held_until) = (Vec::new(), Instant::ZERO);
-        for has_lease in [true, false] {
-            for other in self.councils.iter().filter(|it| it.waits_since.is_none() == has_lease) {
-                let wait = other.wait(protocols, now);
-                let Some(wait) = wait.filter(|_| !other.is_stuck(protocols, now, held_until))
-                else {
-                    continue;
-                };
-                if has_lease && protocols.council.follows(Rule::BreakTieAfterThirdLeader) {
-                    held_until = held_until.max(wait.until);
-                }
-                // There is room for each council.
-                let _ = waits.push(wait);
-            }
+    /// The council that comes first among those whose wait is not over.
+    fn first(&self, council: &Council, now: Instant) -> Option<&OtherCouncil> {
+        let awaited = self.councils.iter().filter(|it| now < it.awaited_until);
+        awaited.max_by_key(|it| it.precedence(council))
+    }
+
+    /// Returns the waits of an elected node, by the knowledge of this node. Restarts the time for a tie with each council
+    /// that does not come first.
+    fn update_waits<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> Vec<Wait, COUNCILS> {
+        let update = |other: &mut OtherCouncil| {
+            let wait = other.wait(protocols, now)?;
+            other.awaited_until = other.awaited_until.max(wait.until);
+            Some(wait)
+        };
+        let waits = self.councils.iter_mut().filter_map(update).collect();
+        let council = &protocols.council;
+        let first = self.first(council, now).map(|it| it.precedence(council));
+        let later = self.councils.iter_mut().filter(|it| Some(it.precedence(council)) < first);
+        if council.follows(Rule::BreakTiesInOrder) {
+            later.for_each(|it| it.held_at = now);
         }
         waits
     }
 
     /// The leader of an unrelated council, if this node is elected and has to wait for it or for its leases.
-    pub(in crate::node) fn awaited_leader<const N: usize>(
+    pub(in crate::node) fn awaited_leader(
         &self,
-        protocols: &Protocols<N>,
+        council: &Council,
         now: Instant,
     ) -> Option<Address> {
-        let mut waits = self.waits(protocols, now).into_iter().chain(self.told);
-        let wait = waits.find(|it| now < it.until)?;
-        protocols.council.is_before_first_lease().then_some(wait.leader.address)
+        let known = self.first(council, now).map(|it| it.leader.node.address);
+        let told = self.told.filter(|it| now < it.until).map(|it| it.leader.address);
+        known.or(told).filter(|_| council.is_before_first_lease())
     }
 
     /// Delays the first lease of this elected node. Call this at least once a second.
     pub(in crate::node) fn apply_waits<const N: usize>(
-        &self,
+        &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
     ) {
         if protocols.council.is_before_first_lease() {
-            self.waits(protocols, now).iter().for_each(|it| it.apply(&mut protocols.council));
+            self.update_waits(protocols, now)
+                .iter()
+                .for_each(|it| it.apply(&mut protocols.council));
         }
     }
 
@@ -302,22 +337,30 @@ impl Yielding {
         council: &mut Council,
         now: Instant,
         from: Address,
-        (cluster, leader): (u64, AwaitedLeader),
+        (cluster, mut leader): (u64, AwaitedLeader),
         wait_ms: u32,
     ) {
-        // The follower may have missed the end of that leadership, or have restarted since the councils both led.
+        // The follower may have restarted or been cut off, and so not know that the two councils have led side by side.
+        let is_ordinary = council.elected_at().is_some_and(|at| council.has_had_leader_lately(at))
+            && council.follows(Rule::YieldOnlyAfterAbsence);
         let knows_better = self.councils.iter().any(|it| {
-            let is_current = it.is_recent(now) && it.leader.version.term >= leader.version.term;
-            it.leader.cluster == cluster && (is_current || it.overlap == Overlap::WithLeader)
+            let is_current =
+                now.since(it.told_at) < CURRENT_TIME || it.leader.retracted_at.is_some();
+            let knows_term = is_current && it.leader.version.term >= leader.version.term;
+            it.leader.cluster == cluster && (knows_term || it.overlap == Overlap::WithLeader)
         });
-        if council.is_before_first_lease()
-            && council.peers().any(|it| it.voter.address == from)
-            && !knows_better
-        {
-            let longest = Duration::from_millis(PROMISE_MS_MAX.into()) + NEWS_TIME;
-            let until = now + longest.min(Duration::from_millis(wait_ms.into()));
-            self.told.insert(Wait { cluster, leader, until }).apply(council);
+        let is_peer = council.peers().any(|it| it.voter.address == from);
+        if !council.is_before_first_lease() || !is_peer || is_ordinary || knows_better {
+            return;
         }
+        // The follower may not read the founding claim.
+        leader.rises &=
+            !council.is_bound(&Announcement { cluster, id: leader.version, ..Announcement::NONE });
+        let longest = Duration::from_millis(PROMISE_MS_MAX.into()) + NEWS_TIME;
+        let until = now + longest.min(Duration::from_millis(wait_ms.into()));
+        let wait = Wait { cluster, leader, until };
+        wait.apply(council);
+        self.told = self.told.filter(|it| it.until > until).or(Some(wait));
     }
 
     pub(super) fn poll_timeout(&self) -> Instant {
@@ -336,7 +379,7 @@ impl Yielding {
             return false;
         }
         let next = waiting_leader(protocols, now)
-            .and_then(|to| Some((to, *self.waits(protocols, now).get(self.sent)?)));
+            .and_then(|to| Some((to, *self.update_waits(protocols, now).get(self.sent)?)));
         let Some((to, Wait { cluster, leader, until })) = next else {
             self.next_round_at = (core::mem::take(&mut self.sent) > 0).then(|| now + NEWS_INTERVAL);
             return false;

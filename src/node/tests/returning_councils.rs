@@ -422,8 +422,12 @@ fn mutant_whose_followers_do_not_tell_of_an_unrelated_leader_is_found() {
 #[test]
 fn mutant_that_breaks_a_tie_beside_a_third_leader_is_found() {
     assert_needed(
-        Rule::BreakTieAfterThirdLeader,
+        Rule::BreakTiesInOrder,
         two_returning_councils_wait_for_the_leader_of_a_third_one_and_then_for_each_other,
+    );
+    assert_needed(
+        Rule::BreakTiesInOrder,
+        two_councils_that_wait_for_a_third_one_without_a_lease_do_not_begin_to_lead_at_once,
     );
 }
 
@@ -451,5 +455,107 @@ fn elected_node_yields_only_to_news_of_a_voter_and_only_before_its_first_lease()
         tell(&mut cluster, is_from_voter);
         cluster.run(20_000);
         assert_eq!(cluster.leader().is_none(), is_from_voter);
+    }
+}
+
+/// The returning voters reach only one follower of that leader.
+#[test]
+fn returning_voters_do_not_wait_for_a_leader_of_the_first_release_that_they_never_meet() {
+    let mut cluster = Cluster::with_councils(0, &[3]);
+    let older = cluster.switch_off(3);
+    cluster.first_release.push(YOUNGER);
+    (0..3).for_each(|at| _ = cluster.start(YOUNGER + at, None));
+    cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(40_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.walls = (0..3).flat_map(|old| [0, 1].map(|new| [OLDER + old, YOUNGER + new])).collect();
+    cluster.switch_on(older);
+    cluster.keep_councils_apart();
+    cluster.run(15_000);
+    assert_eq!(cluster.leading_versions().len(), 2);
+}
+
+#[test]
+fn mutant_that_does_not_tell_of_an_old_leader_is_found() {
+    assert_needed(
+        Rule::TellOfOldLeader,
+        returning_voters_do_not_wait_for_a_leader_of_the_first_release_that_they_never_meet,
+    );
+}
+
+/// A follower is cut off, and hears a stray council, which is gone when the follower returns.
+#[test]
+fn council_that_a_follower_has_heard_before_the_last_lease_delays_no_transfer() {
+    for successor in [1, 2] {
+        let mut cluster = Cluster::with_councils(0, &[3, 1]);
+        let (running, mut stray) = (cluster.switch_off(3), cluster.switch_off(1));
+        stray[0].disk.as_mut().unwrap().state.id.seq = 2;
+        set_promise(&mut stray, 30_000);
+        cluster.switch_on(stray);
+        cluster.run(40_000);
+        let stray = cluster.switch_off(1);
+        cluster.switch_on(running);
+        cluster.run(20_000);
+        let leader = cluster.leader().unwrap();
+        cluster.hosts.swap(0, leader);
+        let [first, second, follower] = [0, 1, 2].map(|at| cluster.hosts[at].address.octets()[15]);
+        cluster.walls =
+            [first, second].iter().flat_map(|it| [[*it, follower], [*it, YOUNGER]]).collect();
+        cluster.run(5_000);
+        cluster.hosts.extend(stray);
+        cluster.hosts[3].node.join(cluster.now, address(follower)).unwrap();
+        cluster.keep_councils_apart();
+        cluster.run(40_000);
+        assert_eq!(cluster.hosts[2].node.other_council(), Some(address(YOUNGER)));
+        cluster.remove(3);
+        cluster.walls.clear();
+        cluster.run(6_000);
+        cluster.transfer_to(successor);
+        cluster.run(3_000);
+        assert_eq!(cluster.leader(), Some(successor));
+    }
+}
+
+/// Only the leader reaches the stray council. After its restart, it does not know that the two have led side by side.
+#[test]
+fn restarted_follower_does_not_stop_a_council_that_has_led_beside_another_one() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    cluster.keep_councils_apart();
+    cluster.walls =
+        (1..3).flat_map(|old| (0..3).map(move |new| [OLDER + old, YOUNGER + new])).collect();
+    let leader = cluster.switch_off(1);
+    cluster.run_until("an elected node", |it| {
+        it.hosts.iter().any(|host| host.node.council().is_before_first_lease())
+    });
+    cluster.switch_on(leader);
+    cluster.keep_councils_apart();
+    cluster.run(15_000);
+    assert_eq!(cluster.leading_versions().len(), 2);
+}
+
+#[test]
+fn mutant_that_yields_in_an_ordinary_election_is_found() {
+    let rule = Rule::YieldOnlyAfterAbsence;
+    assert_needed(rule, council_that_a_follower_has_heard_before_the_last_lease_delays_no_transfer);
+    assert_needed(rule, restarted_follower_does_not_stop_a_council_that_has_led_beside_another_one);
+}
+
+/// The elected node of the third council has the greatest or the lowest token, and is lost before its first lease.
+#[test]
+fn two_councils_that_wait_for_a_third_one_without_a_lease_do_not_begin_to_lead_at_once() {
+    for (seed, is_above) in (0..8).zip([true, false].into_iter().cycle()) {
+        let mut cluster = Cluster::with_councils(seed, &[3, 1, 1]);
+        let (mut third, mut others) = (cluster.switch_off(3), cluster.switch_off(2));
+        others.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq += 1);
+        raise_tokens(if is_above { &mut third } else { &mut others });
+        set_promise(&mut third, 300_000);
+        cluster.switch_on(third);
+        cluster.run(10_000);
+        cluster.switch_on(others);
+        cluster.keep_councils_apart();
+        cluster.run_without_leader(90_000);
+        cluster.switch_off(3);
+        cluster.run_with_at_most_one_leader(400);
+        assert!(cluster.leader().is_some(), "{seed}");
     }
 }

@@ -90,9 +90,10 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
-            ClaimStep::Announced { has_old_origin, is_bound } => {
+            ClaimStep::Announced { has_old_origin, is_bound, has_old_leader } => {
                 output.flag("old_origin", has_old_origin);
                 output.flag("bound", is_bound);
+                output.flag("old_leader", has_old_leader);
                 ("announced", None)
             }
             ClaimStep::Awaited(leader) => {
