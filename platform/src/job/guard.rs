@@ -25,6 +25,9 @@ use crate::os::{self, Reason};
 /// get SIGTERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The signals with which a user asks a program to end.
+const ENDING_SIGNALS: [i32; 4] = [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGTERM];
+
 /// The exit status when midge itself has failed, as with timeout(1).
 pub(crate) const FAILED: u8 = 125;
 
@@ -273,6 +276,10 @@ impl Guard<'_> {
                     // While there is no outcome, the command is not reaped, so no other process can have its PID.
                     if self.shared.outcome().is_none() {
                         tree::signal(self.command, signal);
+                        // A stopped command reacts only after SIGCONT. It must not wake up when its time is over.
+                        if ENDING_SIGNALS.contains(&signal) && now < self.certificate.sigterm_at() {
+                            tree::signal(self.command, libc::SIGCONT);
+                        }
                     }
                 }
             }

@@ -1,6 +1,6 @@
 //! Signals to `midge lead`, to its guard and to its command.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::Stdio;
@@ -56,6 +56,23 @@ fn sigterm_ends_the_command_and_midge_lead() {
     let (mut lead, _lines) = running(&council.agents[0], script);
     kill(pid_of(&lead), Signal::SIGTERM).unwrap();
     assert_eq!(lead.wait().unwrap().code(), Some(3));
+}
+
+#[test]
+fn signal_that_asks_for_the_end_reaches_a_stopped_command() {
+    let council = council_of_one();
+    for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM] {
+        let script = "trap 'exit 3' HUP INT QUIT TERM; echo ready; kill -STOP $$";
+        let (mut lead, _lines) = running(&council.agents[0], script);
+        let stat = format!("/proc/{}/stat", child_of(child_of(pid_of(&lead))));
+        eventually("the command is stopped", || {
+            let state = fs::read_to_string(&stat).unwrap();
+            if state.contains(") T ") { Ok(()) } else { Err(state) }
+        });
+        kill(pid_of(&lead), signal).unwrap();
+        let end = || lead.try_wait().unwrap().ok_or_else(|| format!("it runs after {signal}"));
+        assert_eq!(eventually("midge lead ends", end).code(), Some(3));
+    }
 }
 
 /// midge ends the processes that a command leaves behind. It prints a message about them only if the command has ended
