@@ -15,7 +15,9 @@ use nix::unistd::{Pid, read, setsid, write};
 use super::lifeline::Lifeline;
 use super::priority::Priority;
 use super::tree::{self, Children};
-use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, Shared, wait};
+use super::{
+    ALARM_MARGIN, Answer, Certificate, Command, ENDING_SIGNALS, Lease, Loss, Outcome, Shared, wait,
+};
 use crate::child::{next_ended, pipe, reap};
 use crate::logger::complain;
 use crate::monotonic::{Alarm, Waker};
@@ -24,9 +26,6 @@ use crate::os::{self, Reason};
 /// After the command has ended, the processes that it has left behind have this long for their last output. Then they
 /// get SIGTERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The signals with which a user asks a program to end.
-const ENDING_SIGNALS: [i32; 4] = [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGTERM];
 
 /// The exit status when midge itself has failed, as with timeout(1).
 pub(crate) const FAILED: u8 = 125;

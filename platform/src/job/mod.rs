@@ -267,6 +267,10 @@ impl Signals {
     }
 }
 
+/// The signals that ask a program to end.
+const ENDING_SIGNALS: [i32; 5] =
+    [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGALRM, libc::SIGTERM];
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Received {
     pub(crate) signal: i32,
@@ -280,8 +284,7 @@ impl Received {
     /// Whether this signal tells this process to end. The answer is no if the process ignores the signal, for example
     /// SIGHUP under nohup(1).
     pub(crate) fn ends_programs(self) -> bool {
-        let ends = [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGALRM, libc::SIGTERM];
-        ends.contains(&self.signal) && os::signal_action(self.signal)[0] != libc::SIG_IGN
+        ENDING_SIGNALS.contains(&self.signal) && os::signal_action(self.signal)[0] != libc::SIG_IGN
     }
 }
 
