@@ -139,7 +139,7 @@ fn signal_that_comes_after_the_end_of_the_command_changes_nothing() {
     kill(pid_of(&lead), Signal::SIGSTOP).unwrap();
     writeln!(lead.stdin.take().unwrap()).unwrap();
     eventually("the guard ends after its command", || {
-        let stat = std::fs::read_to_string(format!("/proc/{guard}/stat")).unwrap();
+        let stat = fs::read_to_string(format!("/proc/{guard}/stat")).unwrap();
         if stat.contains(") Z ") { Ok(()) } else { Err(stat) }
     });
     kill(pid_of(&lead), Signal::SIGUSR1).unwrap();

@@ -169,8 +169,10 @@ impl Wait {
 #[derive(Debug)]
 pub(in crate::node) struct Yielding {
     councils: Vec<OtherCouncil, COUNCILS>,
-    /// The longest wait of which a follower has told this node.
-    told: Option<Wait>,
+    /// The end of the longest wait of which a follower has told this node.
+    told_until: Instant,
+    /// The leader for which that wait is.
+    told_leader: Address,
     /// When this follower tells its elected node of the waits again; `None` = as soon as there is one.
     next_round_at: Option<Instant>,
     /// How many waits it has told of in the present round.
@@ -178,8 +180,13 @@ pub(in crate::node) struct Yielding {
 }
 
 impl Yielding {
-    pub(super) const NONE: Self =
-        Self { councils: Vec::new(), told: None, next_round_at: None, sent: 0 };
+    pub(super) const NONE: Self = Self {
+        councils: Vec::new(),
+        told_until: Instant::ZERO,
+        told_leader: Address::NONE,
+        next_round_at: None,
+        sent: 0,
+    };
 
     /// Notes an announcement of an unrelated council with a leader, which `from` has sent. `is_bound` = a member has said
     /// that a founding claim binds that council.
@@ -314,7 +321,7 @@ impl Yielding {
         now: Instant,
     ) -> Option<Address> {
         let known = self.first(council, now).map(|it| it.leader.node.address);
-        let told = self.told.filter(|it| now < it.until).map(|it| it.leader.address);
+        let told = (now < self.told_until).then_some(self.told_leader);
         known.or(told).filter(|_| council.is_before_first_lease())
     }
 
@@ -358,9 +365,10 @@ impl Yielding {
             !council.is_bound(&Announcement { cluster, id: leader.version, ..Announcement::NONE });
         let longest = Duration::from_millis(PROMISE_MS_MAX.into()) + NEWS_TIME;
         let until = now + longest.min(Duration::from_millis(wait_ms.into()));
-        let wait = Wait { cluster, leader, until };
-        wait.apply(council);
-        self.told = self.told.filter(|it| it.until > until).or(Some(wait));
+        Wait { cluster, leader, until }.apply(council);
+        if until > self.told_until {
+            (self.told_until, self.told_leader) = (until, leader.address);
+        }
     }
 
     pub(super) fn poll_timeout(&self) -> Instant {
