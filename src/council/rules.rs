@@ -269,6 +269,8 @@ pub enum Rule {
     TellOfOldLeader,
     /// A follower tells its elected node of an unrelated leader for which that node has to wait.
     TellOfUnrelatedLeader,
+    /// It does so only if it has lately heard that leader itself.
+    TellOnlyOfHeardLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

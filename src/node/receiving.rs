@@ -89,7 +89,13 @@ impl<const N: usize> Node<N> {
                 let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement.clone(), added);
                 let Self { protocols, announcements, .. } = self;
-                announcements.yielding.note_remarks(protocols, now, from, &announcement, remarks);
+                announcements.yielding.note_remarks(
+                    &protocols.council,
+                    now,
+                    from,
+                    &announcement,
+                    remarks,
+                );
                 announcements.handle_wait(protocols, now, from, &announcement, wait_ms);
                 true
             }

@@ -9,7 +9,7 @@ use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
 use crate::address::Address;
 use crate::council::{
     Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME, PROMISE_MS_MAX, Role,
-    Rule, Term, Voter,
+    Rule, Term,
 };
 use crate::member::State;
 use crate::node::protocols::Protocols;
@@ -46,6 +46,8 @@ struct OtherCouncil {
     leader: OtherLeader,
     /// When a member last announced the council with a leader.
     told_at: Instant,
+    /// When the leader itself last did so; `None` = this node has only heard other members.
+    heard_at: Option<Instant>,
     /// That leader has said that it has no lease before this instant.
     waits_until: Instant,
     /// Since when all elected nodes there have said that they wait; `None` = the last one has not. They may replace each
@@ -60,8 +62,8 @@ struct OtherCouncil {
     is_refused: bool,
     /// A founding claim keeps that council from merging into this one.
     is_bound: bool,
-    /// A member has shown that the leader may run the first release.
-    may_be_old: bool,
+    /// A member has said that the leader runs the first release.
+    is_old: bool,
 }
 
 impl OtherCouncil {
@@ -116,9 +118,7 @@ impl OtherCouncil {
     fn wait<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> Option<Wait> {
         let (Protocols { council, swim, .. }, Self { leader, .. }) = (protocols, self);
         // The first release does not say that it has lost its lease, so the wait might never end.
-        let Voter { id, address } = leader.node;
-        let is_old = swim.runs_first_release(address)
-            || self.may_be_old && !swim.runs_later_release(address, id);
+        let is_old = self.is_old || swim.runs_first_release(leader.node.address);
         // Neither council gives way or rises, so resources would refuse the only leader for good.
         let stays_low = self.is_refused && self.is_bound && self.is_below(council);
         if self.overlap != Overlap::None
@@ -133,8 +133,12 @@ impl OtherCouncil {
         }
         let led_at = if self.may_lead(protocols, now) {
             now
+        } else if leader.is_live(protocols) {
+            // No member announces it any more.
+            return None;
         } else {
-            leader.lost_at(protocols).filter(|_| !leader.is_live(protocols))?
+            // It may have been lost before this node has learned of any member there.
+            leader.lost_at(protocols).unwrap_or(Instant::ZERO)
         };
         let leases_end_at = led_at + Duration::from_millis(leader.promise_ms.into());
         // An earlier rise could chase the election in which the other council rises above this one.
@@ -142,7 +146,7 @@ impl OtherCouncil {
             now >= leases_end_at && !self.is_refused && council.follows(Rule::RiseAboveLostLeader);
         Some(Wait {
             cluster: leader.cluster,
-            leader: AwaitedLeader { address, version: leader.version, rises },
+            leader: AwaitedLeader { address: leader.node.address, version: leader.version, rises },
             // This node may have learned of the loss a second late.
             until: leases_end_at + NEWS_TIME,
         })
@@ -202,19 +206,18 @@ impl Yielding {
         let is_refused = protocols.council.is_bound(announcement);
         let Some(known) = self.councils.iter_mut().find(|it| it.leader.cluster == leader.cluster)
         else {
-            let (waits_until, waits_since, overlap) = (Instant::ZERO, None, Overlap::None);
-            let told_at = now;
             let new = OtherCouncil {
                 leader,
-                told_at,
-                waits_until,
-                waits_since,
+                told_at: now,
+                heard_at: None,
+                waits_until: Instant::ZERO,
+                waits_since: None,
                 held_at: Instant::ZERO,
                 awaited_until: Instant::ZERO,
-                overlap,
+                overlap: Overlap::None,
                 is_refused,
                 is_bound,
-                may_be_old: false,
+                is_old: false,
             };
             return self.insert(protocols, now, new);
         };
@@ -224,7 +227,7 @@ impl Yielding {
             || !known.leader.is_unrelated(protocols);
         if is_news {
             if leader.version.term != known.leader.version.term {
-                (known.waits_until, known.may_be_old) = (Instant::ZERO, false);
+                (known.waits_until, known.is_old) = (Instant::ZERO, false);
             }
             known.leader = leader;
         }
@@ -252,23 +255,24 @@ impl Yielding {
     }
 
     /// Notes the remarks that have come with an announcement of any council.
-    pub(in crate::node) fn note_remarks<const N: usize>(
+    pub(in crate::node) fn note_remarks(
         &mut self,
-        protocols: &Protocols<N>,
+        council: &Council,
         now: Instant,
         from: Address,
         announcement: &Announcement,
         remarks: Remarks,
     ) {
-        let Protocols { council, swim, .. } = protocols;
         let Some(leader) = announcement.leader() else { return };
         let is_announced = |it: &&mut OtherCouncil| {
             (it.leader.cluster, it.leader.version.term)
                 == (announcement.cluster, announcement.id.term)
         };
         let Some(known) = self.councils.iter_mut().find(is_announced) else { return };
-        // A member of the first release adds no remarks.
-        known.may_be_old |= remarks.has_old_leader || swim.runs_first_release(from);
+        known.is_old |= remarks.has_old_leader;
+        if leader == from {
+            known.heard_at = Some(now);
+        }
         let until = now + Duration::from_millis(remarks.wait_ms.min(PROMISE_MS_MAX).into());
         // Another member may have missed the news of the wait.
         known.waits_until = if leader == from { until } else { until.max(known.waits_until) };
@@ -294,13 +298,19 @@ impl Yielding {
 
     /// Returns the waits of an elected node, by the knowledge of this node. Restarts the time for a tie with each council
     /// that does not come first.
+    ///
+    /// Members may go on announcing a leader that is lost, and one follower could then stop its council for good. So a
+    /// follower waits only for a leader that it hears itself.
     fn update_waits<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,
     ) -> Vec<Wait, COUNCILS> {
         let update = |other: &mut OtherCouncil| {
-            let wait = other.wait(protocols, now)?;
+            let counts = protocols.council.role() == Role::Leader
+                || other.heard_at.is_some_and(|at| now.since(at) < UNRELATED_TIMEOUT)
+                || !protocols.council.follows(Rule::TellOnlyOfHeardLeader);
+            let wait = other.wait(protocols, now).filter(|it| counts || it.leader.rises)?;
             other.awaited_until = other.awaited_until.max(wait.until);
             Some(wait)
         };

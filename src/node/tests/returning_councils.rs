@@ -259,10 +259,9 @@ fn waiting_node_rises_before_it_follows_a_leader_that_is_lost() {
 
 #[test]
 fn mutant_that_follows_a_lost_leader_with_a_lower_token_is_found() {
-    assert_needed(
-        Rule::RiseAboveLostLeader,
-        waiting_node_rises_before_it_follows_a_leader_that_is_lost,
-    );
+    let rule = Rule::RiseAboveLostLeader;
+    assert_needed(rule, waiting_node_rises_before_it_follows_a_leader_that_is_lost);
+    assert_needed(rule, returning_voters_rise_above_a_leader_that_was_lost_before_their_return);
 }
 
 #[test]
@@ -558,4 +557,66 @@ fn two_councils_that_wait_for_a_third_one_without_a_lease_do_not_begin_to_lead_a
         cluster.run_with_at_most_one_leader(400);
         assert!(cluster.leader().is_some(), "{seed}");
     }
+}
+
+/// Starts the returning voters. Two of them elect a node, and the third one then hears of the younger council, but only
+/// from the member `relay`.
+fn return_with_one_link(cluster: &mut Cluster, mut returning: List<Host>, relay: u8) {
+    let pairs = (0..3).flat_map(|old| (0..4).map(move |new| [OLDER + old, YOUNGER + new]));
+    cluster.walls = pairs.filter(|it| *it != [OLDER + 2, relay]).collect();
+    let follower = returning.split_off(2);
+    cluster.switch_on(returning);
+    cluster.run_until("an elected node", |it| {
+        it.hosts.iter().any(|host| host.node.council().is_before_first_lease())
+    });
+    cluster.switch_on(follower);
+    cluster.keep_councils_apart();
+}
+
+/// The follower could not tell whether that leader is still there.
+#[test]
+fn follower_does_not_stop_its_council_for_a_leader_that_it_has_not_heard_itself() {
+    let mut cluster = Cluster::with_two_councils(0);
+    let returning = cluster.switch_off(3);
+    return_with_one_link(&mut cluster, returning, YOUNGER + 3);
+    cluster.run(15_000);
+    assert_eq!(cluster.leading_versions().len(), 2);
+}
+
+#[test]
+fn mutant_whose_follower_tells_of_a_leader_that_it_has_not_heard_is_found() {
+    assert_needed(
+        Rule::TellOnlyOfHeardLeader,
+        follower_does_not_stop_its_council_for_a_leader_that_it_has_not_heard_itself,
+    );
+}
+
+#[test]
+fn returning_voters_rise_above_a_leader_that_was_lost_before_their_return() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(3));
+    raise_tokens(&mut running);
+    cluster.switch_on(running);
+    cluster.run(20_000);
+    let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
+    cluster.hosts.swap(0, leader);
+    cluster.switch_off(2);
+    cluster.run(20_000);
+    let survivor = cluster.hosts[0].address.octets()[15];
+    return_with_one_link(&mut cluster, returning, survivor);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.leading_versions()[0].is_above(before));
+}
+
+#[test]
+fn returning_voters_wait_for_a_leader_that_a_member_of_the_first_release_announces() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let older = cluster.switch_off(3);
+    cluster.first_release.push(YOUNGER + 3);
+    cluster.start(YOUNGER + 3, None);
+    cluster.run(20_000);
+    cluster.separate_voters();
+    cluster.switch_on(older);
+    cluster.run_with_at_most_one_leader(30);
+    assert_eq!(cluster.leader(), Some(0));
 }
