@@ -271,6 +271,8 @@ pub enum Rule {
     TellOfUnrelatedLeader,
     /// It does so only if it has lately heard that leader itself.
     TellOnlyOfHeardLeader,
+    /// It does so only if that leader has a greater token than its own council had when the follower started.
+    TellOnlyOfUsableLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

@@ -386,18 +386,24 @@ impl Yielding {
     }
 
     /// The elected node may not hear the other council. So its followers tell it of their waits until it has a lease.
-    /// Returns `false` if no datagram is due.
+    /// `first_term` is the earliest term of its council that this node knows. Returns `false` if no datagram is due.
     pub(in crate::node) fn encode_news<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
+        first_term: Term,
         out: &mut Outgoing<'_>,
     ) -> bool {
         if self.next_round_at.is_some_and(|at| now < at) {
             return false;
         }
-        let next = waiting_leader(protocols, now)
-            .and_then(|to| Some((to, *self.update_waits(protocols, now).get(self.sent)?)));
+        let next = waiting_leader(protocols, now).and_then(|to| {
+            // Resources refuse a leader with a token below the earlier ones of this council, so it must not be the only one.
+            let tells_of_all = !protocols.council.follows(Rule::TellOnlyOfUsableLeader);
+            let waits = self.update_waits(protocols, now).into_iter();
+            let mut usable = waits.filter(|it| it.leader.version.term > first_term || tells_of_all);
+            Some((to, usable.nth(self.sent)?))
+        });
         let Some((to, Wait { cluster, leader, until })) = next else {
             self.next_round_at = (core::mem::take(&mut self.sent) > 0).then(|| now + NEWS_INTERVAL);
             return false;

@@ -620,3 +620,23 @@ fn returning_voters_wait_for_a_leader_that_a_member_of_the_first_release_announc
     cluster.run_with_at_most_one_leader(30);
     assert_eq!(cluster.leader(), Some(0));
 }
+
+/// Resources have seen greater tokens than that of the other leader.
+#[test]
+fn follower_does_not_stop_its_council_for_a_leader_with_a_lower_token_than_before() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let mut returning = cluster.switch_off(3);
+    raise_tokens(&mut returning);
+    returning.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.term = it.term);
+    return_with_one_link(&mut cluster, returning, YOUNGER);
+    cluster.run(15_000);
+    assert_eq!(cluster.leading_versions().len(), 2);
+}
+
+#[test]
+fn mutant_whose_follower_tells_of_a_leader_that_resources_refuse_is_found() {
+    assert_needed(
+        Rule::TellOnlyOfUsableLeader,
+        follower_does_not_stop_its_council_for_a_leader_with_a_lower_token_than_before,
+    );
+}
