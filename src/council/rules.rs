@@ -271,7 +271,7 @@ pub enum Rule {
     TellOfUnrelatedLeader,
     /// It does so only if it has lately heard that leader itself.
     TellOnlyOfHeardLeader,
-    /// It does so only if that leader has a greater token than its own council had when the follower started.
+    /// It does so only if that leader has a greater token than its own council may have used.
     TellOnlyOfUsableLeader,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,

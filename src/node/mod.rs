@@ -213,6 +213,7 @@ impl<const N: usize> Node<N> {
         self.end_news = EndNews::after_start(&self.protocols.council);
         self.claim_checks = ClaimChecks::NONE;
         self.abstentions = Abstentions::NONE;
+        self.announcements.yielding.note_used_term(&self.protocols.council);
         self.first_term = self.protocols.council.record().state.id.term;
         self.requests = Requests::NONE;
         self.answers = Answers::NONE;
@@ -442,6 +443,9 @@ impl<const N: usize> Node<N> {
         let Self { protocols, announcements, tasks, .. } = self;
         let clocks = protocols.clocks(now);
         protocols.council.continue_rise(&clocks);
+        if protocols.council.has_had_leader_lately(now) {
+            announcements.yielding.note_used_term(&protocols.council);
+        }
         let leads = protocols.council.role() == Role::Leader;
         if leads {
             tasks.watch.silences.count(&protocols.council, now);

@@ -34,7 +34,7 @@ impl<const N: usize> Node<N> {
             || self.announcements.encode_question(&mut self.protocols, now, needs_lease, out)
             || self.announcements.encode_pre_vote_for_leader(&mut self.protocols, out)
             || self.announcements.encode_announcement(&mut self.protocols, now, out)
-            || self.announcements.yielding.encode_news(&mut self.protocols, now, self.first_term, out)
+            || self.announcements.yielding.encode_news(&mut self.protocols, now, out)
             || self.end_news.encode_next(&mut self.protocols, now, out)
             || self.claim_checks.encode_next(&mut self.protocols, now, since, question, out)
             || self.inquiry_rounds.encode_next(&mut self.protocols, now, &self.claim_checks, out)

@@ -133,12 +133,9 @@ impl OtherCouncil {
         }
         let led_at = if self.may_lead(protocols, now) {
             now
-        } else if leader.is_live(protocols) {
-            // No member announces it any more.
-            return None;
         } else {
-            // It may have been lost before this node has learned of any member there.
-            leader.lost_at(protocols).unwrap_or(Instant::ZERO)
+            // A leader without a row in the member table is not lost: the row may still be on its way.
+            leader.lost_at(protocols).filter(|_| !leader.is_live(protocols))?
         };
         let leases_end_at = led_at + Duration::from_millis(leader.promise_ms.into());
         // An earlier rise could chase the election in which the other council rises above this one.
@@ -177,6 +174,8 @@ pub(in crate::node) struct Yielding {
     told_until: Instant,
     /// The leader for which that wait is.
     told_leader: Address,
+    /// The last term of this node's council that may have had a lease.
+    used_term: Term,
     /// When this follower tells its elected node of the waits again; `None` = as soon as there is one.
     next_round_at: Option<Instant>,
     /// How many waits it has told of in the present round.
@@ -188,9 +187,15 @@ impl Yielding {
         councils: Vec::new(),
         told_until: Instant::ZERO,
         told_leader: Address::NONE,
+        used_term: Term::ZERO,
         next_round_at: None,
         sent: 0,
     };
+
+    /// Call this when the node starts, and whenever its council has had a leader lately.
+    pub(in crate::node) const fn note_used_term(&mut self, council: &Council) {
+        self.used_term = council.record().state.id.term;
+    }
 
     /// Notes an announcement of an unrelated council with a leader, which `from` has sent. `is_bound` = a member has said
     /// that a founding claim binds that council.
@@ -386,12 +391,11 @@ impl Yielding {
     }
 
     /// The elected node may not hear the other council. So its followers tell it of their waits until it has a lease.
-    /// `first_term` is the earliest term of its council that this node knows. Returns `false` if no datagram is due.
+    /// Returns `false` if no datagram is due.
     pub(in crate::node) fn encode_news<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
-        first_term: Term,
         out: &mut Outgoing<'_>,
     ) -> bool {
         if self.next_round_at.is_some_and(|at| now < at) {
@@ -401,7 +405,8 @@ impl Yielding {
             // Resources refuse a leader with a token below the earlier ones of this council, so it must not be the only one.
             let tells_of_all = !protocols.council.follows(Rule::TellOnlyOfUsableLeader);
             let waits = self.update_waits(protocols, now).into_iter();
-            let mut usable = waits.filter(|it| it.leader.version.term > first_term || tells_of_all);
+            let mut usable =
+                waits.filter(|it| it.leader.version.term > self.used_term || tells_of_all);
             Some((to, usable.nth(self.sent)?))
         });
         let Some((to, Wait { cluster, leader, until })) = next else {

@@ -259,9 +259,10 @@ fn waiting_node_rises_before_it_follows_a_leader_that_is_lost() {
 
 #[test]
 fn mutant_that_follows_a_lost_leader_with_a_lower_token_is_found() {
-    let rule = Rule::RiseAboveLostLeader;
-    assert_needed(rule, waiting_node_rises_before_it_follows_a_leader_that_is_lost);
-    assert_needed(rule, returning_voters_rise_above_a_leader_that_was_lost_before_their_return);
+    assert_needed(
+        Rule::RiseAboveLostLeader,
+        waiting_node_rises_before_it_follows_a_leader_that_is_lost,
+    );
 }
 
 #[test]
@@ -591,21 +592,27 @@ fn mutant_whose_follower_tells_of_a_leader_that_it_has_not_heard_is_found() {
     );
 }
 
+/// The announcement comes with a hello, before the row of its leader. After a rise, the other council would have to rise
+/// in turn before the merge.
 #[test]
-fn returning_voters_rise_above_a_leader_that_was_lost_before_their_return() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(3));
+fn elected_node_does_not_rise_above_a_leader_that_is_no_member_yet() {
+    let mut cluster = Cluster::with_councils(0, &[1, 3]);
+    let (mut returning, mut running) = (cluster.switch_off(1), cluster.switch_off(3));
+    returning[0].disk.as_mut().unwrap().state.id.seq = 2;
     raise_tokens(&mut running);
     cluster.switch_on(running);
     cluster.run(20_000);
     let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-    cluster.hosts.swap(0, leader);
-    cluster.switch_off(2);
-    cluster.run(20_000);
-    let survivor = cluster.hosts[0].address.octets()[15];
-    return_with_one_link(&mut cluster, returning, survivor);
-    cluster.run_until("a leader", |it| it.leader().is_some());
-    assert!(cluster.leading_versions()[0].is_above(before));
+    let running = cluster.switch_off(3);
+    cluster.switch_on(returning);
+    cluster.hosts.extend(running);
+    cluster.run_until("an elected node", |it| it.hosts[0].node.council().is_before_first_lease());
+    cluster.run(200);
+    let follower = cluster.hosts[1 + (leader + 1) % 3].address;
+    cluster.hosts[0].node.join(cluster.now, follower).unwrap();
+    cluster.run_with_at_most_one_leader(20);
+    cluster.assert_all_in_council_of(YOUNGER);
+    assert_eq!(cluster.leading_versions()[0].term, before.term);
 }
 
 #[test]
@@ -628,7 +635,9 @@ fn follower_does_not_stop_its_council_for_a_leader_with_a_lower_token_than_befor
     let mut returning = cluster.switch_off(3);
     raise_tokens(&mut returning);
     returning.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.term = it.term);
+    let founding_term = returning[2].node.first_term();
     return_with_one_link(&mut cluster, returning, YOUNGER);
+    cluster.hosts[5].node.restore_first_term(founding_term);
     cluster.run(15_000);
     assert_eq!(cluster.leading_versions().len(), 2);
 }
