@@ -273,6 +273,10 @@ pub enum Rule {
     TellOnlyOfHeardLeader,
     /// It does so only if that leader has a greater token than its own council may have used.
     TellOnlyOfUsableLeader,
+    /// The record of an unrelated council that replaces another one takes over the time of its tie.
+    KeepTieInFullList,
+    /// A leader that asks another one to rise says that it is still elected.
+    StayElectedInRequest,
     /// A council that a founding claim binds has a higher rank than any council without one.
     RankByClaim,
     /// The members of a council of the first release tell each other of that origin once the council has risen.

@@ -84,19 +84,17 @@ impl<const N: usize> Node<N> {
                 if remarks.is_bound {
                     self.announcements.note_bound(council, cluster);
                 }
-                let Remarks { has_old_origin, wait_ms, .. } = remarks;
+                let Remarks { has_old_origin, .. } = remarks;
                 self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
                 let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement.clone(), added);
-                let Self { protocols, announcements, .. } = self;
-                announcements.yielding.note_remarks(
-                    &protocols.council,
+                self.announcements.handle_remarks(
+                    &self.protocols,
                     now,
                     from,
                     &announcement,
                     remarks,
                 );
-                announcements.handle_wait(protocols, now, from, &announcement, wait_ms);
                 true
             }
             // The code for `BEACON` uses this section.

@@ -468,9 +468,16 @@ impl Announcements {
             self.replace(protocols, now, announcement);
             self.broadcast = if is_new_leader { Broadcast::start(now) } else { broadcast };
         }
-        if self.latest.id.term == council.record().term && self.names_own_leadership(council) {
+        if self.has_announced_election(council) {
             self.broadcast_wait(protocols, now);
         }
+    }
+
+    /// Whether this node is elected, and has announced itself in this term.
+    fn has_announced_election(&self, council: &Council) -> bool {
+        council.role() == Role::Leader
+            && self.latest.id.term == council.record().term
+            && self.names_own_leadership(council)
     }
 
     /// Returns the leader and its term, as far as this node knows. The node names itself only while it has a valid

@@ -1,6 +1,7 @@
 //! What an announcement does not show travels beside it, because the first release decodes announcements strictly.
 
 use super::Announcements;
+use crate::address::Address;
 use crate::council::{Announcement, ClaimCheck, ClaimStep, Rule};
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
@@ -15,7 +16,8 @@ pub(in crate::node) struct Remarks {
     pub(in crate::node) is_bound: bool,
     /// The leader runs the first release. The receiver may never meet it.
     pub(in crate::node) has_old_leader: bool,
-    /// For how many more milliseconds the leader [waits](super::waiting) at least.
+    /// For how many more milliseconds the leader [waits](super::waiting) at least. Beside an announcement without a leader,
+    /// any time says that the sender is still elected.
     pub(in crate::node) wait_ms: u32,
 }
 
@@ -32,6 +34,22 @@ impl Remarks {
 }
 
 impl Announcements {
+    /// Handles the remarks that have come with an announcement of any council. Call this after the announcement itself.
+    pub(in crate::node) fn handle_remarks<const N: usize>(
+        &mut self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        from: Address,
+        announcement: &Announcement,
+        remarks: Remarks,
+    ) {
+        if announcement.leader().is_none() && remarks.wait_ms > 0 {
+            self.note_still_elected(from, announcement.cluster);
+        }
+        self.yielding.note_remarks(&protocols.council, now, from, announcement, remarks);
+        self.handle_wait(protocols, now, from, announcement, remarks.wait_ms);
+    }
+
     /// Adds the remarks on this announcement, if there are any.
     pub(super) fn encode_remarks<const N: usize>(
         &self,
@@ -45,7 +63,12 @@ impl Announcements {
             && council.has_old_origin()
             && council.follows(Rule::TellOldOrigin);
         let is_bound = self.is_bound(protocols, cluster);
-        let age_ms = self.wait_ms(protocols, now, announcement);
+        // A request to rise looks like the news that the leadership of its sender is over.
+        let is_request_of_leader = announcement.leader().is_none()
+            && cluster == council.record().cluster
+            && self.has_announced_election(council)
+            && council.follows(Rule::StayElectedInRequest);
+        let age_ms = self.wait_ms(protocols, now, announcement).max(is_request_of_leader.into());
         let has_old_leader =
             announcement.leader().is_some_and(|it| protocols.swim.runs_first_release(it))
                 && council.follows(Rule::TellOfOldLeader);

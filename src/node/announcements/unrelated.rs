@@ -153,6 +153,13 @@ impl Announcements {
         self.yielding.leaders_mut().chain([&mut self.unrelated.leader])
     }
 
+    /// The member `from` has said that it is still the elected node of the council `cluster`.
+    pub(super) fn note_still_elected(&mut self, from: Address, cluster: u64) {
+        let same =
+            self.other_leaders().filter(|it| (it.cluster, it.node.address) == (cluster, from));
+        same.for_each(|it| it.retracted_at = None);
+    }
+
     /// Notes node ids that were unknown so far, because other nodes may take over the addresses later.
     pub(super) fn learn_unrelated_ids<const N: usize>(
         &mut self,

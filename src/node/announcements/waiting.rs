@@ -82,7 +82,7 @@ impl Announcements {
     }
 
     /// Handles the wait that has come with an announcement; 0 = none has. Call this after the announcement itself.
-    pub(in crate::node) fn handle_wait<const N: usize>(
+    pub(super) fn handle_wait<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,

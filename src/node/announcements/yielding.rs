@@ -255,12 +255,16 @@ impl Yielding {
         if let Err(new) = self.councils.push(new)
             && let Some(weakest) = self.councils.iter_mut().min_by_key(weight)
         {
-            *weakest = new;
+            // With more councils than records, a tie would otherwise begin anew at each announcement.
+            let waits_since = weakest.waits_since.filter(|_| {
+                weakest.is_recent(now) && protocols.council.follows(Rule::KeepTieInFullList)
+            });
+            *weakest = OtherCouncil { waits_since, held_at: weakest.held_at, ..new };
         }
     }
 
     /// Notes the remarks that have come with an announcement of any council.
-    pub(in crate::node) fn note_remarks(
+    pub(super) fn note_remarks(
         &mut self,
         council: &Council,
         now: Instant,
@@ -353,6 +357,11 @@ impl Yielding {
         }
     }
 
+    /// Resources refuse a leader with a token below the earlier ones of this council, so it must not be the only one.
+    fn is_usable(&self, council: &Council, leader: &AwaitedLeader) -> bool {
+        leader.version.term > self.used_term || !council.follows(Rule::TellOnlyOfUsableLeader)
+    }
+
     /// The member `from` says that this node has to wait for `wait_ms` for a leader of the council `cluster`.
     pub(in crate::node) fn handle_news(
         &mut self,
@@ -372,7 +381,10 @@ impl Yielding {
             it.leader.cluster == cluster && (knows_term || it.overlap == Overlap::WithLeader)
         });
         let is_peer = council.peers().any(|it| it.voter.address == from);
-        if !council.is_before_first_lease() || !is_peer || is_ordinary || knows_better {
+        // The disk of the follower may be older than that of this node.
+        let is_usable = self.is_usable(council, &leader);
+        if !council.is_before_first_lease() || !is_peer || is_ordinary || knows_better || !is_usable
+        {
             return;
         }
         // The follower may not read the founding claim.
@@ -402,11 +414,8 @@ impl Yielding {
             return false;
         }
         let next = waiting_leader(protocols, now).and_then(|to| {
-            // Resources refuse a leader with a token below the earlier ones of this council, so it must not be the only one.
-            let tells_of_all = !protocols.council.follows(Rule::TellOnlyOfUsableLeader);
             let waits = self.update_waits(protocols, now).into_iter();
-            let mut usable =
-                waits.filter(|it| it.leader.version.term > self.used_term || tells_of_all);
+            let mut usable = waits.filter(|it| self.is_usable(&protocols.council, &it.leader));
             Some((to, usable.nth(self.sent)?))
         });
         let Some((to, Wait { cluster, leader, until })) = next else {

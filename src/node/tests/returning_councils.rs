@@ -434,7 +434,8 @@ fn mutant_that_breaks_a_tie_beside_a_third_leader_is_found() {
 #[test]
 fn elected_node_yields_only_to_news_of_a_voter_and_only_before_its_first_lease() {
     let mut cluster = Cluster::with_councils(0, &[4]);
-    let leader = AwaitedLeader { address: address(YOUNGER), version: Version::ZERO, rises: false };
+    let version = Version { term: Term::at_unix_secs(2_000_000_000), seq: 1 };
+    let leader = AwaitedLeader { address: address(YOUNGER), version, rises: false };
     let news = ClaimCheck { cluster: 7 << 32, age_ms: 60_000, step: ClaimStep::Awaited(leader) };
     let tell = |cluster: &mut Cluster, has_vote| {
         let is_elected = |it: &Host| it.node.council().role() == Role::Leader;
@@ -647,5 +648,79 @@ fn mutant_whose_follower_tells_of_a_leader_that_resources_refuse_is_found() {
     assert_needed(
         Rule::TellOnlyOfUsableLeader,
         follower_does_not_stop_its_council_for_a_leader_with_a_lower_token_than_before,
+    );
+    assert_needed(
+        Rule::TellOnlyOfUsableLeader,
+        elected_node_does_not_wait_for_a_lower_token_because_of_a_follower_with_an_old_disk,
+    );
+}
+
+/// The follower has missed the terms in which its council has overtaken the other one.
+#[test]
+fn elected_node_does_not_wait_for_a_lower_token_because_of_a_follower_with_an_old_disk() {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let mut returning = cluster.switch_off(3);
+    raise_tokens(&mut returning[..2]);
+    returning[..2].iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.term = it.term);
+    return_with_one_link(&mut cluster, returning, YOUNGER);
+    cluster.run(15_000);
+    assert_eq!(cluster.leading_versions().len(), 2);
+}
+
+/// The running council would merge into the returning one, but reaches only its elected node. Its leader has many members,
+/// so it seldom sends that node anything but requests to rise.
+#[test]
+fn request_to_rise_does_not_end_the_wait_for_its_sender() {
+    let mut cluster = Cluster::with_councils(0, &[3, 1]);
+    let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(1));
+    running[0].disk.as_mut().unwrap().state.id.seq = 2;
+    running[0].disk.as_mut().unwrap().state.constants.voters = 1;
+    cluster.switch_on(running);
+    (1..10).for_each(|at| _ = cluster.start(YOUNGER + at, None));
+    cluster.run(20_000);
+    let pairs = (0..3).flat_map(|old| (0..10).map(move |new| [OLDER + old, YOUNGER + new]));
+    cluster.walls = pairs.collect();
+    cluster.switch_on(returning);
+    let is_elected = |it: &&Host| it.node.council().is_before_first_lease();
+    cluster.run_until("an elected node", |it| it.hosts.iter().any(|host| is_elected(&host)));
+    let elected = cluster.hosts.iter().find(is_elected).unwrap().address.octets()[15];
+    cluster.walls.retain(|it| it[0] != elected);
+    cluster.run_with_at_most_one_leader(10);
+    for _ in 0..800 {
+        cluster.run(50);
+        assert_eq!(cluster.leader(), Some(0));
+        let obstacle = cluster.hosts[cluster.position(elected)].node.recovery_obstacle(cluster.now);
+        assert_eq!(obstacle, Some(RecoveryObstacle::Leader(address(YOUNGER))));
+    }
+}
+
+#[test]
+fn mutant_whose_request_to_rise_looks_like_the_end_of_its_leadership_is_found() {
+    assert_needed(Rule::StayElectedInRequest, request_to_rise_does_not_end_the_wait_for_its_sender);
+}
+
+/// Each elected node hears more councils than it remembers.
+#[test]
+fn one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge() {
+    let (mut cluster, mut all) = (Cluster { now: IN_2027, ..Cluster::new() }, List::new());
+    for host in 1..=6 {
+        cluster.start(host, None);
+        cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(20_000);
+        all.extend(cluster.switch_off(1));
+    }
+    all.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq = 2);
+    cluster.switch_on(all);
+    cluster.keep_councils_apart();
+    cluster.run_with_at_most_one_leader(30);
+    assert!(cluster.leader().is_some());
+    cluster.run_with_at_most_one_leader(90);
+}
+
+#[test]
+fn mutant_whose_ties_begin_anew_in_a_full_list_is_found() {
+    assert_needed(
+        Rule::KeepTieInFullList,
+        one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge,
     );
 }
