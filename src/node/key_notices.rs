@@ -64,8 +64,9 @@ impl KeyNotices {
 impl<const N: usize> Node<N> {
     /// Handles a datagram that the driver's filter for source addresses has dropped, and
     /// [counts](Self::note_not_allowed) it. The filter may be wrong, and one of the two nodes may be about to found or
-    /// recover a second council. So a seed, a voter, or a node that knows the cluster name gets a
-    /// [key notice](crate::wire::key_notice). Only the notices of seeds and voters count, and no datagram changes a member.
+    /// recover a second council. So a seed, a voter, an address in the member table, or a node that knows the cluster
+    /// name gets a [key notice](crate::wire::key_notice). Only the notices of seeds and voters count, and no datagram
+    /// changes a member.
     pub fn handle_not_allowed(&mut self, now: Instant, from: Address, bytes: &[u8]) {
         self.note_not_allowed();
         let swim = &self.protocols.swim;
@@ -79,7 +80,9 @@ impl<const N: usize> Node<N> {
             swim.seeds().contains(&from) || is_voter_at(&self.protocols, &self.announcements, from);
         let is_own = swim.envelope().has_checksum(bytes);
         let notice = KeyNotice::read(bytes);
-        if (is_known || is_own) && !notice.is_some_and(|it| it.is_answer) {
+        // A sealed datagram does not show the cluster name.
+        let may_belong = is_known || is_own || swim.member(from).is_some();
+        if may_belong && !notice.is_some_and(|it| it.is_answer) {
             // This node needs an answer only from a seed or a voter.
             let asks = is_known && notice.is_none();
             let reason = if asks { Reason::Rejection } else { Reason::Answer };

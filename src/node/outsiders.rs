@@ -68,12 +68,25 @@ impl Sign {
         id != NOBODY && self.filtered == Some(IdHash::of(id))
     }
 
-    /// A filter may drop only the second address of a member, or of this node. That keeps nobody out.
+    /// The live member, or this node, whose id the outsider has shown. The filter may drop only its second address, which
+    /// keeps nobody out.
+    fn member<'a, const N: usize>(&self, swim: &'a Swim<N>) -> Option<Member<'a>> {
+        self.filtered?;
+        swim.members(0).map(|(_, it)| it).find(|it| it.is_live() && self.has_id(it.id))
+    }
+
+    /// Whether the sign is about no outsider at present. A member stays live for some seconds after the filter has begun
+    /// to drop all its datagrams, so the sign may count again.
+    fn is_of_member<const N: usize>(&self, swim: &Swim<N>) -> bool {
+        swim.is_live_source(&self.source) || self.member(swim).is_some()
+    }
+
+    /// A later datagram of the member proves that the filter drops only its second address.
     fn clear_if_member<const N: usize>(&mut self, swim: &Swim<N>) {
-        if self.filtered.is_some()
-            && self.standing > Some(Standing::Nothing)
-            && swim.members(0).any(|(_, it)| it.is_live() && self.has_id(it.id))
-        {
+        let is_heard = |it: Member<'_>| {
+            it.own || swim.last_received_from(&it.address).is_some_and(|at| at >= self.at)
+        };
+        if self.standing > Some(Standing::Nothing) && self.member(swim).is_some_and(is_heard) {
             self.standing = Some(Standing::Nothing);
         }
     }
@@ -87,9 +100,7 @@ impl Sign {
     /// Whether the outsider has lately shown at least this standing.
     fn shows<const N: usize>(&self, swim: &Swim<N>, now: Instant, least: Standing) -> bool {
         let assumed = self.is_unknown().then_some(Standing::Council);
-        self.standing.or(assumed) >= Some(least)
-            && now < self.until
-            && !swim.is_live_source(&self.source)
+        self.standing.or(assumed) >= Some(least) && now < self.until && !self.is_of_member(swim)
     }
 
     /// Whether a founder has to wait for this node.
@@ -118,7 +129,7 @@ impl Sign {
                     || swim.silent_seeds().next().is_some()
             }
         };
-        counts && !swim.is_live_source(&self.source)
+        counts && !self.is_of_member(swim)
     }
 }
 

@@ -155,8 +155,10 @@ fn filtered_stranger_gets_an_answer_only_with_the_cluster_name_and_delays_nothin
 
 /// Host 1 is the only seed of the others, and has left.
 #[test]
-fn node_refuses_a_recovery_while_its_filter_drops_voters_that_are_not_its_seeds() {
-    for mut cluster in [Cluster::founded(4), Cluster::sealed(2)] {
+fn node_refuses_a_recovery_while_a_filter_keeps_it_from_voters_that_are_not_its_seeds() {
+    let clusters = || [Cluster::founded(4), Cluster::sealed(2), Cluster::founded(4).with_key(2)];
+    let cases = [true, false].into_iter().flat_map(|is_own| clusters().map(|it| (it, is_own)));
+    for (mut cluster, is_own_filter) in cases {
         cluster.run(60_000);
         let (now, seed) = (cluster.now, &mut cluster.hosts[0].node);
         seed.leave(now);
@@ -164,10 +166,32 @@ fn node_refuses_a_recovery_while_its_filter_drops_voters_that_are_not_its_seeds(
         cluster.remove(0);
         cluster.run(60_000);
         let others: List<u8> = cluster.hosts.iter().map(|it| it.address.octets()[15]).collect();
-        cluster.filter(&others[..1], &others[1..]);
+        let (own, others) = others.split_at(1);
+        if is_own_filter {
+            cluster.filter(own, others);
+        } else {
+            cluster.filter(others, own);
+        }
         for _ in 0..200 {
             cluster.run(1_000);
             assert!(cluster.hosts[0].node.check_recovery(cluster.now).is_err());
+        }
+    }
+}
+
+/// The notices of the voters arrive while these still seem live.
+#[test]
+fn node_with_a_wrong_filter_refuses_a_recovery_at_the_moment_when_the_voters_seem_to_fail() {
+    for (others, seed) in [2, 3, 5].into_iter().flat_map(|it| (0..4).map(move |seed| (it, seed))) {
+        let mut cluster = Cluster::founded_after(seed * 20, Constants::DEFAULT, others);
+        cluster.run(60_000 + 173 * seed);
+        let at = 1 + seed as usize % usize::from(others);
+        let mut hosts: List<u8> = cluster.hosts.iter().map(|it| it.address.octets()[15]).collect();
+        let own = hosts.remove(at);
+        cluster.filter(&[own], &hosts);
+        for _ in 0..3_000 {
+            cluster.run(20);
+            assert!(cluster.hosts[at].node.check_recovery(cluster.now).is_err(), "{others} {seed}");
         }
     }
 }

@@ -14,12 +14,16 @@ pub(super) fn keyring(keys: &[u8]) -> Keyring {
 impl Cluster {
     /// Host 1 founds a council, and three more hosts start. All four nodes have this key, and require sealing.
     pub(super) fn sealed(key: u8) -> Self {
-        let mut cluster = Self::founded(3);
-        for host in &mut cluster.hosts {
+        Self::founded(3).with_key(key)
+    }
+
+    /// All nodes get this key, and require sealing.
+    pub(super) fn with_key(mut self, key: u8) -> Self {
+        for host in &mut self.hosts {
             let session = [host.address.octets()[15]; SESSION_BYTES];
             host.node.set_keys(keyring(&[key]), Sealing::Require, session);
         }
-        cluster
+        self
     }
 }
 
