@@ -87,6 +87,14 @@ impl Council {
         }
     }
 
+    /// Like [`rise_above`](Self::rise_above), for an elected node that must not lead with its present token.
+    pub(crate) fn rise_before_leading(&mut self, other: Version) {
+        self.rise_above(other);
+        self.leadership.has_low_token |= self.is_before_first_lease()
+            && self.record.term <= self.leadership.rises_above
+            && self.follows(Rule::RiseBeforeWaitEnds);
+    }
+
     /// Whether the clock of this node may drift by more than a council with the `other` constants allows.
     pub(crate) fn needs_more_drift_than(&self, other: Constants) -> bool {
         self.constants_to_tell().constants.has_raised_drift_above(other)

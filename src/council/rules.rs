@@ -261,6 +261,14 @@ pub enum Rule {
     LeadBesideLastingLeader,
     /// If the other council has lost its leader, the waiting node rises before it begins to lead.
     RiseAboveLostLeader,
+    /// It also rises above the last lease there if the next elected node there gets none.
+    RiseAboveStuckCouncil,
+    /// It does not check the disks before such a rise, because its wait might end meanwhile.
+    RiseBeforeWaitEnds,
+    /// A member that goes on announcing a lost leader says that this leader has no lease.
+    TellOfLostLeader,
+    /// So does a member that misses the broadcasts of its elected node, if a voter has told it of the wait.
+    TellOfMissedWait,
     /// The time for a tie of two elected nodes does not run while they wait for a third council.
     BreakTiesInOrder,
     /// What a node or its follower has heard of an unrelated council before the last lease of its own delays no election.

@@ -1,6 +1,7 @@
 //! An elected node announces itself although it may have no lease yet, and may get none for minutes. It says for how
 //! long, so that the other members do not take it for a leader.
 
+use super::other_leader::OtherLeader;
 use super::{Announcements, Broadcast};
 use crate::address::Address;
 use crate::council::{Announcement, PROMISE_MS_MAX, Role, Rule, Term};
@@ -15,16 +16,23 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// outlasts the loss of a few broadcasts.
 const OPEN_WAIT: Duration = Duration::from_secs(5);
 
+/// A member tells of this wait if the leader has no lease as far as it knows, and it does not know for how long. Otherwise
+/// another council could wait for that leader for ever.
+const UNKNOWN_WAIT_MS: u32 = 1;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wait {
     /// The announced leader has no lease at least until this instant. On that node itself, only an open wait counts.
     until: Instant,
     /// Until when members may believe in an open wait of this node.
     told_until: Instant,
+    /// A voter has told of a wait after `until`, and nobody has told of its end. So this node misses the broadcasts.
+    is_missed: bool,
 }
 
 impl Wait {
-    pub(super) const NONE: Self = Self { until: Instant::ZERO, told_until: Instant::ZERO };
+    pub(super) const NONE: Self =
+        Self { until: Instant::ZERO, told_until: Instant::ZERO, is_missed: false };
 }
 
 impl Announcements {
@@ -55,7 +63,7 @@ impl Announcements {
         let (council, clocks) = (&protocols.council, protocols.clocks(now));
         if council.has_open_wait(&clocks) && council.follows(Rule::TellOfOpenWait) {
             let until = now + OPEN_WAIT + Broadcast::duration(protocols.swim.live_count());
-            self.wait = Wait { until, told_until: until };
+            self.wait = Wait { until, told_until: until, is_missed: false };
         } else if self.wait.until != Instant::ZERO {
             self.wait.until = Instant::ZERO;
             self.broadcast = Broadcast::start(now);
@@ -78,7 +86,14 @@ impl Announcements {
         }
         let leads = council.role() == Role::Leader;
         let leases_end = if leads { council.least_wait_end(&protocols.clocks(now)) } else { now };
-        self.wait.until.millis_since(now).max(leases_end.millis_since(now + MARGIN))
+        let leader = OtherLeader::of(announcement);
+        let is_lost = !leader.is_live(protocols)
+            && leader.lost_at(protocols).is_some()
+            && !leader.may_get_successor(protocols, now)
+            && council.follows(Rule::TellOfLostLeader);
+        let is_missed = self.wait.is_missed && council.follows(Rule::TellOfMissedWait);
+        let least = if !leads && (is_lost || is_missed) { UNKNOWN_WAIT_MS } else { 0 };
+        self.wait.until.millis_since(now).max(leases_end.millis_since(now + MARGIN)).max(least)
     }
 
     /// Handles the wait that has come with an announcement; 0 = none has. Call this after the announcement itself.
@@ -90,11 +105,16 @@ impl Announcements {
         announcement: &Announcement,
         wait_ms: u32,
     ) {
+        if *announcement != self.latest {
+            return;
+        }
         // Members that pass the wait back and forth would prolong it.
-        let counts = self.latest.leader() == Some(from) || self.term_known_at == now;
-        if counts && *announcement == self.latest {
+        if self.latest.leader() == Some(from) || self.term_known_at == now {
             let sent_at = protocols.may_have_waited_since(now).unwrap_or(now);
             self.wait.until = sent_at + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
+            self.wait.is_missed = false;
+        } else if self.latest.addresses.contains(&from) && wait_ms != UNKNOWN_WAIT_MS {
+            self.wait.is_missed = wait_ms > 0 && now >= self.wait.until;
         }
     }
 }

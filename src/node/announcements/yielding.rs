@@ -9,7 +9,7 @@ use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
 use crate::address::Address;
 use crate::council::{
     Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME, PROMISE_MS_MAX, Role,
-    Rule, Term,
+    Rule, Term, Version,
 };
 use crate::member::State;
 use crate::node::protocols::Protocols;
@@ -53,6 +53,8 @@ struct OtherCouncil {
     /// Since when all elected nodes there have said that they wait; `None` = the last one has not. They may replace each
     /// other, or restart again and again.
     waits_since: Option<Instant>,
+    /// The last version that was announced without a wait; [`Version::ZERO`] = none.
+    leased: Version,
     /// When this node last waited for a council that [comes first](Self::precedence).
     held_at: Instant,
     /// The end of the longest wait for that council so far. An elected node cannot take a wait back.
@@ -125,11 +127,18 @@ impl OtherCouncil {
             || council.has_had_leader_since(self.told_at)
                 && council.follows(Rule::YieldOnlyAfterAbsence)
             || !leader.is_unrelated(protocols)
-            || self.is_stuck(protocols, now)
             || (stays_low || is_old) && council.follows(Rule::LeadBesideLastingLeader)
             || !council.follows(Rule::AwaitUnrelatedLeader)
         {
             return None;
+        }
+        if self.is_stuck(protocols, now) {
+            // Two nodes that rose above each other's present term would never stop.
+            let rises = self.leased != Version::ZERO
+                && !self.is_refused
+                && council.follows(Rule::RiseAboveStuckCouncil);
+            let last = AwaitedLeader { address: leader.node.address, version: self.leased, rises };
+            return rises.then_some(Wait { cluster: leader.cluster, leader: last, until: now });
         }
         let led_at = if self.may_lead(protocols, now) {
             now
@@ -162,7 +171,7 @@ impl Wait {
     fn apply(&self, council: &mut Council) {
         council.wait_for_other_leader(self.until);
         if self.leader.rises {
-            council.rise_above(self.leader.version);
+            council.rise_before_leading(self.leader.version);
         }
     }
 }
@@ -217,6 +226,7 @@ impl Yielding {
                 heard_at: None,
                 waits_until: Instant::ZERO,
                 waits_since: None,
+                leased: Version::ZERO,
                 held_at: Instant::ZERO,
                 awaited_until: Instant::ZERO,
                 overlap: Overlap::None,
@@ -287,6 +297,9 @@ impl Yielding {
         known.waits_until = if leader == from { until } else { until.max(known.waits_until) };
         let waits = now < known.waits_until;
         known.waits_since = waits.then(|| known.waits_since.unwrap_or(now));
+        if !waits {
+            known.leased = known.leader.version;
+        }
         known.overlap = match (known.overlap, council.has_had_leader_lately(now), waits) {
             (Overlap::WithLeader, ..) | (_, true, false) => Overlap::WithLeader,
             (_, true, true) => Overlap::WithWait,

@@ -724,3 +724,143 @@ fn mutant_whose_ties_begin_anew_in_a_full_list_is_found() {
         one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge,
     );
 }
+
+/// Starts a council with a founding claim and greater tokens, and then another one, whose voters reach only its leader.
+/// Returns the version of that leader, which is the first host. Its fellow voters are the next two.
+fn wait_without_merge(lease_ms: u32) -> (Cluster, Version) {
+    let mut cluster = Cluster::with_councils(0, &[3, 3]);
+    let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(3));
+    raise_tokens(&mut running);
+    give_claim(&mut running);
+    let records = running.iter_mut().flat_map(|it| &mut it.disk);
+    records.for_each(|it| it.state.constants = Constants::of_lease(lease_ms));
+    cluster.switch_on(running);
+    cluster.run(60_000);
+    let (leader, version) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
+    cluster.hosts.swap(0, leader);
+    let followers = cluster.hosts[1..].iter().map(|it| it.address.octets()[15]);
+    cluster.walls = followers.flat_map(|it| (0..3).map(move |old| [OLDER + old, it])).collect();
+    cluster.switch_on(returning);
+    cluster.run(20_000);
+    assert_eq!(cluster.leading_versions(), [version]);
+    (cluster, version)
+}
+
+#[test]
+fn waiting_node_rises_if_the_other_council_is_lost_between_two_leases() {
+    let (mut cluster, before) = wait_without_merge(10_000);
+    let mut running = cluster.switch_off(3);
+    running.pop();
+    cluster.switch_on(running);
+    cluster.run_until("an elected node", |it| {
+        it.hosts[3..].iter().any(|host| host.node.council().is_before_first_lease())
+    });
+    cluster.run_without_leader(5_000);
+    cluster.hosts.truncate(3);
+    cluster.run(10_000);
+    cluster.run_until("a leader", |it| it.leader().is_some());
+    assert!(cluster.leading_versions()[0].is_above(before));
+}
+
+#[test]
+fn mutant_that_does_not_rise_above_a_stuck_council_is_found() {
+    assert_needed(
+        Rule::RiseAboveStuckCouncil,
+        waiting_node_rises_if_the_other_council_is_lost_between_two_leases,
+    );
+}
+
+#[test]
+fn waiting_node_with_slow_disks_does_not_lead_before_it_has_risen() {
+    let (mut cluster, before) = wait_without_merge(1_000);
+    cluster.switch_off(3);
+    cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(5));
+    for _ in 0..1_800 {
+        cluster.run(50);
+        assert!(cluster.leading_versions().iter().all(|it| it.is_above(before)));
+    }
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn mutant_whose_wait_ends_before_its_rise_is_found() {
+    assert_needed(
+        Rule::RiseBeforeWaitEnds,
+        waiting_node_with_slow_disks_does_not_lead_before_it_has_risen,
+    );
+}
+
+/// The other council loses two voters, and the machine of its leader returns with an empty disk. The waiting node reaches
+/// only the remaining voter, so it does not see the new node id at that address.
+#[test]
+fn waiting_node_leads_although_a_survivor_goes_on_announcing_a_lost_leader() {
+    let mut cluster = Cluster::with_councils(0, &[1, 3]);
+    let (mut returning, mut running) = (cluster.switch_off(1), cluster.switch_off(3));
+    returning[0].disk.as_mut().unwrap().state.id.seq = 2;
+    returning[0].disk.as_mut().unwrap().state.constants.voters = 1;
+    raise_tokens(&mut running);
+    cluster.switch_on(running);
+    cluster.run(20_000);
+    let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
+    cluster.hosts.swap(0, leader);
+    cluster.walls = cluster.hosts[..2].iter().map(|it| [OLDER, it.address.octets()[15]]).collect();
+    cluster.switch_on(returning);
+    cluster.run_with_at_most_one_leader(20);
+    let mut lost = cluster.switch_off(2);
+    lost.pop();
+    lost[0].disk = None;
+    cluster.switch_on(lost);
+    cluster.run(150_000);
+    assert!(cluster.leader().is_some());
+    assert!(cluster.leading_versions()[0].is_above(before));
+}
+
+#[test]
+fn mutant_that_announces_a_lost_leader_as_if_it_led_is_found() {
+    assert_needed(
+        Rule::TellOfLostLeader,
+        waiting_node_leads_although_a_survivor_goes_on_announcing_a_lost_leader,
+    );
+}
+
+/// The voters of each council reach only one member of the other one, and that member does not hear its own elected node.
+#[test]
+fn one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_second_hand() {
+    let mut cluster = Cluster::with_two_councils(0);
+    let mut older = cluster.switch_off(3);
+    let mut younger = cluster.switch_off(4);
+    cluster.switch_on(older);
+    cluster.start(OLDER + 3, None);
+    cluster.run(20_000);
+    older = cluster.switch_off(4);
+    for council in [&mut older, &mut younger] {
+        set_promise(council, 10_000);
+        cluster.switch_on(core::mem::take(council));
+        *council = cluster.switch_off(4);
+    }
+    cluster.hosts.extend(older.into_iter().chain(younger));
+    cluster.run(4_000);
+    cluster.separate_voters();
+    for at in 0..3 {
+        cluster.join(OLDER + at, YOUNGER + 3);
+        cluster.join(YOUNGER + at, OLDER + 3);
+    }
+    let elected = |cluster: &Cluster| -> List<u8> {
+        let hosts = cluster.hosts.iter().filter(|it| it.node.council().is_before_first_lease());
+        hosts.map(|it| it.address.octets()[15]).collect()
+    };
+    cluster.run_until("two elected nodes", |it| elected(it).len() == 2);
+    let relay = |host| if host < YOUNGER { OLDER + 3 } else { YOUNGER + 3 };
+    let walls = elected(&cluster).into_iter().map(|it| [it, relay(it)]);
+    cluster.walls.extend(walls);
+    cluster.run_with_at_most_one_leader(300);
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn mutant_that_takes_a_missed_wait_for_a_lease_is_found() {
+    assert_needed(
+        Rule::TellOfMissedWait,
+        one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_second_hand,
+    );
+}
