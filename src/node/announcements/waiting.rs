@@ -1,7 +1,7 @@
 //! An elected node announces itself although it may have no lease yet, and may get none for minutes. It says for how
 //! long, so that the other members do not take it for a leader.
 
-use super::other_leader::OtherLeader;
+use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
 use super::{Announcements, Broadcast};
 use crate::address::Address;
 use crate::council::{Announcement, PROMISE_MS_MAX, Role, Rule, Term};
@@ -26,13 +26,14 @@ pub(super) struct Wait {
     until: Instant,
     /// Until when members may believe in an open wait of this node.
     told_until: Instant,
-    /// A voter has told of a wait after `until`, and nobody has told of its end. So this node misses the broadcasts.
-    is_missed: bool,
+    /// Until when this node assumes that it misses the broadcasts, because a voter has told of a wait after `until`. It may
+    /// miss the end of the wait, too.
+    missed_until: Instant,
 }
 
 impl Wait {
     pub(super) const NONE: Self =
-        Self { until: Instant::ZERO, told_until: Instant::ZERO, is_missed: false };
+        Self { until: Instant::ZERO, told_until: Instant::ZERO, missed_until: Instant::ZERO };
 }
 
 impl Announcements {
@@ -63,7 +64,7 @@ impl Announcements {
         let (council, clocks) = (&protocols.council, protocols.clocks(now));
         if council.has_open_wait(&clocks) && council.follows(Rule::TellOfOpenWait) {
             let until = now + OPEN_WAIT + Broadcast::duration(protocols.swim.live_count());
-            self.wait = Wait { until, told_until: until, is_missed: false };
+            self.wait = Wait { until, told_until: until, missed_until: Instant::ZERO };
         } else if self.wait.until != Instant::ZERO {
             self.wait.until = Instant::ZERO;
             self.broadcast = Broadcast::start(now);
@@ -91,7 +92,7 @@ impl Announcements {
             && leader.lost_at(protocols).is_some()
             && !leader.may_get_successor(protocols, now)
             && council.follows(Rule::TellOfLostLeader);
-        let is_missed = self.wait.is_missed && council.follows(Rule::TellOfMissedWait);
+        let is_missed = now < self.wait.missed_until && council.follows(Rule::TellOfMissedWait);
         let least = if !leads && (is_lost || is_missed) { UNKNOWN_WAIT_MS } else { 0 };
         self.wait.until.millis_since(now).max(leases_end.millis_since(now + MARGIN)).max(least)
     }
@@ -112,9 +113,11 @@ impl Announcements {
         if self.latest.leader() == Some(from) || self.term_known_at == now {
             let sent_at = protocols.may_have_waited_since(now).unwrap_or(now);
             self.wait.until = sent_at + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
-            self.wait.is_missed = false;
+            self.wait.missed_until = Instant::ZERO;
         } else if self.latest.addresses.contains(&from) && wait_ms != UNKNOWN_WAIT_MS {
-            self.wait.is_missed = wait_ms > 0 && now >= self.wait.until;
+            let is_missed = wait_ms > 0 && now >= self.wait.until;
+            self.wait.missed_until =
+                if is_missed { now + UNRELATED_TIMEOUT } else { Instant::ZERO };
         }
     }
 }

@@ -864,3 +864,36 @@ fn mutant_that_takes_a_missed_wait_for_a_lease_is_found() {
         one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_second_hand,
     );
 }
+
+/// A voter loses its links to the other voters one after the other, while its elected node waits for a stray council. The
+/// stray voter is off for a while, and then hears only that voter.
+#[test]
+fn member_that_misses_the_end_of_a_wait_does_not_deny_the_lease_for_ever() {
+    let mut cluster = Cluster::with_councils(0, &[1, 4]);
+    let (mut stray, mut running) = (cluster.switch_off(1), cluster.switch_off(4));
+    stray[0].disk.as_mut().unwrap().state.id.seq = 2;
+    stray[0].disk.as_mut().unwrap().state.constants.voters = 1;
+    raise_tokens(&mut stray);
+    give_claim(&mut stray);
+    give_claim(&mut running);
+    let member: List<_> = running.extract_if(.., |it| !it.node.council().has_vote()).collect();
+    cluster.switch_on(stray);
+    cluster.run(20_000);
+    cluster.switch_on(running);
+    cluster.run(15_000);
+    cluster.hosts[1..].sort_by_key(|it| it.node.council().role() != Role::Leader);
+    let [elected, cut, third] = [1, 2, 3].map(|at| cluster.hosts[at].address.octets()[15]);
+    cluster.walls = std::vec![[elected, cut]];
+    cluster.run(40_000);
+    let stray = cluster.switch_off(1);
+    // This member keeps the voter connected, and cannot get its vote.
+    let link = member[0].address.octets()[15];
+    cluster.need_clocks.push(link);
+    cluster.walls.extend([third, elected, link].map(|it| [OLDER, it]));
+    cluster.walls.push([third, cut]);
+    cluster.switch_on(member);
+    cluster.run(90_000);
+    cluster.switch_on(stray);
+    cluster.run_with_at_most_one_leader(60);
+    assert_eq!(cluster.leader(), Some(0));
+}
