@@ -64,6 +64,17 @@ impl OtherLeader {
         self.lost_at(protocols).is_some_and(|at| now.since(at) < time_to_elect(self.promise_ms))
     }
 
+    /// Whether the council has lost it for longer than that. A leader without a row in the member table is not lost.
+    pub(super) fn is_long_lost<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+    ) -> bool {
+        !self.is_live(protocols)
+            && self.lost_at(protocols).is_some()
+            && !self.may_get_successor(protocols, now)
+    }
+
     /// Notes an announcement without a leader, which `from` has sent.
     pub(super) fn note_leaderless(&mut self, now: Instant, from: Address, told: &Announcement) {
         if told.addresses.first() == Some(&self.node.address)

@@ -85,16 +85,15 @@ impl Announcements {
         if *announcement != self.latest || !council.follows(Rule::TellOfWait) {
             return 0;
         }
-        let leads = council.role() == Role::Leader;
-        let leases_end = if leads { council.least_wait_end(&protocols.clocks(now)) } else { now };
-        let leader = OtherLeader::of(announcement);
-        let is_lost = !leader.is_live(protocols)
-            && leader.lost_at(protocols).is_some()
-            && !leader.may_get_successor(protocols, now)
+        let rest_ms = self.wait.until.millis_since(now);
+        if council.role() == Role::Leader {
+            let leases_end = council.least_wait_end(&protocols.clocks(now));
+            return rest_ms.max(leases_end.millis_since(now + MARGIN));
+        }
+        let is_lost = OtherLeader::of(announcement).is_long_lost(protocols, now)
             && council.follows(Rule::TellOfLostLeader);
         let is_missed = now < self.wait.missed_until && council.follows(Rule::TellOfMissedWait);
-        let least = if !leads && (is_lost || is_missed) { UNKNOWN_WAIT_MS } else { 0 };
-        self.wait.until.millis_since(now).max(leases_end.millis_since(now + MARGIN)).max(least)
+        if is_lost || is_missed { rest_ms.max(UNKNOWN_WAIT_MS) } else { rest_ms }
     }
 
     /// Handles the wait that has come with an announcement; 0 = none has. Call this after the announcement itself.

@@ -1,5 +1,8 @@
 //! The voters of a council return after another one has been founded, and has got a leader.
 
+mod relays;
+mod rising;
+
 use super::merges::{OLDER, YOUNGER};
 use super::*;
 use crate::council::{AwaitedLeader, ClaimCheck, ClaimStep, OF_CLAIMANT};
@@ -48,6 +51,17 @@ impl Cluster {
 /// The cluster id of these stopped hosts shows a founding claim.
 fn give_claim(hosts: &mut [Host]) {
     hosts.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.cluster |= OF_CLAIMANT);
+}
+
+/// A lone founder at its first version would change over to any other council.
+fn set_second_version(hosts: &mut [Host]) {
+    hosts.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq = 2);
+}
+
+/// These stopped founders stay in their councils, and give no other member a vote.
+fn keep_only_voter(hosts: &mut [Host]) {
+    set_second_version(hosts);
+    hosts.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.constants.voters = 1);
 }
 
 fn set_promise(hosts: &mut [Host], promise_ms: u32) {
@@ -229,42 +243,6 @@ fn mutant_that_waits_for_a_leader_that_never_gives_way_is_found() {
     );
 }
 
-/// The returning voters would change over, but do not reach the followers of the other council.
-#[test]
-fn waiting_node_rises_before_it_follows_a_leader_that_is_lost() {
-    for (is_leader_lost, promise_ms) in [(false, 2_000), (true, 2_000), (true, 70_000)] {
-        let mut cluster = Cluster::with_councils(0, &[3, 3]);
-        let (older, mut younger) = (cluster.switch_off(3), cluster.switch_off(3));
-        give_claim(&mut younger);
-        raise_tokens(&mut younger);
-        set_promise(&mut younger, promise_ms);
-        cluster.switch_on(younger);
-        cluster.run(20_000 + u64::from(promise_ms));
-        let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-        let followers = (0..3).filter(|at| usize::from(*at) != leader);
-        cluster.walls =
-            followers.flat_map(|at| (0..3).map(move |old| [OLDER + old, YOUNGER + at])).collect();
-        cluster.switch_on(older);
-        cluster.run(20_000);
-        assert_eq!(cluster.leading_versions(), [before]);
-        (0..3)
-            .filter(|at| (*at == leader) == is_leader_lost)
-            .for_each(|at| cluster.hosts[at].cut = true);
-        cluster.hosts[..3].iter_mut().for_each(|it| it.disk_hangs = true);
-        cluster.run(u64::from(promise_ms) * 5 / 4);
-        cluster.run_until("a leader", |it| it.leader().is_some());
-        assert!(cluster.leading_versions()[0].is_above(before));
-    }
-}
-
-#[test]
-fn mutant_that_follows_a_lost_leader_with_a_lower_token_is_found() {
-    assert_needed(
-        Rule::RiseAboveLostLeader,
-        waiting_node_rises_before_it_follows_a_leader_that_is_lost,
-    );
-}
-
 #[test]
 fn council_with_the_lower_token_leads_if_the_other_elected_node_never_gets_a_lease() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
@@ -351,7 +329,7 @@ fn voter_that_crashes_again_and_again_before_its_lease_does_not_stop_another_cou
     give_claim(&mut healthy);
     give_claim(&mut stray);
     raise_tokens(&mut stray);
-    stray[0].disk.as_mut().unwrap().state.id.seq = 2;
+    set_second_version(&mut stray);
     set_promise(&mut stray, 3_000);
     cluster.switch_on(healthy);
     for _ in 0..12 {
@@ -490,7 +468,7 @@ fn council_that_a_follower_has_heard_before_the_last_lease_delays_no_transfer() 
     for successor in [1, 2] {
         let mut cluster = Cluster::with_councils(0, &[3, 1]);
         let (running, mut stray) = (cluster.switch_off(3), cluster.switch_off(1));
-        stray[0].disk.as_mut().unwrap().state.id.seq = 2;
+        set_second_version(&mut stray);
         set_promise(&mut stray, 30_000);
         cluster.switch_on(stray);
         cluster.run(40_000);
@@ -593,29 +571,6 @@ fn mutant_whose_follower_tells_of_a_leader_that_it_has_not_heard_is_found() {
     );
 }
 
-/// The announcement comes with a hello, before the row of its leader. After a rise, the other council would have to rise
-/// in turn before the merge.
-#[test]
-fn elected_node_does_not_rise_above_a_leader_that_is_no_member_yet() {
-    let mut cluster = Cluster::with_councils(0, &[1, 3]);
-    let (mut returning, mut running) = (cluster.switch_off(1), cluster.switch_off(3));
-    returning[0].disk.as_mut().unwrap().state.id.seq = 2;
-    raise_tokens(&mut running);
-    cluster.switch_on(running);
-    cluster.run(20_000);
-    let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-    let running = cluster.switch_off(3);
-    cluster.switch_on(returning);
-    cluster.hosts.extend(running);
-    cluster.run_until("an elected node", |it| it.hosts[0].node.council().is_before_first_lease());
-    cluster.run(200);
-    let follower = cluster.hosts[1 + (leader + 1) % 3].address;
-    cluster.hosts[0].node.join(cluster.now, follower).unwrap();
-    cluster.run_with_at_most_one_leader(20);
-    cluster.assert_all_in_council_of(YOUNGER);
-    assert_eq!(cluster.leading_versions()[0].term, before.term);
-}
-
 #[test]
 fn returning_voters_wait_for_a_leader_that_a_member_of_the_first_release_announces() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
@@ -673,8 +628,7 @@ fn elected_node_does_not_wait_for_a_lower_token_because_of_a_follower_with_an_ol
 fn request_to_rise_does_not_end_the_wait_for_its_sender() {
     let mut cluster = Cluster::with_councils(0, &[3, 1]);
     let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(1));
-    running[0].disk.as_mut().unwrap().state.id.seq = 2;
-    running[0].disk.as_mut().unwrap().state.constants.voters = 1;
+    keep_only_voter(&mut running);
     cluster.switch_on(running);
     (1..10).for_each(|at| _ = cluster.start(YOUNGER + at, None));
     cluster.run(20_000);
@@ -709,7 +663,7 @@ fn one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merg
         cluster.run(20_000);
         all.extend(cluster.switch_off(1));
     }
-    all.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq = 2);
+    set_second_version(&mut all);
     cluster.switch_on(all);
     cluster.keep_councils_apart();
     cluster.run_with_at_most_one_leader(30);
@@ -723,177 +677,4 @@ fn mutant_whose_ties_begin_anew_in_a_full_list_is_found() {
         Rule::KeepTieInFullList,
         one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge,
     );
-}
-
-/// Starts a council with a founding claim and greater tokens, and then another one, whose voters reach only its leader.
-/// Returns the version of that leader, which is the first host. Its fellow voters are the next two.
-fn wait_without_merge(lease_ms: u32) -> (Cluster, Version) {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(3));
-    raise_tokens(&mut running);
-    give_claim(&mut running);
-    let records = running.iter_mut().flat_map(|it| &mut it.disk);
-    records.for_each(|it| it.state.constants = Constants::of_lease(lease_ms));
-    cluster.switch_on(running);
-    cluster.run(60_000);
-    let (leader, version) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-    cluster.hosts.swap(0, leader);
-    let followers = cluster.hosts[1..].iter().map(|it| it.address.octets()[15]);
-    cluster.walls = followers.flat_map(|it| (0..3).map(move |old| [OLDER + old, it])).collect();
-    cluster.switch_on(returning);
-    cluster.run(20_000);
-    assert_eq!(cluster.leading_versions(), [version]);
-    (cluster, version)
-}
-
-#[test]
-fn waiting_node_rises_if_the_other_council_is_lost_between_two_leases() {
-    let (mut cluster, before) = wait_without_merge(10_000);
-    let mut running = cluster.switch_off(3);
-    running.pop();
-    cluster.switch_on(running);
-    cluster.run_until("an elected node", |it| {
-        it.hosts[3..].iter().any(|host| host.node.council().is_before_first_lease())
-    });
-    cluster.run_without_leader(5_000);
-    cluster.hosts.truncate(3);
-    cluster.run(10_000);
-    cluster.run_until("a leader", |it| it.leader().is_some());
-    assert!(cluster.leading_versions()[0].is_above(before));
-}
-
-#[test]
-fn mutant_that_does_not_rise_above_a_stuck_council_is_found() {
-    assert_needed(
-        Rule::RiseAboveStuckCouncil,
-        waiting_node_rises_if_the_other_council_is_lost_between_two_leases,
-    );
-}
-
-#[test]
-fn waiting_node_with_slow_disks_does_not_lead_before_it_has_risen() {
-    let (mut cluster, before) = wait_without_merge(1_000);
-    cluster.switch_off(3);
-    cluster.hosts.iter_mut().for_each(|it| it.write_time = Duration::from_secs(5));
-    for _ in 0..1_800 {
-        cluster.run(50);
-        assert!(cluster.leading_versions().iter().all(|it| it.is_above(before)));
-    }
-    assert!(cluster.leader().is_some());
-}
-
-#[test]
-fn mutant_whose_wait_ends_before_its_rise_is_found() {
-    assert_needed(
-        Rule::RiseBeforeWaitEnds,
-        waiting_node_with_slow_disks_does_not_lead_before_it_has_risen,
-    );
-}
-
-/// The other council loses two voters, and the machine of its leader returns with an empty disk. The waiting node reaches
-/// only the remaining voter, so it does not see the new node id at that address.
-#[test]
-fn waiting_node_leads_although_a_survivor_goes_on_announcing_a_lost_leader() {
-    let mut cluster = Cluster::with_councils(0, &[1, 3]);
-    let (mut returning, mut running) = (cluster.switch_off(1), cluster.switch_off(3));
-    returning[0].disk.as_mut().unwrap().state.id.seq = 2;
-    returning[0].disk.as_mut().unwrap().state.constants.voters = 1;
-    raise_tokens(&mut running);
-    cluster.switch_on(running);
-    cluster.run(20_000);
-    let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-    cluster.hosts.swap(0, leader);
-    cluster.walls = cluster.hosts[..2].iter().map(|it| [OLDER, it.address.octets()[15]]).collect();
-    cluster.switch_on(returning);
-    cluster.run_with_at_most_one_leader(20);
-    let mut lost = cluster.switch_off(2);
-    lost.pop();
-    lost[0].disk = None;
-    cluster.switch_on(lost);
-    cluster.run(150_000);
-    assert!(cluster.leader().is_some());
-    assert!(cluster.leading_versions()[0].is_above(before));
-}
-
-#[test]
-fn mutant_that_announces_a_lost_leader_as_if_it_led_is_found() {
-    assert_needed(
-        Rule::TellOfLostLeader,
-        waiting_node_leads_although_a_survivor_goes_on_announcing_a_lost_leader,
-    );
-}
-
-/// The voters of each council reach only one member of the other one, and that member does not hear its own elected node.
-#[test]
-fn one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_second_hand() {
-    let mut cluster = Cluster::with_two_councils(0);
-    let mut older = cluster.switch_off(3);
-    let mut younger = cluster.switch_off(4);
-    cluster.switch_on(older);
-    cluster.start(OLDER + 3, None);
-    cluster.run(20_000);
-    older = cluster.switch_off(4);
-    for council in [&mut older, &mut younger] {
-        set_promise(council, 10_000);
-        cluster.switch_on(core::mem::take(council));
-        *council = cluster.switch_off(4);
-    }
-    cluster.hosts.extend(older.into_iter().chain(younger));
-    cluster.run(4_000);
-    cluster.separate_voters();
-    for at in 0..3 {
-        cluster.join(OLDER + at, YOUNGER + 3);
-        cluster.join(YOUNGER + at, OLDER + 3);
-    }
-    let elected = |cluster: &Cluster| -> List<u8> {
-        let hosts = cluster.hosts.iter().filter(|it| it.node.council().is_before_first_lease());
-        hosts.map(|it| it.address.octets()[15]).collect()
-    };
-    cluster.run_until("two elected nodes", |it| elected(it).len() == 2);
-    let relay = |host| if host < YOUNGER { OLDER + 3 } else { YOUNGER + 3 };
-    let walls = elected(&cluster).into_iter().map(|it| [it, relay(it)]);
-    cluster.walls.extend(walls);
-    cluster.run_with_at_most_one_leader(300);
-    assert!(cluster.leader().is_some());
-}
-
-#[test]
-fn mutant_that_takes_a_missed_wait_for_a_lease_is_found() {
-    assert_needed(
-        Rule::TellOfMissedWait,
-        one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_second_hand,
-    );
-}
-
-/// A voter loses its links to the other voters one after the other, while its elected node waits for a stray council. The
-/// stray voter is off for a while, and then hears only that voter.
-#[test]
-fn member_that_misses_the_end_of_a_wait_does_not_deny_the_lease_for_ever() {
-    let mut cluster = Cluster::with_councils(0, &[1, 4]);
-    let (mut stray, mut running) = (cluster.switch_off(1), cluster.switch_off(4));
-    stray[0].disk.as_mut().unwrap().state.id.seq = 2;
-    stray[0].disk.as_mut().unwrap().state.constants.voters = 1;
-    raise_tokens(&mut stray);
-    give_claim(&mut stray);
-    give_claim(&mut running);
-    let member: List<_> = running.extract_if(.., |it| !it.node.council().has_vote()).collect();
-    cluster.switch_on(stray);
-    cluster.run(20_000);
-    cluster.switch_on(running);
-    cluster.run(15_000);
-    cluster.hosts[1..].sort_by_key(|it| it.node.council().role() != Role::Leader);
-    let [elected, cut, third] = [1, 2, 3].map(|at| cluster.hosts[at].address.octets()[15]);
-    cluster.walls = std::vec![[elected, cut]];
-    cluster.run(40_000);
-    let stray = cluster.switch_off(1);
-    // This member keeps the voter connected, and cannot get its vote.
-    let link = member[0].address.octets()[15];
-    cluster.need_clocks.push(link);
-    cluster.walls.extend([third, elected, link].map(|it| [OLDER, it]));
-    cluster.walls.push([third, cut]);
-    cluster.switch_on(member);
-    cluster.run(90_000);
-    cluster.switch_on(stray);
-    cluster.run_with_at_most_one_leader(60);
-    assert_eq!(cluster.leader(), Some(0));
 }
