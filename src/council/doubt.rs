@@ -90,14 +90,7 @@ pub enum ClaimStep {
     },
     /// The sender adds what the announcement in the same datagram does not show. The age says for how many more
     /// milliseconds the announced leader waits for earlier leases at least.
-    Announced {
-        /// The council has an [old origin](super::Past::has_old_origin).
-        has_old_origin: bool,
-        /// A founding claim keeps a voter of the council from merging into another one.
-        is_bound: bool,
-        /// The announced leader runs the first release.
-        has_old_leader: bool,
-    },
+    Announced(super::Remarks),
     /// The sender follows the receiver, which has no lease yet. The cluster id is that of an unrelated council, and the
     /// age says for how many more milliseconds the receiver has to wait for the leases there.
     Awaited(AwaitedLeader),

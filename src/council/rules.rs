@@ -269,6 +269,10 @@ pub enum Rule {
     TellOfLostLeader,
     /// So does a member that misses the broadcasts of its elected node, if a voter has told it of the wait.
     TellOfMissedWait,
+    /// A member says so if it cannot confirm the leader that it announces, so it does not contradict one that has lost it.
+    TellOfUnconfirmedLeader,
+    /// While its elected node waits, a voter adds the announcement to each datagram.
+    RepeatWait,
     /// The time for a tie of two elected nodes does not run while they wait for a third council.
     BreakTiesInOrder,
     /// What a node or its follower has heard of an unrelated council before the last lease of its own delays no election.

@@ -330,11 +330,11 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.told_first_founder = founder;
                 None
             }
-            ClaimStep::Announced { has_old_origin, is_bound, .. } => {
-                if is_bound {
+            ClaimStep::Announced(remarks) => {
+                if remarks.is_bound {
                     council.note_bound_voter();
                 }
-                if has_old_origin {
+                if remarks.has_old_origin {
                     council.note_old_origin();
                 }
                 None

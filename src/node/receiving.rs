@@ -1,6 +1,6 @@
 //! Passes each section of a received datagram to the part of the node that handles it.
 
-use super::announcements::{Remarks, is_dismissal};
+use super::announcements::{Addition, is_dismissal};
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
@@ -80,11 +80,11 @@ impl<const N: usize> Node<N> {
                 let Some(announcement) = section.beacon() else { return false };
                 let (council, cluster) = (&self.protocols.council, announcement.cluster);
                 let check = beside(kind::CLAIM_CHECK).and_then(|it| it.claim_check());
-                let remarks = Remarks::of(cluster, check);
-                if remarks.is_bound {
+                let addition = Addition::of(cluster, check);
+                if addition.remarks.is_bound {
                     self.announcements.note_bound(council, cluster);
                 }
-                let Remarks { has_old_origin, .. } = remarks;
+                let has_old_origin = addition.remarks.has_old_origin;
                 self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
                 let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement.clone(), added);
@@ -93,7 +93,7 @@ impl<const N: usize> Node<N> {
                     now,
                     from,
                     &announcement,
-                    remarks,
+                    addition,
                 );
                 true
             }

@@ -3,8 +3,8 @@
 
 use midge::Address;
 use midge::council::{
-    AwaitedLeader, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry, KnownConstants, NOBODY,
-    PROMISE_MS_MAX, Reading, ToldEnd, Version, VoterLimits,
+    AnnouncedLeader, AwaitedLeader, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry,
+    KnownConstants, NOBODY, PROMISE_MS_MAX, Reading, Remarks, ToldEnd, Version, VoterLimits,
 };
 use midge::limits::BEACON_ADDRESSES;
 use midge::node::Announcement;
@@ -217,10 +217,9 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (any::<u32>(), prop_oneof![Just(0), any::<u32>()]).prop_map(voter_limits),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_announcement(), 0..18_usize).prop_map(
-            |(cluster, [age_ms, news], other, step)| {
+        (1..=u64::MAX, any::<[u32; 2]>(), any_announcement(), any_remarks(), 0..15_usize).prop_map(
+            |(cluster, [age_ms, news], other, remarks, step)| {
                 let (term, version, address) = (other.id.term, other.id, other.addresses[0]);
-                let has_old_leader = news % 2 == 1;
                 let step = [
                     ClaimStep::Question,
                     ClaimStep::QuestionOfElected,
@@ -234,10 +233,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::Held { is_unchecked: false, generation: term.generation() },
                     ClaimStep::Held { is_unchecked: true, generation: 0 },
                     ClaimStep::FirstFounder { founder: !cluster },
-                    ClaimStep::Announced { has_old_origin: false, is_bound: false, has_old_leader },
-                    ClaimStep::Announced { has_old_origin: false, is_bound: true, has_old_leader },
-                    ClaimStep::Announced { has_old_origin: true, is_bound: false, has_old_leader },
-                    ClaimStep::Announced { has_old_origin: true, is_bound: true, has_old_leader },
+                    ClaimStep::Announced(remarks),
                     ClaimStep::Awaited(AwaitedLeader { address, version, rises: false }),
                     ClaimStep::Awaited(AwaitedLeader { address, version, rises: true }),
                 ][step];
@@ -288,4 +284,18 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
 
 const fn voter_limits((shortest_lease_ms, least_term_secs): (u32, u32)) -> OwnedSection {
     OwnedSection::VoterLimits(VoterLimits { shortest_lease_ms, least_term_secs })
+}
+
+fn any_remarks() -> impl Strategy<Value = Remarks> {
+    use AnnouncedLeader::{Believed, Lost, Unconfirmed, Waiting};
+    let leaders = prop::sample::select(&[Believed, Unconfirmed, Waiting, Lost][..]);
+    (any::<[bool; 4]>(), leaders).prop_map(
+        |([has_old_origin, is_bound, has_old_leader, is_of_elected], leader)| Remarks {
+            has_old_origin,
+            is_bound,
+            has_old_leader,
+            is_of_elected,
+            leader,
+        },
+    )
 }

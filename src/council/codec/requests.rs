@@ -5,9 +5,9 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    Announcement, Answered, AwaitedLeader, ClaimCheck, ClaimStep, Constants, EndedCouncil, Inquiry,
-    KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading, Term, ToldEnd,
-    VoterLimits,
+    AnnouncedLeader, Announcement, Answered, AwaitedLeader, ClaimCheck, ClaimStep, Constants,
+    EndedCouncil, Inquiry, KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading,
+    Remarks, Term, ToldEnd, VoterLimits,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -46,15 +46,26 @@ const HELD_UNCHECKED: u8 = 8;
 const HELD_QUESTION: u8 = 9;
 const QUESTION_OF_ELECTED: u8 = 10;
 const FIRST_FOUNDER: u8 = 11;
-/// The first and the last of eight steps that follow an announcement. [`REMARKS`] says what they mean.
-const ANNOUNCED: u8 = 12;
-const LAST_ANNOUNCED: u8 = 19;
 const AWAITED: u8 = 20;
 const AWAITED_WITH_RISE: u8 = 21;
+/// The steps from the first to the last of these follow an announcement. Their lower six bits are the remarks.
+const ANNOUNCED: u8 = 128;
+const LAST_ANNOUNCED: u8 = 191;
 
-/// Whether the council has an old origin, and whether it is bound, for four steps in a row. The next four say the same of a
-/// council whose leader runs the first release.
-const REMARKS: [(bool, bool); 4] = [(true, false), (false, true), (true, true), (false, false)];
+// The flags of the remarks.
+const OLD_ORIGIN: u8 = 1;
+const BOUND: u8 = 2;
+const OLD_LEADER: u8 = 4;
+const OF_ELECTED: u8 = 8;
+
+/// The next two bits have a position in this list.
+const ANNOUNCED_LEADERS: [AnnouncedLeader; 4] = [
+    AnnouncedLeader::Believed,
+    AnnouncedLeader::Unconfirmed,
+    AnnouncedLeader::Waiting,
+    AnnouncedLeader::Lost,
+];
+const ANNOUNCED_LEADER_SHIFT: u8 = 4;
 
 impl PartSection<'_> {
     /// The council announcement; `None` if the section has none.
@@ -256,11 +267,13 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             }
         }
         DENIAL => ClaimStep::Denial,
-        step @ ANNOUNCED..=LAST_ANNOUNCED => {
-            let at = usize::from(step - ANNOUNCED);
-            let (has_old_origin, is_bound) = REMARKS[at % REMARKS.len()];
-            ClaimStep::Announced { has_old_origin, is_bound, has_old_leader: at >= REMARKS.len() }
-        }
+        step @ ANNOUNCED..=LAST_ANNOUNCED => ClaimStep::Announced(Remarks {
+            has_old_origin: step & OLD_ORIGIN != 0,
+            is_bound: step & BOUND != 0,
+            has_old_leader: step & OLD_LEADER != 0,
+            is_of_elected: step & OF_ELECTED != 0,
+            leader: ANNOUNCED_LEADERS[usize::from(step >> ANNOUNCED_LEADER_SHIFT & 3)],
+        }),
         step @ (AWAITED | AWAITED_WITH_RISE) => {
             let (version, address) = (read_version(r), r.address_with_family());
             ClaimStep::Awaited(AwaitedLeader { address, version, rises: step == AWAITED_WITH_RISE })
@@ -421,9 +434,12 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 put_term(b, term);
                 b.put_varint(news);
             }
-            ClaimStep::Announced { has_old_origin, is_bound, has_old_leader } => {
-                let at = REMARKS.iter().take_while(|it| **it != (has_old_origin, is_bound)).count();
-                b.put(&[ANNOUNCED + (at + usize::from(has_old_leader) * REMARKS.len()) as u8]);
+            ClaimStep::Announced(remarks) => {
+                let flags = (u8::from(remarks.has_old_origin) * OLD_ORIGIN)
+                    | (u8::from(remarks.is_bound) * BOUND)
+                    | (u8::from(remarks.has_old_leader) * OLD_LEADER)
+                    | (u8::from(remarks.is_of_elected) * OF_ELECTED);
+                b.put(&[ANNOUNCED | flags | (remarks.leader as u8) << ANNOUNCED_LEADER_SHIFT]);
             }
             ClaimStep::Awaited(AwaitedLeader { address, version, rises }) => {
                 b.put(&[if rises { AWAITED_WITH_RISE } else { AWAITED }]);

@@ -74,7 +74,7 @@ impl Announcements {
         }
     }
 
-    /// Encodes an announcement, with the newest constants of its council and any [remarks](super::Remarks).
+    /// Encodes an announcement, with the newest constants of its council and any [remarks](crate::council::Remarks).
     /// Returns `false` if the announcement has no room.
     pub(super) fn encode_with_constants<const N: usize>(
         &self,

@@ -41,6 +41,7 @@ impl Announcements {
             is_known && council.role() != Role::Leader && !has_live_leader(protocols, &self.latest);
         let is_reminder = (is_source || is_to_voter || shares_constants)
             && self.skipped >= REMINDER_INTERVAL
+            || self.repeats_wait(council, now)
             || is_known
                 && self.skipped >= SLOW_REMINDER_INTERVAL
                 && council.has_vote()

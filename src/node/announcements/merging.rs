@@ -21,7 +21,7 @@ impl Announcements {
         now < self.former_locks_end_at
     }
 
-    /// A member has said that the council with this `cluster` id is [bound](super::Remarks::is_bound).
+    /// A member has said that the council with this `cluster` id is [bound](crate::council::Remarks::is_bound).
     pub(in crate::node) fn note_bound(&mut self, council: &Council, cluster: u64) {
         if cluster != council.record().cluster {
             self.bound_cluster = cluster;

@@ -1,33 +1,25 @@
-//! What an announcement does not show travels beside it, because the first release decodes announcements strictly.
+//! Sends and handles the [`Remarks`] beside an announcement.
 
 use super::Announcements;
 use crate::address::Address;
-use crate::council::{Announcement, ClaimCheck, ClaimStep, Rule};
+use crate::council::{Announcement, ClaimCheck, ClaimStep, Remarks, Rule};
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
 use crate::wire::{Outgoing, leader};
 
-/// All remarks share one section, because a datagram has at most one section of each type.
+/// What the claim check beside an announcement adds to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::node) struct Remarks {
-    /// See [`Past::has_old_origin`](crate::council::Past::has_old_origin).
-    pub(in crate::node) has_old_origin: bool,
-    /// A founding claim keeps a voter of the council from merging into another one.
-    pub(in crate::node) is_bound: bool,
-    /// The leader runs the first release. The receiver may never meet it.
-    pub(in crate::node) has_old_leader: bool,
-    /// For how many more milliseconds the leader [waits](super::waiting) at least. Beside an announcement without a leader,
-    /// any time says that the sender is still elected.
-    pub(in crate::node) wait_ms: u32,
+pub(in crate::node) struct Addition {
+    pub(in crate::node) remarks: Remarks,
+    /// For how many more milliseconds the leader [waits](super::waiting) at least.
+    pub(super) wait_ms: u32,
 }
 
-impl Remarks {
-    /// The remarks on an announcement of this `cluster`. `check` is the claim check in the same datagram.
+impl Addition {
+    /// The addition to an announcement of this `cluster`. `check` is the claim check in the same datagram.
     pub(in crate::node) fn of(cluster: u64, check: Option<ClaimCheck>) -> Self {
         match check.filter(|it| it.cluster == cluster).map(|it| (it.step, it.age_ms)) {
-            Some((ClaimStep::Announced { has_old_origin, is_bound, has_old_leader }, wait_ms)) => {
-                Self { has_old_origin, is_bound, has_old_leader, wait_ms }
-            }
+            Some((ClaimStep::Announced(remarks), wait_ms)) => Self { remarks, wait_ms },
             _ => Self::default(),
         }
     }
@@ -41,13 +33,13 @@ impl Announcements {
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        remarks: Remarks,
+        addition: Addition,
     ) {
-        if announcement.leader().is_none() && remarks.wait_ms > 0 {
+        if announcement.leader().is_none() && addition.remarks.is_of_elected {
             self.note_still_elected(from, announcement.cluster);
         }
-        self.yielding.note_remarks(&protocols.council, now, from, announcement, remarks);
-        self.handle_wait(protocols, now, from, announcement, remarks.wait_ms);
+        self.yielding.note_remarks(&protocols.council, now, from, announcement, addition);
+        self.handle_wait(protocols, now, from, announcement, addition);
     }
 
     /// Adds the remarks on this announcement, if there are any.
@@ -64,16 +56,18 @@ impl Announcements {
             && council.follows(Rule::TellOldOrigin);
         let is_bound = self.is_bound(protocols, cluster);
         // A request to rise looks like the news that the leadership of its sender is over.
-        let is_request_of_leader = announcement.leader().is_none()
+        let is_of_elected = announcement.leader().is_none()
             && cluster == council.record().cluster
             && self.has_announced_election(council)
             && council.follows(Rule::StayElectedInRequest);
-        let age_ms = self.wait_ms(protocols, now, announcement).max(is_request_of_leader.into());
+        let age_ms = self.wait_ms(protocols, now, announcement);
         let has_old_leader =
             announcement.leader().is_some_and(|it| protocols.swim.runs_first_release(it))
                 && council.follows(Rule::TellOfOldLeader);
-        if has_old_origin || is_bound || has_old_leader || age_ms > 0 {
-            let step = ClaimStep::Announced { has_old_origin, is_bound, has_old_leader };
+        let leader = self.announced_leader(protocols, now, announcement);
+        let remarks = Remarks { has_old_origin, is_bound, has_old_leader, is_of_elected, leader };
+        if remarks != Remarks::default() || age_ms > 0 {
+            let step = ClaimStep::Announced(remarks);
             leader::encode_claim_check(&ClaimCheck { cluster, age_ms, step }, &mut out.builder);
         }
     }

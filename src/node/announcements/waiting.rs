@@ -2,9 +2,9 @@
 //! long, so that the other members do not take it for a leader.
 
 use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
-use super::{Announcements, Broadcast};
+use super::{Addition, Announcements, Broadcast};
 use crate::address::Address;
-use crate::council::{Announcement, PROMISE_MS_MAX, Role, Rule, Term};
+use crate::council::{AnnouncedLeader, Announcement, Council, PROMISE_MS_MAX, Role, Rule, Term};
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 
@@ -15,10 +15,6 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// An *open wait* has no known end. The elected node tells of this much more time, and repeats its broadcast. This time
 /// outlasts the loss of a few broadcasts.
 const OPEN_WAIT: Duration = Duration::from_secs(5);
-
-/// A member tells of this wait if the leader has no lease as far as it knows, and it does not know for how long. Otherwise
-/// another council could wait for that leader for ever.
-const UNKNOWN_WAIT_MS: u32 = 1;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wait {
@@ -90,30 +86,64 @@ impl Announcements {
             let leases_end = council.least_wait_end(&protocols.clocks(now));
             return rest_ms.max(leases_end.millis_since(now + MARGIN));
         }
-        let is_lost = OtherLeader::of(announcement).is_long_lost(protocols, now)
-            && council.follows(Rule::TellOfLostLeader);
-        let is_missed = now < self.wait.missed_until && council.follows(Rule::TellOfMissedWait);
-        if is_lost || is_missed { rest_ms.max(UNKNOWN_WAIT_MS) } else { rest_ms }
+        rest_ms
     }
 
-    /// Handles the wait that has come with an announcement; 0 = none has. Call this after the announcement itself.
+    /// What this node knows of the leader in this announcement. Without that, another council could wait for ever for a
+    /// node that has no lease.
+    pub(super) fn announced_leader<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+        now: Instant,
+        announcement: &Announcement,
+    ) -> AnnouncedLeader {
+        let council = &protocols.council;
+        if *announcement != self.latest
+            || council.role() == Role::Leader
+            || !council.follows(Rule::TellOfWait)
+        {
+            AnnouncedLeader::Believed
+        } else if OtherLeader::of(announcement).is_long_lost(protocols, now)
+            && council.follows(Rule::TellOfLostLeader)
+        {
+            AnnouncedLeader::Lost
+        } else if now < self.wait.missed_until && council.follows(Rule::TellOfMissedWait) {
+            AnnouncedLeader::Waiting
+        } else if self.named_leader(protocols, now).is_none()
+            && council.follows(Rule::TellOfUnconfirmedLeader)
+        {
+            AnnouncedLeader::Unconfirmed
+        } else {
+            AnnouncedLeader::Believed
+        }
+    }
+
+    /// Whether this node is a voter, and knows that the announced leader waits. Members that miss the broadcasts have to
+    /// hear that from it often. Otherwise they tell another council of a lease.
+    pub(super) fn repeats_wait(&self, council: &Council, now: Instant) -> bool {
+        now < self.wait.until && council.has_vote() && council.follows(Rule::RepeatWait)
+    }
+
+    /// Handles the wait that has come with an announcement. Call this after the announcement itself.
     pub(super) fn handle_wait<const N: usize>(
         &mut self,
         protocols: &Protocols<N>,
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        wait_ms: u32,
+        Addition { remarks, wait_ms }: Addition,
     ) {
         if *announcement != self.latest {
             return;
         }
+        let is_hearsay = wait_ms == 0
+            && matches!(remarks.leader, AnnouncedLeader::Waiting | AnnouncedLeader::Lost);
         // Members that pass the wait back and forth would prolong it.
         if self.latest.leader() == Some(from) || self.term_known_at == now {
             let sent_at = protocols.may_have_waited_since(now).unwrap_or(now);
             self.wait.until = sent_at + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
             self.wait.missed_until = Instant::ZERO;
-        } else if self.latest.addresses.contains(&from) && wait_ms != UNKNOWN_WAIT_MS {
+        } else if self.latest.addresses.contains(&from) && !is_hearsay {
             let is_missed = wait_ms > 0 && now >= self.wait.until;
             self.wait.missed_until =
                 if is_missed { now + UNRELATED_TIMEOUT } else { Instant::ZERO };

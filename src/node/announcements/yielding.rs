@@ -3,13 +3,13 @@
 
 use heapless::Vec;
 
-use super::Remarks;
+use super::Addition;
 use super::memory::time_to_elect;
 use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
 use crate::address::Address;
 use crate::council::{
-    Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME, PROMISE_MS_MAX, Role,
-    Rule, Term, Version,
+    AnnouncedLeader, Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME,
+    PROMISE_MS_MAX, Role, Rule, Term, Version,
 };
 use crate::member::State;
 use crate::node::protocols::Protocols;
@@ -53,6 +53,8 @@ struct OtherCouncil {
     /// Since when all elected nodes there have said that they wait; `None` = the last one has not. They may replace each
     /// other, or restart again and again.
     waits_since: Option<Instant>,
+    /// Until when this node believes a member that has said that this leader is lost, rather than one that cannot tell.
+    lost_until: Instant,
     /// The last version that was announced without a wait; [`Version::ZERO`] = none.
     leased: Version,
     /// When this node last waited for a council that [comes first](Self::precedence).
@@ -226,6 +228,7 @@ impl Yielding {
                 heard_at: None,
                 waits_until: Instant::ZERO,
                 waits_since: None,
+                lost_until: Instant::ZERO,
                 leased: Version::ZERO,
                 held_at: Instant::ZERO,
                 awaited_until: Instant::ZERO,
@@ -242,7 +245,8 @@ impl Yielding {
             || !known.leader.is_unrelated(protocols);
         if is_news {
             if leader.version.term != known.leader.version.term {
-                (known.waits_until, known.is_old) = (Instant::ZERO, false);
+                (known.waits_until, known.lost_until) = (Instant::ZERO, Instant::ZERO);
+                known.is_old = false;
             }
             known.leader = leader;
         }
@@ -280,7 +284,7 @@ impl Yielding {
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        remarks: Remarks,
+        Addition { remarks, wait_ms }: Addition,
     ) {
         let Some(leader) = announcement.leader() else { return };
         let is_announced = |it: &&mut OtherCouncil| {
@@ -292,10 +296,16 @@ impl Yielding {
         if leader == from {
             known.heard_at = Some(now);
         }
-        let until = now + Duration::from_millis(remarks.wait_ms.min(PROMISE_MS_MAX).into());
+        let until = now + Duration::from_millis(wait_ms.min(PROMISE_MS_MAX).into());
         // Another member may have missed the news of the wait.
         known.waits_until = if leader == from { until } else { until.max(known.waits_until) };
-        let waits = now < known.waits_until;
+        match remarks.leader {
+            AnnouncedLeader::Believed => known.lost_until = Instant::ZERO,
+            AnnouncedLeader::Lost => known.lost_until = now + UNRELATED_TIMEOUT,
+            AnnouncedLeader::Unconfirmed | AnnouncedLeader::Waiting => {}
+        }
+        let waits = now < known.waits_until.max(known.lost_until)
+            || remarks.leader == AnnouncedLeader::Waiting;
         known.waits_since = waits.then(|| known.waits_since.unwrap_or(now));
         if !waits {
             known.leased = known.leader.version;

@@ -2,7 +2,8 @@
 
 use midge::Address;
 use midge::council::{
-    Append, Body, ClaimStep, Constants, Message, Reading, Report, State, ToldEnd, Voters,
+    AnnouncedLeader, Append, Body, ClaimStep, Constants, Message, Reading, Report, State, ToldEnd,
+    Voters,
 };
 use midge::node::Announcement;
 use midge::node::requests::LeaderRequest;
@@ -90,10 +91,18 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
-            ClaimStep::Announced { has_old_origin, is_bound, has_old_leader } => {
-                output.flag("old_origin", has_old_origin);
-                output.flag("bound", is_bound);
-                output.flag("old_leader", has_old_leader);
+            ClaimStep::Announced(remarks) => {
+                output.flag("old_origin", remarks.has_old_origin);
+                output.flag("bound", remarks.is_bound);
+                output.flag("old_leader", remarks.has_old_leader);
+                output.flag("of_elected", remarks.is_of_elected);
+                let leader = match remarks.leader {
+                    AnnouncedLeader::Believed => "believed",
+                    AnnouncedLeader::Unconfirmed => "unconfirmed",
+                    AnnouncedLeader::Waiting => "waiting",
+                    AnnouncedLeader::Lost => "lost",
+                };
+                output.display("leader_is", &leader);
                 ("announced", None)
             }
             ClaimStep::Awaited(leader) => {

@@ -2,28 +2,56 @@
 
 use super::*;
 
-/// The other council loses two voters, and the machine of its leader returns with an empty disk. The waiting node reaches
-/// only the remaining voter, so it does not see the new node id at that address.
-#[test]
-fn waiting_node_leads_although_a_survivor_goes_on_announcing_a_lost_leader() {
-    let mut cluster = Cluster::with_councils(0, &[1, 3]);
-    let (mut returning, mut running) = (cluster.switch_off(1), cluster.switch_off(3));
+/// The other council loses two voters, and the machine of its leader returns with an empty disk. The waiting node does not
+/// reach that address, so it does not see the new node id there. Nor do the members without a vote.
+fn assert_leader_after_loss(members: u8) {
+    let mut cluster = Cluster::with_councils(0, &[1, 3 + members]);
+    let mut returning = cluster.switch_off(1);
+    let mut running = cluster.switch_off(3 + usize::from(members));
     keep_only_voter(&mut returning);
     raise_tokens(&mut running);
     cluster.switch_on(running);
     cluster.run(20_000);
-    let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-    cluster.hosts.swap(0, leader);
-    cluster.walls = cluster.hosts[..2].iter().map(|it| [OLDER, it.address.octets()[15]]).collect();
+    let before = cluster.leading_versions()[0];
+    cluster.hosts.sort_by_key(|it| (!is_elected(it), !it.node.council().has_vote()));
+    let numbers: List<_> = cluster.hosts.iter().map(number).collect();
+    cluster.walls = numbers[..2].iter().map(|it| [OLDER, *it]).collect();
     cluster.switch_on(returning);
     cluster.run_with_at_most_one_leader(20);
     let mut lost = cluster.switch_off(2);
     lost.pop();
     lost[0].disk = None;
+    cluster.walls.extend(numbers[3..].iter().map(|it| [numbers[0], *it]));
     cluster.switch_on(lost);
     cluster.run(150_000);
     assert!(cluster.leader().is_some());
     assert!(cluster.leading_versions()[0].is_above(before));
+}
+
+fn number(host: &Host) -> u8 {
+    host.address.octets()[15]
+}
+
+fn is_elected(host: &Host) -> bool {
+    host.node.council().role() == Role::Leader
+}
+
+#[test]
+fn waiting_node_leads_although_a_survivor_goes_on_announcing_a_lost_leader() {
+    assert_leader_after_loss(0);
+}
+
+#[test]
+fn waiting_node_leads_although_a_member_cannot_tell_that_its_leader_is_lost() {
+    assert_leader_after_loss(1);
+}
+
+#[test]
+fn mutant_that_vouches_for_an_unconfirmed_leader_is_found() {
+    assert_needed(
+        Rule::TellOfUnconfirmedLeader,
+        waiting_node_leads_although_a_member_cannot_tell_that_its_leader_is_lost,
+    );
 }
 
 #[test]
@@ -58,7 +86,7 @@ fn one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_se
     }
     let elected = |cluster: &Cluster| -> List<u8> {
         let hosts = cluster.hosts.iter().filter(|it| it.node.council().is_before_first_lease());
-        hosts.map(|it| it.address.octets()[15]).collect()
+        hosts.map(number).collect()
     };
     cluster.run_until("two elected nodes", |it| elected(it).len() == 2);
     let relay = |host| if host < YOUNGER { OLDER + 3 } else { YOUNGER + 3 };
@@ -73,6 +101,53 @@ fn mutant_that_takes_a_missed_wait_for_a_lease_is_found() {
     assert_needed(
         Rule::TellOfMissedWait,
         one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_second_hand,
+    );
+}
+
+/// The same with 14 nodes, so that a voter sends few datagrams to that member.
+#[test]
+fn tie_at_second_hand_is_broken_within_150_seconds_in_larger_clusters() {
+    const SIZE: u8 = 7;
+    for seed in 0..8 {
+        let mut cluster = Cluster::with_councils(seed, &[SIZE, SIZE]);
+        let mut hosts = List::new();
+        for mut council in [cluster.switch_off(SIZE.into()), cluster.switch_off(SIZE.into())] {
+            set_promise(&mut council, 10_000);
+            cluster.switch_on(council);
+            hosts.append(&mut cluster.hosts);
+        }
+        cluster.hosts = hosts;
+        cluster.run_until("two elected nodes", |it| {
+            it.hosts.iter().filter(|it| is_elected(it)).count() == 2
+        });
+        cluster.run(2_000);
+        let sides = [OLDER, YOUNGER].map(|first| {
+            let hosts = || cluster.hosts.iter().filter(|it| number(it) / 10 == first / 10);
+            let has_vote = |it: &&Host| it.node.council().has_vote();
+            let voters: List<_> = hosts().filter(has_vote).map(number).collect();
+            let relay = hosts().find(|it| !has_vote(it)).map(number).unwrap();
+            (voters, hosts().find(|it| is_elected(it)).map(number).unwrap(), relay)
+        });
+        let pairs =
+            (0..SIZE).flat_map(|old| (0..SIZE).map(move |new| [OLDER + old, YOUNGER + new]));
+        cluster.walls = pairs.collect();
+        for ((_, elected, relay), (voters, ..)) in sides.iter().zip(sides.iter().rev()) {
+            cluster
+                .walls
+                .retain(|it| !(it.contains(relay) && voters.iter().any(|v| it.contains(v))));
+            cluster.walls.push([*elected, *relay]);
+            voters.iter().for_each(|voter| cluster.join(*voter, *relay));
+        }
+        cluster.run_with_at_most_one_leader(150);
+        assert!(cluster.leader().is_some(), "{seed}");
+    }
+}
+
+#[test]
+fn mutant_whose_voters_seldom_repeat_a_wait_is_found() {
+    assert_needed(
+        Rule::RepeatWait,
+        tie_at_second_hand_is_broken_within_150_seconds_in_larger_clusters,
     );
 }
 
@@ -91,13 +166,13 @@ fn member_that_misses_the_end_of_a_wait_does_not_deny_the_lease_for_ever() {
     cluster.run(20_000);
     cluster.switch_on(running);
     cluster.run(15_000);
-    cluster.hosts[1..].sort_by_key(|it| it.node.council().role() != Role::Leader);
-    let [elected, cut, third] = [1, 2, 3].map(|at| cluster.hosts[at].address.octets()[15]);
+    cluster.hosts[1..].sort_by_key(|it| !is_elected(it));
+    let [elected, cut, third] = [1, 2, 3].map(|at| number(&cluster.hosts[at]));
     cluster.walls = std::vec![[elected, cut]];
     cluster.run(40_000);
     let stray = cluster.switch_off(1);
     // This member keeps the voter connected, and cannot get its vote.
-    let link = member[0].address.octets()[15];
+    let link = number(&member[0]);
     cluster.need_clocks.push(link);
     cluster.walls.extend([third, elected, link].map(|it| [OLDER, it]));
     cluster.walls.push([third, cut]);
