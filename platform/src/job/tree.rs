@@ -29,9 +29,8 @@ use crate::text::parse_number;
 /// The children of the calling thread (proc(5); Linux 3.17, with `CONFIG_PROC_CHILDREN`).
 const OWN_CHILDREN: &CStr = c"/proc/thread-self/children";
 
-/// A signal reaches the command and this many generations below it. SIGKILL is sent again and again, so it reaches all
-/// generations.
-const DEPTH: u32 = 32;
+/// SIGTERM reaches this many processes at most, so that the search ends even if they fork faster. SIGKILL reaches all.
+const TERMINATED_MAX: usize = 65_536;
 
 /// Finding and killing an idle process takes about this long, and as long again for each of its threads.
 const KILL_TIME: Duration = Duration::from_micros(50);
@@ -95,7 +94,7 @@ impl Children {
         let mut children = Vec::new();
         // SIGKILL follows in any case.
         let _ = self.for_each(&mut |pid| try_push(&mut children, pid));
-        KILL_TIME.times(children.iter().map(|pid| terminate_tree(*pid, DEPTH)).sum())
+        KILL_TIME.times(terminate_trees(children))
     }
 
     /// Sends SIGKILL to the children and the processes below them. Returns `false` if there are certainly no children.
@@ -108,7 +107,7 @@ impl Children {
         });
         // The slow search below the children begins only when all of them have their signal. The list may have grown
         // meanwhile. After an error, the next round tries again.
-        let _ = self.for_each(&mut |pid| kill_tree(pid, DEPTH));
+        let _ = self.for_each(&mut kill_tree);
         has_children || listed.is_err()
     }
 
@@ -157,43 +156,46 @@ pub(super) fn has_no_children() -> bool {
     result < 0 && Errno::last() == Errno::ECHILD
 }
 
-/// Sends SIGTERM to a process, then to its children. In the other order, a shell could see its child end, and start the
+/// Sends SIGTERM to each process, then to its children. In the other order, a shell could see its child end, and start the
 /// next command. The children are listed first, because an ended process has none. Returns the number of processes
 /// plus that of their threads.
-fn terminate_tree(pid: Pid, depth: u32) -> u32 {
-    let (children, threads) = children_of(pid);
-    signal(pid, libc::SIGTERM);
-    // A stopped process reacts only after SIGCONT.
-    signal(pid, libc::SIGCONT);
-    let Some(depth) = depth.checked_sub(1) else { return 1 + threads };
-    1 + threads + children.iter().map(|pid| terminate_tree(*pid, depth)).sum::<u32>()
+fn terminate_trees(mut pending: Vec<Pid>) -> u32 {
+    let mut count = 0;
+    for _ in 0..TERMINATED_MAX {
+        let Some(pid) = pending.pop() else { break };
+        count += 1 + list_children(pid, &mut pending);
+        signal(pid, libc::SIGTERM);
+        // A stopped process reacts only after SIGCONT.
+        signal(pid, libc::SIGCONT);
+    }
+    count
 }
 
 /// Sends SIGKILL to a process, then to its children. In this order, the process cannot reap a child first, so the PID
-/// of the child cannot belong to another process when the signal is sent.
-fn kill_tree(pid: Pid, depth: u32) {
-    signal(pid, libc::SIGKILL);
-    kill_below(pid, depth);
+/// of the child cannot belong to another process when the signal is sent. All children get their signal before the search
+/// for theirs, because that takes much longer.
+fn kill_tree(root: Pid) {
+    signal(root, libc::SIGKILL);
+    let (mut next, mut killed) = (Some(root), Vec::new());
+    while let Some(pid) = next {
+        let known = killed.len();
+        list_children(pid, &mut killed);
+        killed[known..].iter().for_each(|child| signal(*child, libc::SIGKILL));
+        next = killed.pop();
+    }
 }
 
-/// Kills all children of a killed process before it looks for theirs, because that takes much longer than a signal.
-fn kill_below(pid: Pid, depth: u32) {
-    let Some(depth) = depth.checked_sub(1) else { return };
-    let (children, _) = children_of(pid);
-    children.iter().for_each(|pid| signal(*pid, libc::SIGKILL));
-    children.iter().for_each(|pid| kill_below(*pid, depth));
-}
-
-/// Returns the children of a process, and the number of its threads. `/proc` has a separate list for each of those.
-fn children_of(pid: Pid) -> (Vec<Pid>, u32) {
-    let (mut children, mut threads) = (Vec::new(), 0);
+/// Adds the children of a process to `list`. Returns the number of its threads, each of which has its own children in
+/// `/proc`.
+fn list_children(pid: Pid, list: &mut Vec<Pid>) -> u32 {
+    let mut threads = 0;
     for_each_thread(pid, &mut |thread| {
         threads += 1;
         if let Ok(file) = open_process_file(pid, Some(thread)) {
-            let _ = for_each_number(&file, &mut |pid| try_push(&mut children, pid));
+            let _ = for_each_number(&file, &mut |child| try_push(list, child));
         }
     });
-    (children, threads)
+    threads
 }
 
 /// Adds a process unless no memory is left. A process that is left out gets SIGKILL when its parent has ended.
@@ -297,6 +299,19 @@ mod tests {
         }
     }
 
+    /// Each shell is the child of the one before.
+    #[test]
+    fn all_generations_of_a_deep_job_are_counted_and_get_sigterm() {
+        let (mut reader, writer) = pipe().unwrap();
+        let script = "f() { if [ $1 -gt 1 ]; then f $(($1 - 1)) & wait; else echo; exec sleep 30; fi; }; f 100";
+        let mut shell = Command::new("sh").args(["-c", script]).stdout(writer).spawn().unwrap();
+        reader.read_exact(&mut [0]).unwrap();
+        assert_eq!(terminate_trees(vec![Pid::from_raw(shell.id() as i32)]), 2 * 100);
+        assert_eq!(reader.read(&mut [0]).unwrap(), 0);
+        // Another test may have reaped the shell.
+        let _ = shell.wait();
+    }
+
     /// The test traces the parent. Like a process that waits for a disk, a traced process does not end when it is
     /// killed.
     #[test]
@@ -324,7 +339,7 @@ mod tests {
         assert_eq!(traced, 0, "{}", std::io::Error::last_os_error());
 
         let started = Instant::now();
-        kill_tree(pid, DEPTH);
+        kill_tree(pid);
         // Only the child of the killed process has this pipe open.
         assert_eq!(child_reader.read(&mut [0]).unwrap(), 0);
         assert!(started.elapsed().as_secs() < 20, "the child has slept to its end");
