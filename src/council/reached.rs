@@ -78,9 +78,16 @@ impl Council {
     /// the council has reached, so that other nodes find the same [relation](Self::relation_to) as this one. If the
     /// record has another generation, the node announces no version. A node that knows no reached term has to take the
     /// one in its record.
+    ///
+    /// A node that can still give up its recovery announces the term before that. Otherwise old voters could forget their
+    /// state for the recovered council, while this node gives that council up for theirs.
     pub(crate) fn memory(&self, own: Address) -> Announcement {
         let mut memory = Announcement::of_record(self.record(), own);
-        let term = if self.guesses_generation() { self.record.term } else { self.reached_term() };
+        let term = match self.recovers_from {
+            Some(last) if self.follows(Rule::TellOnlyOfCommittedRecovery) => last,
+            _ if self.guesses_generation() => self.record.term,
+            _ => self.reached_term(),
+        };
         if memory.is_some() && term > Term::ZERO && term.generation() != memory.id.term.generation()
         {
             memory.id = Version { term, seq: 0 };

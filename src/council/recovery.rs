@@ -109,7 +109,7 @@ impl Council {
     }
 
     /// Whether this node has recovered its council, and can still give up the recovery. It can until it commits a
-    /// version: before that, no other node knows of the recovery. After a restart, the node does not know what it has
+    /// version: before that, no other node takes it for a successor. After a restart, the node does not know what it has
     /// committed, so it can give up only if it has made no version since the recovery.
     pub(super) fn can_give_up_recovery(&self) -> bool {
         let Record { cluster, state, .. } = self.record();

@@ -271,6 +271,8 @@ pub enum Rule {
     TellOfMissedWait,
     /// A member says so if it cannot confirm the leader that it announces, so it does not contradict one that has lost it.
     TellOfUnconfirmedLeader,
+    /// An elected node leaves an unrelated council time for an election after its leader has stepped down.
+    AwaitElectionThere,
     /// While its elected node waits, a voter adds the announcement to each datagram.
     RepeatWait,
     /// The time for a tie of two elected nodes does not run while they wait for a third council.
@@ -337,6 +339,8 @@ pub enum Rule {
     TellOfOpenWait,
     /// A node adds up the silence of a voter over its own terms.
     AddUpSilence,
+    /// A node does not announce the generation of a recovery that it can still give up.
+    TellOnlyOfCommittedRecovery,
     /// A node follows a leader without the tag `voter=keep` only to the address in the state of that leader.
     LeaderAtItsAddress,
 }

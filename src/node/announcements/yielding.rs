@@ -3,9 +3,9 @@
 
 use heapless::Vec;
 
-use super::Addition;
 use super::memory::time_to_elect;
 use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
+use super::{Addition, may_be_other};
 use crate::address::Address;
 use crate::council::{
     AnnouncedLeader, Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME,
@@ -75,15 +75,18 @@ impl OtherCouncil {
         now.since(self.told_at) < UNRELATED_TIMEOUT
     }
 
-    /// Whether the leader was announced lately, and is live or has failed only lately. It may only be cut off from this
-    /// node, or get a successor.
+    /// Whether the leader was announced lately, and is live, or has failed or stepped down only lately. It may only be cut
+    /// off from this node, or get a successor. A node that has given way has a new id, so it does not count.
     fn may_lead<const N: usize>(&self, protocols: &Protocols<N>, now: Instant) -> bool {
         let Self { leader, .. } = self;
-        let member = protocols.swim.member(leader.node.address);
-        let may_return = member.is_some_and(|it| it.state == State::Failed)
-            && leader.retracted_at.is_none()
-            && leader.may_get_successor(protocols, now);
-        (leader.is_live(protocols) || may_return) && self.is_recent(now)
+        let may_return = if leader.retracted_at.is_some() {
+            may_be_other(protocols, &leader.node)
+                && protocols.council.follows(Rule::AwaitElectionThere)
+        } else {
+            protocols.swim.member(leader.node.address).is_some_and(|it| it.state == State::Failed)
+        };
+        (leader.is_live(protocols) || may_return && leader.may_get_successor(protocols, now))
+            && self.is_recent(now)
     }
 
     /// Whether that council has a lower token than the one of this node.

@@ -287,15 +287,11 @@ fn recovery_is_given_up_when_the_lost_voters_have_a_leader_again() {
             cluster.start(3, Some(&record));
         }
         cluster.hosts[0].disk_hangs = true;
-        // A node that has voted would tell the lost voters of its recovery before they elect a leader. So it is cut off
-        // until they have one.
-        cluster.hosts[0].cut = has_voted;
         for host in lost {
             cluster.start(host.address.octets()[15], host.disk.as_ref());
         }
         cluster.run_until("the lost voters elect a leader", |cluster| cluster.leader().is_some());
         let leader = cluster.leader();
-        cluster.hosts[0].cut = false;
         cluster.run(5_000);
         cluster.hosts[0].disk_hangs = false;
         // The node has heard of the elected leader, and has given up its recovery. So it must not lead, even if it is
@@ -310,6 +306,42 @@ fn recovery_is_given_up_when_the_lost_voters_have_a_leader_again() {
         assert_eq!(cluster.leader(), leader);
         assert_eq!(cluster.voters(leader.unwrap()).len(), 3);
     }
+}
+
+/// The lost voters return one after the other while the recovering node stores its first version. Each council must not
+/// give itself up for the other one.
+#[test]
+fn one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committed() {
+    for gap_ms in (0..1_600).step_by(200) {
+        let mut cluster = Cluster::founded(3);
+        cluster.run(10_000);
+        let lost: List<_> =
+            cluster.hosts.extract_if(.., |it| it.node.council().has_vote()).collect();
+        cluster.run(60_000);
+        let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
+        node.recover(now).unwrap();
+        let vote = node.poll_persist().unwrap().0;
+        node.handle_persisted(now, vote);
+        cluster.hosts[0].disk_hangs = true;
+        // Only the first voter has the recovering node as its seed.
+        for (at, host) in lost.into_iter().enumerate() {
+            cluster.hosts.rotate_left(usize::from(at == 1));
+            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.run(gap_ms);
+        }
+        cluster.run(10_000);
+        cluster.hosts.iter_mut().for_each(|it| it.disk_hangs = false);
+        cluster.run(60_000);
+        assert!(cluster.leader().is_some(), "{gap_ms}");
+    }
+}
+
+#[test]
+fn mutant_that_announces_a_recovery_before_its_commit_is_found() {
+    assert_needed(
+        Rule::TellOnlyOfCommittedRecovery,
+        one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committed,
+    );
 }
 
 /// The recovering node does not hear that the lost voters have elected a leader.

@@ -125,3 +125,26 @@ fn mutant_whose_wait_ends_before_its_rise_is_found() {
         waiting_node_with_slow_disks_does_not_lead_before_it_has_risen,
     );
 }
+
+/// The other leader steps down, and the next election there ends only after its leases. Both councils could otherwise
+/// begin to lead at the same instant.
+#[test]
+fn waiting_node_leaves_the_other_council_time_for_a_slow_election() {
+    let (mut cluster, before) = wait_without_merge(1_001);
+    for (is_cut, secs) in [(true, 8), (false, 20)] {
+        cluster.hosts[1..3].iter_mut().for_each(|it| it.cut = is_cut);
+        for _ in 0..secs * 20 {
+            cluster.run(50);
+            assert!(cluster.leader().is_none_or(|at| at < 3));
+        }
+    }
+    assert!(cluster.leading_versions()[0].is_above(before));
+}
+
+#[test]
+fn mutant_that_leads_during_an_election_of_the_other_council_is_found() {
+    assert_needed(
+        Rule::AwaitElectionThere,
+        waiting_node_leaves_the_other_council_time_for_a_slow_election,
+    );
+}
