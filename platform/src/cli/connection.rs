@@ -159,6 +159,10 @@ fn wait_for(stream: &Socket, readiness: PollFlags, secs: u16) -> Result<(), Brok
     }
 }
 
+/// Another program listens at the socket, for example a `midge-mini`.
+pub(super) const NO_AGENT_ANSWER: &str =
+    "this is no answer of a midge agent; check the path of --api";
+
 pub(super) fn explain(broken: Broken) -> Failure {
     match broken {
         Broken::Reported(failure) => failure,
@@ -169,9 +173,7 @@ pub(super) fn explain(broken: Broken) -> Failure {
             "the agent has not stopped after {secs} s; it may still be leaving. To wait for longer, run midge leave \
              again"
         )),
-        Broken::Nonsense => Failure::failed(format_args!(
-            "this is no answer of a midge agent; check the path of --api"
-        )),
+        Broken::Nonsense => Failure::failed(format_args!("{NO_AGENT_ANSWER}")),
         Broken::Ended => broke(format_args!("it was closed before the end of the answer")),
         Broken::System(error) => broke(format_args!("{}", Reason(error))),
     }

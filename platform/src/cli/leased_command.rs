@@ -11,6 +11,7 @@ use nix::libc;
 use nix::sys::signal::SigSet;
 
 use super::options::{Options, Value};
+use super::response::Broken;
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
@@ -236,6 +237,9 @@ impl LeasedCommand {
                 Some(end) => end + extra,
                 None => Instant::FAR_FUTURE,
             };
+            if !answered && lease.silence() == connection::NO_AGENT_ANSWER {
+                return Err(connection::explain(Broken::Nonsense));
+            }
             let timed_out = now >= until;
             if timed_out && !answered && !lease.trouble().is_empty() {
                 client::print_error("says", lease.trouble());

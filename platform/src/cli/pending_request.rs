@@ -70,7 +70,10 @@ impl Requests {
             return None;
         }
         self.pending = None;
-        self.why_no_answer = "the agent does not answer";
+        self.why_no_answer = match answer {
+            Err(Broken::Nonsense) => connection::NO_AGENT_ANSWER,
+            _ => "the agent does not answer",
+        };
         let (status, body) = answer.ok()??;
         self.why_no_answer = "";
         Some(Received { status, body, sent_at })
@@ -175,6 +178,8 @@ impl PendingRequest {
                 Ok(len) => self.len += len,
                 Err(Errno::EAGAIN) => return Ok(None),
                 Err(Errno::EINTR) => {}
+                // A program that answers without reading the request resets the connection.
+                Err(Errno::ECONNRESET) if self.len > 0 => break,
                 Err(error) => return Err(Broken::System(error)),
             }
         }

@@ -267,6 +267,18 @@ fn mini_succeeds_although_the_reader_of_its_output_has_closed_the_pipe() {
     }
 }
 
+#[test]
+fn lead_and_lock_say_that_a_mini_is_no_agent() {
+    let mini = Mini::alone(&[&format!("--bind={}", hosts(1)[0])]);
+    mini.wait_for(&["end"]);
+    let [_, api] = mini.status_arguments();
+    for command in [&["lead"][..], &["lock", "job"]] {
+        let output = midge(&[command, &[&api, "--", "true"]].concat());
+        assert_eq!(output.status.code(), Some(125), "{}", stderr(&output));
+        assert!(stderr(&output).contains("no answer of a midge agent"), "{}", stderr(&output));
+    }
+}
+
 /// The number of members that [`introduce_crowd`] invents. The cluster also has two real members: the mini, and the
 /// node that announces the invented ones.
 const CROWD: usize = 8_000;
