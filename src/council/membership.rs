@@ -5,7 +5,7 @@ use super::local::{OpenInquiry, Removal};
 use super::recovery::OtherPromise;
 use super::slewed_clocks::MissedVersions;
 use super::{
-    Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, State, Term,
+    Announcement, Council, NOBODY, Now, PROMISE_MS_MAX, Record, Relation, Role, Rule, State, Term,
     Version, relation,
 };
 use crate::time::Instant;
@@ -228,6 +228,9 @@ impl Council {
         self.doubt = Doubt::NONE;
         self.missed = MissedVersions::NONE;
         self.election.forget_leader();
+        if self.follows(Rule::ForgetFormerLeader) {
+            self.attendance.forget_leader();
+        }
         self.election.set_earliest(Instant::ZERO);
         self.update_peers();
         self.restart_election_timeout(now);

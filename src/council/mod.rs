@@ -322,6 +322,7 @@ impl Council {
         council.participation.awaits_lease_until =
             promise.map_or(Instant::ZERO, |it| now.mono + it.times(2));
         council.attendance = Attendance::after_restart(now.mono);
+        council.restore_recovery();
         council.assume_longest_promise(now);
         council.promises.note_restart();
         council.update_peers();

@@ -109,23 +109,26 @@ impl Council {
     }
 
     /// Whether this node has recovered its council, and can still give up the recovery. It can until it commits a
-    /// version: before that, no other node takes it for a successor. After a restart, the node does not know what it has
-    /// committed, so it can give up only if it has made no version since the recovery.
-    pub(super) fn can_give_up_recovery(&self) -> bool {
+    /// version: before that, no other node takes it for a successor.
+    pub(super) const fn can_give_up_recovery(&self) -> bool {
+        self.recovers_from.is_some()
+    }
+
+    /// Call this after a restart. The node does not know what it has committed, so it can give up a recovery only if its
+    /// disk has no version from after that.
+    pub(super) fn restore_recovery(&mut self) {
         let Record { cluster, state, .. } = self.record();
-        let voters = state.configuration.voters().map(|voter| voter.id);
+        let is_alone = state.configuration.voters().map(|it| it.id).eq([self.settings.me.id]);
         // The lower half of the cluster id is 0 until a recovery. `recover` sets `seq` to 0. The first version after
         // the recovery has `seq` 1.
-        let has_no_version =
-            is_recovered(*cluster) && state.id.seq == 0 && voters.eq([self.settings.me.id]);
-        self.recovers_from.is_some() || has_no_version
+        let has_no_version = is_recovered(*cluster) && state.id.seq == 0 && is_alone;
+        self.recovers_from = has_no_version.then_some(state.id.term);
     }
 
     /// Whether this node can give up its recovery, because other nodes have elected a leader in the term `elected`.
     /// That term has to be later than the term of the last version before the recovery.
     pub(crate) fn can_join_elected_leader(&self, elected: Term) -> bool {
-        let last = self.recovers_from.unwrap_or(self.record().state.id.term);
-        elected > last && self.can_give_up_recovery()
+        self.recovers_from.is_some_and(|last| elected > last)
     }
 
     /// Another council of the same origin has reached the term `other`. If this node leads, it starts an election in a

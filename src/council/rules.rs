@@ -273,6 +273,10 @@ pub enum Rule {
     TellOfUnconfirmedLeader,
     /// An elected node leaves an unrelated council time for an election after its leader has stepped down.
     AwaitElectionThere,
+    /// A node that has merged does not take the leases of its former council for those of the new one.
+    ForgetFormerLeader,
+    /// Nor does it take the tokens there for those of the new one, so it tells its elected node of the former leader.
+    ForgetFormerTerm,
     /// While its elected node waits, a voter adds the announcement to each datagram.
     RepeatWait,
     /// The time for a tie of two elected nodes does not run while they wait for a third council.

@@ -42,7 +42,7 @@ pub(crate) struct Attendance {
     /// When this node last led, heard a leader that no longer waited for earlier leases, restarted, or had a
     /// disruption. `None` = none of this has happened.
     present_at: Option<Instant>,
-    /// This node has led or heard such a leader since it started, and since the last disruption.
+    /// This node has led or heard such a leader of its present council since it started, and since the last disruption.
     has_known_leader: bool,
     /// When the last disruption was. `None` = a leader has committed a version since then.
     disrupted_at: Option<Instant>,
@@ -116,6 +116,11 @@ impl Attendance {
 
     pub(crate) const fn news_until(&self) -> Instant {
         self.news_until
+    }
+
+    /// This node goes over to another council, in which it has known no leader.
+    pub(crate) const fn forget_leader(&mut self) {
+        self.has_known_leader = false;
     }
 
     pub(crate) fn has_known_leader_since(&self, at: Instant) -> bool {

@@ -9,7 +9,7 @@ use super::{Addition, may_be_other};
 use crate::address::Address;
 use crate::council::{
     AnnouncedLeader, Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME,
-    PROMISE_MS_MAX, Role, Rule, Term, Version,
+    PROMISE_MS_MAX, Relation, Role, Rule, Term, Version,
 };
 use crate::member::State;
 use crate::node::protocols::Protocols;
@@ -190,6 +190,8 @@ pub(in crate::node) struct Yielding {
     told_leader: Address,
     /// The last term of this node's council that may have had a lease.
     used_term: Term,
+    /// The cluster id of that council. The node may have merged into another one since then.
+    used_cluster: u64,
     /// When this follower tells its elected node of the waits again; `None` = as soon as there is one.
     next_round_at: Option<Instant>,
     /// How many waits it has told of in the present round.
@@ -202,13 +204,15 @@ impl Yielding {
         told_until: Instant::ZERO,
         told_leader: Address::NONE,
         used_term: Term::ZERO,
+        used_cluster: 0,
         next_round_at: None,
         sent: 0,
     };
 
     /// Call this when the node starts, and whenever its council has had a leader lately.
     pub(in crate::node) const fn note_used_term(&mut self, council: &Council) {
-        self.used_term = council.record().state.id.term;
+        let record = council.record();
+        (self.used_cluster, self.used_term) = (record.cluster, record.state.id.term);
     }
 
     /// Notes an announcement of an unrelated council with a leader, which `from` has sent. `is_bound` = a member has said
@@ -385,7 +389,12 @@ impl Yielding {
 
     /// Resources refuse a leader with a token below the earlier ones of this council, so it must not be the only one.
     fn is_usable(&self, council: &Council, leader: &AwaitedLeader) -> bool {
-        leader.version.term > self.used_term || !council.follows(Rule::TellOnlyOfUsableLeader)
+        let has_merged = council.relation_to(self.used_cluster, self.used_term)
+            == Relation::Unrelated
+            && council.follows(Rule::ForgetFormerTerm);
+        leader.version.term > self.used_term
+            || has_merged
+            || !council.follows(Rule::TellOnlyOfUsableLeader)
     }
 
     /// The member `from` says that this node has to wait for `wait_ms` for a leader of the council `cluster`.

@@ -312,17 +312,33 @@ fn recovery_is_given_up_when_the_lost_voters_have_a_leader_again() {
 /// give itself up for the other one.
 #[test]
 fn one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committed() {
-    for gap_ms in (0..1_600).step_by(200) {
+    let gaps_ms = (0..1_600).step_by(200);
+    for (gap_ms, restarts) in gaps_ms.flat_map(|it| [(it, false), (it, true)]) {
         let mut cluster = Cluster::founded(3);
         cluster.run(10_000);
         let lost: List<_> =
             cluster.hosts.extract_if(.., |it| it.node.council().has_vote()).collect();
         cluster.run(60_000);
-        let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
-        node.recover(now).unwrap();
+        let now = cluster.now;
+        cluster.hosts[0].node.recover(now).unwrap();
+        if restarts {
+            let record = cluster.hosts[0].node.poll_persist().unwrap().1.clone();
+            let host = cluster.remove(0).address.octets()[15];
+            cluster.start(host, Some(&record));
+        }
+        cluster.hosts[0].write_time = Duration::from_secs(1);
+        cluster.run_until("a vote", |it| it.hosts[0].node.council().role() == Role::Candidate);
+        cluster.hosts[0].disk_hangs = true;
+        let (now, Host { node, address, .. }) = (cluster.now, &mut cluster.hosts[0]);
         let vote = node.poll_persist().unwrap().0;
         node.handle_persisted(now, vote);
-        cluster.hosts[0].disk_hangs = true;
+        assert_eq!(node.council().role(), Role::Leader);
+        let told = node.council().memory(*address);
+        // A member may keep what it has heard, and the node may restart once more.
+        if restarts {
+            let relation = lost[0].node.council().relation_to(told.cluster, told.id.term);
+            assert_eq!(relation, crate::council::Relation::Rival);
+        }
         // Only the first voter has the recovering node as its seed.
         for (at, host) in lost.into_iter().enumerate() {
             cluster.hosts.rotate_left(usize::from(at == 1));
@@ -332,7 +348,7 @@ fn one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committe
         cluster.run(10_000);
         cluster.hosts.iter_mut().for_each(|it| it.disk_hangs = false);
         cluster.run(60_000);
-        assert!(cluster.leader().is_some(), "{gap_ms}");
+        assert!(cluster.leader().is_some(), "{gap_ms} {restarts}");
     }
 }
 

@@ -182,3 +182,36 @@ fn member_that_misses_the_end_of_a_wait_does_not_deny_the_lease_for_ever() {
     cluster.run_with_at_most_one_leader(60);
     assert_eq!(cluster.leader(), Some(0));
 }
+
+/// Four of five voters return, and reach only one follower of the running council. That follower merges, and gets the fifth
+/// vote. From then on, only it can tell of its former leader.
+#[test]
+fn voter_that_has_merged_tells_of_its_former_leader() {
+    let mut cluster = Cluster::with_councils(0, &[5, 3]);
+    let (mut returning, running) = (cluster.switch_off(5), cluster.switch_off(3));
+    returning.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.constants.voters = 5);
+    cluster.switch_on(returning);
+    cluster.run(60_000);
+    assert_eq!(cluster.voters(cluster.leader().unwrap()).len(), 5);
+    let returning = cluster.switch_off(4);
+    cluster.hosts.clear();
+    cluster.run(100_000);
+    cluster.switch_on(running);
+    cluster.run(20_000);
+    cluster.hosts.sort_by_key(is_elected);
+    let [link, follower, leader] = [0, 1, 2].map(|at| number(&cluster.hosts[at]));
+    let walls = returning.iter().flat_map(|it| [[number(it), follower], [number(it), leader]]);
+    cluster.walls = walls.collect();
+    cluster.switch_on(returning);
+    cluster.run_with_at_most_one_leader(200);
+    let council = |at: usize| cluster.hosts[at].node.council();
+    assert_eq!(council(0).record().cluster, council(3).record().cluster, "{link} has merged");
+    assert_eq!(cluster.leader(), Some(2));
+}
+
+#[test]
+fn mutants_that_count_the_former_council_after_a_merge_are_found() {
+    for rule in [Rule::ForgetFormerLeader, Rule::ForgetFormerTerm] {
+        assert_needed(rule, voter_that_has_merged_tells_of_its_former_leader);
+    }
+}
