@@ -109,7 +109,8 @@ impl Announcements {
             AnnouncedLeader::Lost
         } else if now < self.wait.missed_until && council.follows(Rule::TellOfMissedWait) {
             AnnouncedLeader::Waiting
-        } else if self.named_leader(protocols, now).is_none()
+        } else if self.has_heard_of_unrelated_council()
+            && self.named_leader(protocols, now).is_none()
             && council.follows(Rule::TellOfUnconfirmedLeader)
         {
             AnnouncedLeader::Unconfirmed
