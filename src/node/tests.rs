@@ -108,6 +108,15 @@ struct Host {
 }
 
 impl Host {
+    /// The last byte of its address, by which the tests name a host.
+    fn number(&self) -> u8 {
+        self.address.octets()[15]
+    }
+
+    fn is_elected(&self) -> bool {
+        self.node.council().role() == Role::Leader
+    }
+
     /// Completes the writes that are due, and begins the next one.
     fn run_disk(&mut self, now: Instant) {
         while !self.disk_hangs
@@ -391,7 +400,7 @@ impl Cluster {
     fn lose_voters(&mut self) {
         let voters = self.voters(0);
         for host in &mut self.hosts {
-            host.cut = voters.contains(&host.address.octets()[15]);
+            host.cut = voters.contains(&host.number());
         }
         self.run(20_000);
     }

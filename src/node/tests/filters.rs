@@ -165,7 +165,7 @@ fn node_refuses_a_recovery_while_a_filter_keeps_it_from_voters_that_are_not_its_
         cluster.run(30_000);
         cluster.remove(0);
         cluster.run(60_000);
-        let others: List<u8> = cluster.hosts.iter().map(|it| it.address.octets()[15]).collect();
+        let others: List<u8> = cluster.hosts.iter().map(Host::number).collect();
         let (own, others) = others.split_at(1);
         if is_own_filter {
             cluster.filter(own, others);
@@ -186,7 +186,7 @@ fn node_with_a_wrong_filter_refuses_a_recovery_at_the_moment_when_the_voters_see
         let mut cluster = Cluster::founded_after(seed * 20, Constants::DEFAULT, others);
         cluster.run(60_000 + 173 * seed);
         let at = 1 + seed as usize % usize::from(others);
-        let mut hosts: List<u8> = cluster.hosts.iter().map(|it| it.address.octets()[15]).collect();
+        let mut hosts: List<u8> = cluster.hosts.iter().map(Host::number).collect();
         let own = hosts.remove(at);
         cluster.filter(&[own], &hosts);
         for _ in 0..3_000 {

@@ -97,7 +97,7 @@ fn restarted_voters_go_on_with_the_inquiry() {
             ms += 50;
             if ms % interval_ms == 0 {
                 let old = cluster.remove(0);
-                cluster.start(old.address.octets()[15], old.disk.as_ref());
+                cluster.start(old.number(), old.disk.as_ref());
             }
         }
         assert!(ms >= 11_500, "{ms} ms");
@@ -374,7 +374,7 @@ fn elected_node_waits_for_a_seeker_that_only_other_voters_know() {
     let seeker = (0..4).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
     cluster.run_until("an election", |it| it.elected().is_some());
     let elected = cluster.elected().unwrap();
-    cluster.broken_ways.push([seeker, elected].map(|at| cluster.hosts[at].address.octets()[15]));
+    cluster.broken_ways.push([seeker, elected].map(|at| cluster.hosts[at].number()));
     for ms in (0..8_000).step_by(50) {
         cluster.hosts[seeker].node.wait_for_seeds(cluster.now);
         cluster.run(50);
@@ -392,7 +392,7 @@ fn member_takes_part_if_any_voter_reaches_it() {
     for voter in 0..3 {
         let mut cluster = Cluster::after_an_outage(3);
         let member = (0..4).find(|at| !cluster.hosts[*at].node.council().has_vote()).unwrap();
-        let host = |at: usize| cluster.hosts[at].address.octets()[15];
+        let host = |at: usize| cluster.hosts[at].number();
         let mut voters: List<_> = (0..4).filter(|at| *at != member).collect();
         voters.remove(voter);
         cluster.broken_ways = voters.into_iter().map(|at| [host(at), host(member)]).collect();

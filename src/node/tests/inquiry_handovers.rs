@@ -7,7 +7,7 @@ use crate::council::{Inquiry, Reading};
 impl Cluster {
     /// All hosts restart, and only the first one may become a candidate.
     pub(super) fn restart_for_the_first_host(&mut self) {
-        let hosts: List<u8> = self.hosts.iter().map(|it| it.address.octets()[15]).collect();
+        let hosts: List<u8> = self.hosts.iter().map(Host::number).collect();
         hosts.into_iter().for_each(|host| self.restart_host(host));
         for host in &mut self.hosts[1..] {
             let clocks = host.node.protocols.clocks(self.now);

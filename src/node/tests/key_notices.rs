@@ -31,7 +31,7 @@ impl Cluster {
     }
 
     pub(super) fn require_keys(&mut self, at: usize, keys: &[u8]) {
-        let session = [100 + self.hosts[at].address.octets()[15]; SESSION_BYTES];
+        let session = [100 + self.hosts[at].number(); SESSION_BYTES];
         self.hosts[at].node.set_keys(keyring(keys), Sealing::Require, session);
     }
 
@@ -89,7 +89,7 @@ fn founders_at_new_addresses_without_the_right_key_found_no_second_council() {
         // The operator corrects the keys.
         for host in &mut cluster.hosts[4..] {
             let sealing = if cluster_key.is_some() { Sealing::Require } else { Sealing::Accept };
-            let session = [100 + host.address.octets()[15]; SESSION_BYTES];
+            let session = [100 + host.number(); SESSION_BYTES];
             host.node.set_keys(keyring(&[2]), sealing, session);
         }
         cluster.run(30_000);
@@ -200,7 +200,7 @@ fn founders_with_different_keys_found_one_council_at_most() {
     assert!(clusters.count() <= 1);
     cluster.require_keys(2, &[1]);
     cluster.run(30_000);
-    cluster.assert_all_in_council_of(cluster.hosts[cluster.leader().unwrap()].address.octets()[15]);
+    cluster.assert_all_in_council_of(cluster.hosts[cluster.leader().unwrap()].number());
 }
 
 /// Host 1 has another key or none, knows no council, and is no founder.

@@ -246,7 +246,7 @@ fn new_leader_is_still_named_after_a_late_answer_from_its_wait() {
     let mut cluster = Cluster::with_restarted_voters();
     let listener = &cluster.hosts[0];
     let wait_ms = u64::from(listener.node.announcement().promise_ms);
-    cluster.distant = [(listener.address.octets()[15], Duration::from_millis(4))].to_vec();
+    cluster.distant = [(listener.number(), Duration::from_millis(4))].to_vec();
     cluster.run(wait_ms - 5);
     assert_eq!(cluster.leader(), None, "it still waits");
     let now = cluster.now;

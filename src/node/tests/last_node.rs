@@ -484,7 +484,7 @@ fn end_and_restart(mut cluster: Cluster, last: usize) -> Cluster {
     cluster.deliver_datagrams();
     let host = cluster.remove(last);
     let mut next = Cluster { now: cluster.now, ..Cluster::new() };
-    next.start(host.address.octets()[15], host.disk.as_ref());
+    next.start(host.number(), host.disk.as_ref());
     next
 }
 

@@ -13,7 +13,7 @@ fn recovered_council_that_was_stopped_waits_for_leases_in_the_old_one() {
         let (mut cluster, lost) = recovered_without_two_voters(4);
         let voters = core::mem::take(&mut cluster.hosts);
         for host in lost {
-            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.start(host.number(), host.disk.as_ref());
         }
         cluster.run_until("the lost voters elect a leader", |cluster| cluster.leader().is_some());
         if client_lease_ms > 1_000 {
@@ -25,7 +25,7 @@ fn recovered_council_that_was_stopped_waits_for_leases_in_the_old_one() {
                 host.node.handle_disruption(cluster.now, None);
                 cluster.hosts.push(host);
             } else {
-                cluster.start(host.address.octets()[15], host.disk.as_ref());
+                cluster.start(host.number(), host.disk.as_ref());
             }
             cluster.hosts.last_mut().unwrap().disk_hangs = true;
         }
@@ -61,11 +61,11 @@ fn recovered_council_waits_until_the_old_one_has_heard_of_it() {
         cluster.run(20_000);
         let recovered = cluster.remove(0);
         for host in lost {
-            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.start(host.number(), host.disk.as_ref());
         }
         cluster.run_until("the lost voters elect a leader", |cluster| cluster.leader().is_some());
         cluster.run(waits_ms);
-        let host = recovered.address.octets()[15];
+        let host = recovered.number();
         cluster.distant = [(host, Duration::from_millis(100))].to_vec();
         let new = cluster.start(host, recovered.disk.as_ref());
         let mut lease_end = cluster.now;
@@ -89,12 +89,12 @@ fn next_leader_of_a_recovered_council_waits_for_leases_in_the_old_one() {
     let recovered = cluster.remove(cluster.leader().unwrap());
     cluster.hosts.clear();
     for host in lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.run_until("the lost voters elect a leader", |cluster| cluster.leader().is_some());
     cluster.raise_lease();
     let old = cluster.leader().unwrap();
-    let new = cluster.start(recovered.address.octets()[15], recovered.disk.as_ref());
+    let new = cluster.start(recovered.number(), recovered.disk.as_ref());
     let mut lease_end = cluster.now;
     for _ in 0..20_000 {
         let now = cluster.now;
@@ -121,20 +121,20 @@ fn restarted_council_waits_for_leases_in_a_recovered_one_that_it_overtook() {
     let recovered = cluster.remove(cluster.leader().unwrap());
     let member = cluster.remove(0);
     for host in lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.start(8, None);
     cluster.run(60_000);
-    cluster.start(member.address.octets()[15], member.disk.as_ref());
+    cluster.start(member.number(), member.disk.as_ref());
     cluster.run(60_000);
     let generation = |host: &Host| host.disk.as_ref().unwrap().term.generation();
     assert!(generation(&cluster.hosts[0]) > generation(&recovered), "the old council is ahead");
 
     for host in core::mem::take(&mut cluster.hosts) {
-        let at = cluster.start(host.address.octets()[15], host.disk.as_ref());
+        let at = cluster.start(host.number(), host.disk.as_ref());
         cluster.hosts[at].cut = true;
     }
-    let old = cluster.start(recovered.address.octets()[15], recovered.disk.as_ref());
+    let old = cluster.start(recovered.number(), recovered.disk.as_ref());
     cluster.run(20_000);
     assert!(cluster.claims(old));
     cluster.hosts.iter_mut().for_each(|host| host.cut = false);
@@ -162,9 +162,9 @@ fn council_waits_for_longer_leases_in_a_rival_that_it_overtakes() {
         }
         cluster.run(10_000);
         let voters = cluster.voters(0);
-        cluster.hosts.retain(|host| !voters.contains(&host.address.octets()[15]));
+        cluster.hosts.retain(|host| !voters.contains(&host.number()));
         cluster.run(20_000);
-        let host = cluster.hosts[0].address.octets()[15];
+        let host = cluster.hosts[0].number();
         cluster.divide(&[host]);
         cluster.run(20_000);
         for at in 0..2 {

@@ -9,7 +9,7 @@ fn voter_without_its_record_is_a_new_node() {
     let mut cluster = Cluster::founded(4);
     cluster.run(10_000);
     let voters = cluster.voters(0);
-    cluster.hosts.retain(|host| !voters.contains(&host.address.octets()[15]));
+    cluster.hosts.retain(|host| !voters.contains(&host.number()));
     for host in &voters {
         cluster.start(*host, None);
     }

@@ -147,7 +147,7 @@ fn paused_voters_do_not_lead_beside_a_recovered_council_that_has_removed_their_k
         assert_eq!(cluster.hosts[0].node.member(paused[0].address).is_none(), forgets);
         let leader = cluster.leader().unwrap();
         for at in (0..3).filter(|at| *at != reached) {
-            let host = cluster.hosts[at].address.octets()[15];
+            let host = cluster.hosts[at].number();
             cluster.walls.extend([[voters[0], host], [voters[1], host]]);
         }
         cluster.hosts.extend(paused);

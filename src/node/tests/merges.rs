@@ -496,14 +496,14 @@ fn merge_with_faults(seed: u64) {
     }
     for host in &mut cluster.hosts {
         host.write_time = Duration::from_millis([0, 5, 300, 2_000][below(4)]);
-        cluster.distant.push((host.address.octets()[15], Duration::from_millis(below(20) as u64)));
+        cluster.distant.push((host.number(), Duration::from_millis(below(20) as u64)));
     }
     cluster.join(OLDER, YOUNGER);
     for _ in 0..4 {
         cluster.run(below(3_000) as u64);
         // The first host is the seed of nodes that restart.
         let at = 1 + below(cluster.hosts.len() - 1);
-        let [host, other] = [at, below(at)].map(|at| cluster.hosts[at].address.octets()[15]);
+        let [host, other] = [at, below(at)].map(|at| cluster.hosts[at].number());
         let fault = below(4);
         std::println!("seed {seed}, {sizes:?}: fault {fault} of hosts {host} and {other}");
         match fault {

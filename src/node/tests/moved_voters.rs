@@ -153,7 +153,7 @@ fn copy_of_a_voter_never_leads_even_with_the_tag_voter_keep() {
 /// Restarts a node at the same address with its record, but without tags.
 fn restart(cluster: &mut Cluster, at: usize) {
     let stopped = cluster.remove(at);
-    cluster.start(stopped.address.octets()[15], stopped.disk.as_ref());
+    cluster.start(stopped.number(), stopped.disk.as_ref());
 }
 
 /// Host 3 leaves. Host 2 then loses its vote, because the number of voters is always odd. The leader moves from host 1

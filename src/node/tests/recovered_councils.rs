@@ -44,7 +44,7 @@ fn voter_that_has_gone_over_tells_of_the_recovered_council_without_reaching_its_
     for first in 0..3 {
         let (mut cluster, mut lost) = recovered_without_its_voters(4);
         lost.swap(0, first);
-        let last_octet = |host: &Host| host.address.octets()[15];
+        let last_octet = |host: &Host| host.number();
         let [leader, member] = [0, 1].map(|at| last_octet(&cluster.hosts[at]));
         let bridge = last_octet(&lost[0]);
         for host in lost.iter().map(last_octet) {
@@ -69,7 +69,7 @@ fn voter_that_has_gone_over_tells_of_the_recovered_council_without_reaching_its_
 fn lost_voters_elect_no_leader_although_links_to_the_recovered_council_are_cut() {
     for isolated in 0..3 {
         let (mut cluster, lost) = recovered_without_its_voters(5);
-        let last_octet = |host: &Host| host.address.octets()[15];
+        let last_octet = |host: &Host| host.number();
         let members: List<u8> = cluster.hosts.iter().map(last_octet).collect();
         let lost_hosts: List<u8> = lost.iter().map(last_octet).collect();
         for host in &lost_hosts {
@@ -96,7 +96,7 @@ fn lost_voters_elect_no_leader_although_links_to_the_recovered_council_are_cut()
 fn returned_voter_soon_names_the_leader_of_the_recovered_council() {
     let (mut cluster, mut lost) = recovered_without_its_voters(5);
     let voter = lost.remove(0);
-    let at = cluster.start(voter.address.octets()[15], voter.disk.as_ref());
+    let at = cluster.start(voter.number(), voter.disk.as_ref());
     let leader = cluster.hosts[0].address;
     let ms = cluster.run_until("the leader is named", |cluster| {
         cluster.hosts[at].node.leader(cluster.now, None).leader == Some(leader)
@@ -112,7 +112,7 @@ fn recovered_beside_its_voters(others: u8) -> (Cluster, u8) {
     let voters = cluster.voters(0);
     cluster.divide(&voters);
     cluster.run(20_000);
-    let mut hosts = cluster.hosts.iter().map(|host| host.address.octets()[15]);
+    let mut hosts = cluster.hosts.iter().map(Host::number);
     let other = hosts.find(|host| !voters.contains(host)).unwrap();
     let (at, now) = (cluster.position(other), cluster.now);
     cluster.hosts[at].node.recover(now).unwrap();
@@ -153,7 +153,7 @@ fn voters_that_hear_of_the_recovered_council_elect_no_leader_in_the_old_one() {
         let member = cluster.remove(0);
         cluster.hosts.clear();
         for host in core::iter::once(member).chain(lost) {
-            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.start(host.number(), host.disk.as_ref());
         }
         cluster.expect_greater_terms(last);
         let at = cluster.hosts.len() - 1;
@@ -169,12 +169,12 @@ fn lost_voters_lead_beside_a_member() -> (Cluster, Address) {
     cluster.remove(leader);
     let member = cluster.remove(0);
     for host in lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.start(8, None);
     cluster.run(60_000);
     assert_eq!(cluster.voters(0).len(), 3);
-    cluster.start(member.address.octets()[15], member.disk.as_ref());
+    cluster.start(member.number(), member.disk.as_ref());
     (cluster, member.address)
 }
 
@@ -185,7 +185,7 @@ fn council_with_a_leader_goes_on_beside_a_member_that_remembers_a_lost_successor
     for _ in 0..3 {
         cluster.run(20_000);
         let host = cluster.remove(0);
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
         if cluster.hosts[0].address == member {
             break;
         }
@@ -213,13 +213,13 @@ fn new_leader_gives_way_to_a_successor_council_that_a_member_remembers() {
     let member = cluster.remove(0);
     cluster.hosts.clear();
     for host in lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.run_until("the lost voters elect a leader", |cluster| {
         let mut councils = cluster.hosts.iter().map(|host| host.node.council());
         councils.any(|council| council.committed().term == council.record().term)
     });
-    cluster.start(member.address.octets()[15], member.disk.as_ref());
+    cluster.start(member.number(), member.disk.as_ref());
     cluster.expect_greater_terms(last);
 }
 
@@ -242,7 +242,7 @@ fn lost_voters_that_lead_beside_the_next_council_join_it() {
     cluster.hosts.clear();
 
     for host in &lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.run(10_000);
     assert!(cluster.leader().is_some());
@@ -292,7 +292,7 @@ fn former_voter_elects_no_voter_that_was_replaced() {
     cluster.hosts.clear();
     lost.swap(0, 2);
     for host in [&lost[0], &lost[2]] {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.start(20, None);
     cluster.run(60_000);
@@ -304,7 +304,7 @@ fn former_voter_elects_no_voter_that_was_replaced() {
 
     // The two restart, and reach only each other.
     let host = cluster.remove(at);
-    let returned = long_lost.address.octets()[15];
+    let returned = long_lost.number();
     for other in [first, third, 20] {
         cluster.walls.extend([[former, other], [returned, other]]);
     }
@@ -326,7 +326,7 @@ fn council_survives_a_restart_of_its_leader_beside_a_member_that_remembers_a_los
         let leader = cluster.leader().unwrap();
         let host = cluster.remove(leader);
         cluster.run(5_000);
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
         cluster.run(60_000);
         assert!(cluster.leader().is_some(), "no leader; the old one was stopped after {seconds} s");
     }
@@ -335,7 +335,7 @@ fn council_survives_a_restart_of_its_leader_beside_a_member_that_remembers_a_los
 impl Cluster {
     /// Divides the network: the hosts of `part` reach only each other.
     pub(super) fn divide(&mut self, part: &[u8]) {
-        let hosts: List<u8> = self.hosts.iter().map(|host| host.address.octets()[15]).collect();
+        let hosts: List<u8> = self.hosts.iter().map(Host::number).collect();
         let (inside, outside): (List<u8>, List<u8>) =
             hosts.into_iter().partition(|host| part.contains(host));
         for a in inside {
@@ -350,7 +350,7 @@ impl Cluster {
         assert!(self.claims(self.position(leader)));
         let last = *voters.iter().rfind(|host| **host != leader).unwrap();
         let is_lost = |host: u8| host != last && voters.contains(&host);
-        self.hosts.retain(|host| !is_lost(host.address.octets()[15]));
+        self.hosts.retain(|host| !is_lost(host.number()));
     }
 
     /// Runs the cluster for a minute, and checks that each leader in this time has a greater term than `last`.
@@ -367,7 +367,7 @@ impl Cluster {
         let lost = self.voters(self.position(leader));
         assert_eq!(lost.len(), 3);
         self.hosts.retain(|host| {
-            let host = host.address.octets()[15];
+            let host = host.number();
             host == leader || !lost.contains(&host)
         });
     }
@@ -404,9 +404,9 @@ fn council_has_a_lasting_leader_if_the_leader_of_its_rival_is_lost() {
         }
         cluster.run(10_000);
         let voters = cluster.voters(0);
-        cluster.hosts.retain(|host| !voters.contains(&host.address.octets()[15]));
+        cluster.hosts.retain(|host| !voters.contains(&host.number()));
         cluster.run(20_000);
-        let [alone, other] = [0, 1].map(|at: usize| cluster.hosts[at].address.octets()[15]);
+        let [alone, other] = [0, 1].map(|at: usize| cluster.hosts[at].number());
         cluster.divide(&[alone]);
         cluster.run(20_000);
         let ids = [alone, other].map(|host| {
@@ -491,13 +491,13 @@ fn tokens_do_not_fall_when_the_lost_voters_meet_a_member_of_the_recovered_counci
     let (mut cluster, lost) = recovered_without_two_voters(5);
     let leader = cluster.leader().unwrap();
     let last = cluster.hosts[leader].node.leader(cluster.now, None).term;
-    let leader = cluster.hosts[leader].address.octets()[15];
+    let leader = cluster.hosts[leader].number();
     cluster.lose_other_voters(leader);
     cluster.run(20_000);
     cluster.remove(cluster.position(leader));
     cluster.run(20_000);
     for host in lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.expect_greater_terms(last);
 }

@@ -69,7 +69,7 @@ fn member_that_restarts_while_it_recovers_a_council_remembers_the_council() {
         if restarts_before {
             // The member also restarts before the recovery, and finds only a new node. So no other node remembers the
             // council. The member does not have the replicated state, because it was no voter.
-            let host = cluster.hosts[member].address.octets()[15];
+            let host = cluster.hosts[member].number();
             let disk = cluster.hosts[member].disk.clone();
             cluster.hosts.clear();
             cluster.start(9, None);
@@ -80,7 +80,7 @@ fn member_that_restarts_while_it_recovers_a_council_remembers_the_council() {
         cluster.hosts[member].node.recover(now).unwrap();
         let record = cluster.hosts[member].node.poll_persist().unwrap().1.clone();
         cluster.hosts[member].cut = true;
-        let host = cluster.hosts[member].address.octets()[15];
+        let host = cluster.hosts[member].number();
         let again = cluster.start(host, Some(&record));
         assert_eq!(cluster.hosts[again].node.council().record().cluster, record.cluster);
         cluster.run_until("the node leads", |cluster| cluster.leader() == Some(again));
@@ -217,7 +217,7 @@ fn replaced_voter_names_a_voter_for_the_recovery() {
         if restart {
             let hosts = core::mem::take(&mut cluster.hosts);
             for host in hosts {
-                cluster.start(host.address.octets()[15], host.disk.as_ref());
+                cluster.start(host.number(), host.disk.as_ref());
             }
         }
         cluster.run(30_000);
@@ -243,9 +243,8 @@ fn voter_that_has_just_started_refuses_a_recovery() {
         let disk = cluster.remove(at).disk;
         if was_recovered {
             let others = cluster.voters(0);
-            let is_lost = |other: &Host| {
-                other.address != address(1) && others.contains(&other.address.octets()[15])
-            };
+            let is_lost =
+                |other: &Host| other.address != address(1) && others.contains(&other.number());
             cluster.hosts.retain(|other| !is_lost(other));
             cluster.run(20_000);
             let now = cluster.now;
@@ -288,7 +287,7 @@ fn recovery_is_given_up_when_the_lost_voters_have_a_leader_again() {
         }
         cluster.hosts[0].disk_hangs = true;
         for host in lost {
-            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.start(host.number(), host.disk.as_ref());
         }
         cluster.run_until("the lost voters elect a leader", |cluster| cluster.leader().is_some());
         let leader = cluster.leader();
@@ -323,7 +322,7 @@ fn one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committe
         cluster.hosts[0].node.recover(now).unwrap();
         if restarts {
             let record = cluster.hosts[0].node.poll_persist().unwrap().1.clone();
-            let host = cluster.remove(0).address.octets()[15];
+            let host = cluster.remove(0).number();
             cluster.start(host, Some(&record));
         }
         cluster.hosts[0].write_time = Duration::from_secs(1);
@@ -342,7 +341,7 @@ fn one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committe
         // Only the first voter has the recovering node as its seed.
         for (at, host) in lost.into_iter().enumerate() {
             cluster.hosts.rotate_left(usize::from(at == 1));
-            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.start(host.number(), host.disk.as_ref());
             cluster.run(gap_ms);
         }
         cluster.run(10_000);
@@ -372,7 +371,7 @@ fn recovery_on_a_disk_that_hangs_makes_no_second_leader() {
     cluster.hosts[0].disk_hangs = true;
     cluster.hosts[0].cut = true;
     for host in lost {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.run_until("the lost voters elect a leader", |cluster| cluster.leader().is_some());
     cluster.hosts[0].disk_hangs = false;
@@ -392,7 +391,7 @@ fn announcement_of_an_old_council_is_answered_with_the_new_one() {
     cluster.run(10_000);
     let old = cluster.hosts[0].node.announcement().clone();
     let voters = cluster.voters(0);
-    cluster.hosts.retain(|host| !voters.contains(&host.address.octets()[15]));
+    cluster.hosts.retain(|host| !voters.contains(&host.number()));
     cluster.run(20_000);
     let now = cluster.now;
     cluster.hosts[0].node.recover(now).unwrap();
@@ -507,7 +506,7 @@ fn node_that_restarts_while_it_recovers_a_council_makes_no_rival() {
     let now = cluster.now;
     cluster.hosts[1].node.recover(now).unwrap();
     let record = cluster.hosts[1].node.poll_persist().unwrap().1.clone();
-    let host = cluster.remove(1).address.octets()[15];
+    let host = cluster.remove(1).number();
     cluster.hosts[0].node.recover(now).unwrap();
     cluster.run_until("the node leads", |cluster| cluster.leader() == Some(0));
     cluster.start(host, Some(&record));
@@ -534,7 +533,7 @@ fn new_voter_recovers_the_council_when_the_only_old_voter_is_lost() {
         if voters.iter().any(|voter| voter.address == host.address) {
             record.state = state.clone();
         }
-        cluster.start(host.address.octets()[15], Some(&record));
+        cluster.start(host.number(), Some(&record));
     }
     cluster.run(60_000);
     assert_eq!(cluster.leader(), None);

@@ -71,13 +71,13 @@ fn node_without_a_vote_refers_the_operator_to_a_voter() {
     let mut cluster = Cluster::founded(3);
     cluster.run(10_000);
     let voters = cluster.voters(0);
-    let votes = |host: &Host| voters.contains(&host.address.octets()[15]);
+    let votes = |host: &Host| voters.contains(&host.number());
     let without_vote = cluster.hosts.iter().position(|host| !votes(host)).unwrap();
     let check = |cluster: &Cluster| cluster.hosts[without_vote].node.check_recovery(cluster.now);
     assert_eq!(check(&cluster), Err(RecoverError::Majority));
     // The leader is lost, and the other two voters do not reach each other.
     let leader = cluster.leader().unwrap();
-    let lost = cluster.hosts[leader].address.octets()[15];
+    let lost = cluster.hosts[leader].number();
     cluster.hosts[leader].cut = true;
     let remaining: List<u8> = voters.iter().copied().filter(|host| *host != lost).collect();
     cluster.walls.push([remaining[0], remaining[1]]);
@@ -104,7 +104,7 @@ fn council_is_recovered_when_new_nodes_have_the_addresses_of_all_voters() {
     for _ in 0..2 {
         let member = cluster.remove(0);
         cluster.run(20_000);
-        cluster.start(member.address.octets()[15], member.disk.as_ref());
+        cluster.start(member.number(), member.disk.as_ref());
         cluster.run(5_000);
     }
     cluster.run(60_000);
@@ -162,7 +162,7 @@ fn member_that_knows_only_former_voters_finds_the_cluster_by_joining_it() {
     // `start` lets a node join through the first host. The absent node must not join yet, so the list of hosts is empty
     // while it starts.
     let running = core::mem::take(&mut cluster.hosts);
-    let back = cluster.start(away.address.octets()[15], away.disk.as_ref());
+    let back = cluster.start(away.number(), away.disk.as_ref());
     let back = cluster.remove(back);
     cluster.hosts = running;
     cluster.hosts.push(back);
@@ -208,7 +208,7 @@ fn recover_as_advised(prevent_election: fn(&mut Cluster, [usize; 2]), is_mini: b
 #[test]
 fn advice_helps_if_the_remaining_voters_reach_each_other_only_through_helpers() {
     let separate = |cluster: &mut Cluster, voters: [usize; 2]| {
-        cluster.walls.push(voters.map(|at| cluster.hosts[at].address.octets()[15]));
+        cluster.walls.push(voters.map(|at| cluster.hosts[at].number()));
     };
     recover_as_advised(separate, false);
 }

@@ -383,12 +383,12 @@ fn members_without_the_replicated_state_refuse_a_recovery_while_a_voter_is_live(
     let mut before = Cluster::founded(5);
     before.run(20_000);
     let voters = before.voters(0);
-    let is_voter = |host: &Host| voters.contains(&host.address.octets()[15]);
+    let is_voter = |host: &Host| voters.contains(&host.number());
     let (old, members): (List<Host>, List<Host>) = before.hosts.drain(..).partition(is_voter);
     let mut cluster = Cluster::new();
     (cluster.now, cluster.nodes_started) = (before.now, 50);
     for host in members.iter().chain(&old[2..]) {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.start(9, None);
     cluster.run(20_000);

@@ -29,7 +29,7 @@ impl Cluster {
     pub(super) fn restart_all(&mut self) {
         let lives: List<Host> = self.hosts.drain(..).collect();
         for life in lives {
-            let host = life.address.octets()[15];
+            let host = life.number();
             let record = life.disk.filter(|record| record.state.id.term > Term::ZERO);
             let at = self.start(host, record.as_ref());
             if record.is_none() {

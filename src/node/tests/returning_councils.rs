@@ -416,10 +416,9 @@ fn elected_node_yields_only_to_news_of_a_voter_and_only_before_its_first_lease()
     let leader = AwaitedLeader { address: address(YOUNGER), version, rises: false };
     let news = ClaimCheck { cluster: 7 << 32, age_ms: 60_000, step: ClaimStep::Awaited(leader) };
     let tell = |cluster: &mut Cluster, has_vote| {
-        let is_elected = |it: &Host| it.node.council().role() == Role::Leader;
-        let is_sender = |it: &&Host| !is_elected(it) && it.node.council().has_vote() == has_vote;
+        let is_sender = |it: &&Host| !it.is_elected() && it.node.council().has_vote() == has_vote;
         let from = cluster.hosts.iter().find(is_sender).unwrap().address;
-        let elected = cluster.hosts.iter_mut().find(|it| is_elected(it)).unwrap();
+        let elected = cluster.hosts.iter_mut().find(|it| it.is_elected()).unwrap();
         elected.node.handle_claim_check(cluster.now, from, news);
     };
     tell(&mut cluster, true);
@@ -477,7 +476,7 @@ fn council_that_a_follower_has_heard_before_the_last_lease_delays_no_transfer() 
         cluster.run(20_000);
         let leader = cluster.leader().unwrap();
         cluster.hosts.swap(0, leader);
-        let [first, second, follower] = [0, 1, 2].map(|at| cluster.hosts[at].address.octets()[15]);
+        let [first, second, follower] = [0, 1, 2].map(|at| cluster.hosts[at].number());
         cluster.walls =
             [first, second].iter().flat_map(|it| [[*it, follower], [*it, YOUNGER]]).collect();
         cluster.run(5_000);
@@ -637,7 +636,7 @@ fn request_to_rise_does_not_end_the_wait_for_its_sender() {
     cluster.switch_on(returning);
     let is_elected = |it: &&Host| it.node.council().is_before_first_lease();
     cluster.run_until("an elected node", |it| it.hosts.iter().any(|host| is_elected(&host)));
-    let elected = cluster.hosts.iter().find(is_elected).unwrap().address.octets()[15];
+    let elected = cluster.hosts.iter().find(is_elected).unwrap().number();
     cluster.walls.retain(|it| it[0] != elected);
     cluster.run_with_at_most_one_leader(10);
     for _ in 0..800 {

@@ -144,7 +144,7 @@ fn old_heartbeat_with_a_raised_promise_is_no_sign_of_a_leader() {
         }
         let at = cluster.leader().unwrap();
         cluster.hosts.swap(0, at);
-        let [leader, follower, third] = [0, 1, 2].map(|at| cluster.hosts[at].address.octets()[15]);
+        let [leader, follower, third] = [0, 1, 2].map(|at| cluster.hosts[at].number());
         cluster.distant = [(leader, Duration::from_millis(5))].to_vec();
         let raise = LeaderRequest::Change(Constants { promise_ms: 45_000, ..constants });
         cluster.hosts[0].node.ask(cluster.now, raise).unwrap();

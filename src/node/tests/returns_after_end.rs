@@ -46,7 +46,7 @@ fn elected_node_waits_for_its_driver_before_it_leads() {
     for gets_answer in [true, false] {
         let mut cluster = three_voters();
         for host in core::mem::take(&mut cluster.hosts) {
-            let at = cluster.start(host.address.octets()[15], host.disk.as_ref());
+            let at = cluster.start(host.number(), host.disk.as_ref());
             cluster.hosts[at].node.set_checks_end(true);
         }
         let elected = |cluster: &Cluster| {
@@ -76,7 +76,7 @@ fn elected_node_makes_nobody_a_voter_before_it_leads() {
     let mut cluster = three_voters();
     cluster.remove(2);
     for host in core::mem::take(&mut cluster.hosts) {
-        let at = cluster.start(host.address.octets()[15], host.disk.as_ref());
+        let at = cluster.start(host.number(), host.disk.as_ref());
         cluster.hosts[at].node.set_checks_end(true);
     }
     cluster.start_with_claim(9);
@@ -105,7 +105,7 @@ fn council_has_ended_for_a_voter_whose_recovery_had_no_effect() {
     let record = node.poll_persist().unwrap().1.clone();
     cluster.hosts.clear();
     for host in others {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.start(8, None);
     cluster.run(30_000);

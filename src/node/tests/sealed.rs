@@ -20,7 +20,7 @@ impl Cluster {
     /// All nodes get this key, and require sealing.
     pub(super) fn with_key(mut self, key: u8) -> Self {
         for host in &mut self.hosts {
-            let session = [host.address.octets()[15]; SESSION_BYTES];
+            let session = [host.number(); SESSION_BYTES];
             host.node.set_keys(keyring(&[key]), Sealing::Require, session);
         }
         self
@@ -85,7 +85,7 @@ fn with_replaced_seeds(period_ms: u32, off_ms: u64, sealing: Sealing, keys: &[u8
     cluster.run(40_000);
     (4..=5).for_each(|host| _ = cluster.start(host, None));
     for host in &mut cluster.hosts {
-        host.node.set_keys(keyring(&[2]), sealing, [host.address.octets()[15]; SESSION_BYTES]);
+        host.node.set_keys(keyring(&[2]), sealing, [host.number(); SESSION_BYTES]);
     }
     cluster.run(20 * u64::from(period_ms));
     cluster.hosts.truncate(3);
@@ -187,7 +187,7 @@ fn lost_hellos_do_not_delay_an_election_for_a_long_period() {
     cluster.found_at_once(0);
     cluster.run(125_000);
     for host in &mut cluster.hosts {
-        let session = [host.address.octets()[15]; SESSION_BYTES];
+        let session = [host.number(); SESSION_BYTES];
         host.node.set_keys(keyring(&[1]), Sealing::Require, session);
         host.cut = true;
     }

@@ -107,7 +107,7 @@ fn two_of_three_voters_that_leave_together_are_replaced() {
     let leaving = cluster.voters(leader);
     let now = cluster.now;
     for host in &mut cluster.hosts {
-        if leaving.contains(&host.address.octets()[15]) && host.address != address(1) {
+        if leaving.contains(&host.number()) && host.address != address(1) {
             host.node.leave(now);
         }
     }
@@ -376,8 +376,7 @@ fn other_members_replace_all_voters_that_leave_together() {
     let leader = cluster.leader().expect("a leader");
     let voters = cluster.voters(leader);
     let now = cluster.now;
-    for host in cluster.hosts.iter_mut().filter(|host| voters.contains(&host.address.octets()[15]))
-    {
+    for host in cluster.hosts.iter_mut().filter(|host| voters.contains(&host.number())) {
         host.node.leave(now);
     }
     cluster.run(6_000);

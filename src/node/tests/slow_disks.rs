@@ -327,7 +327,7 @@ fn voters_that_leave_wait_as_long_as_slow_disks_make_progress() {
         let voters = cluster.voters(0);
         for host in &mut cluster.hosts {
             host.write_time = Duration::from_secs(write_secs);
-            if voters.contains(&host.address.octets()[15]) {
+            if voters.contains(&host.number()) {
                 host.node.leave(cluster.now);
             }
         }

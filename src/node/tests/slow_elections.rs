@@ -128,7 +128,7 @@ fn voter_does_not_take_its_pause_for_a_slow_write() {
         });
         let mut paused = cluster.remove(voter.unwrap());
         cluster.run(1_000);
-        cluster.restart_host(cluster.hosts[0].address.octets()[15]);
+        cluster.restart_host(cluster.hosts[0].number());
         cluster.run(14_000);
         if !wakes_by_disk {
             paused.node.handle_timeout(cluster.now);
@@ -149,7 +149,7 @@ fn minority_in_restart_loops_does_not_keep_slower_voters_from_leading() {
         for run in 0..3 {
             let mut cluster = Cluster::with_unequal_disks(run, voters, write_ms);
             for host in &mut cluster.hosts {
-                let is_fast = minority.contains(&host.address.octets()[15]);
+                let is_fast = minority.contains(&host.number());
                 host.write_time = Duration::from_millis(if is_fast { 0 } else { write_ms });
             }
             (1..=voters).for_each(|host| cluster.restart_host(host));
@@ -275,7 +275,7 @@ fn elected_node_that_gets_no_lease_any_more_leaves_the_others_an_election() {
                 let council = host.node.council();
                 council.role() == Role::Leader && council.committed().term == council.record().term
             };
-            it.hosts.iter().find(has_won).map(|host| host.address.octets()[15])
+            it.hosts.iter().find(has_won).map(Host::number)
         };
         cluster.run_until("a commit", |it| winner(it).is_some());
         let winner = winner(&cluster).unwrap();
@@ -317,7 +317,7 @@ fn deaf_candidate_whose_disk_hangs_does_not_keep_the_others_from_leading() {
     }
     let at = candidate(&cluster).unwrap();
     cluster.hosts[at].write.as_mut().unwrap().0 += Duration::from_secs(1_000);
-    cluster.deaf.push(cluster.hosts[at].address.octets()[15]);
+    cluster.deaf.push(cluster.hosts[at].number());
     cluster.assert_leader_within(WAITS_MS, |_, _| {});
 }
 

@@ -42,7 +42,7 @@ impl Cluster {
     /// token.
     fn recover_alone(now: Instant, last: &Host) -> u64 {
         let mut cluster = Self { now, ..Self::new() };
-        cluster.start(last.address.octets()[15], last.disk.as_ref());
+        cluster.start(last.number(), last.disk.as_ref());
         cluster.run(5_000);
         let now = cluster.now;
         cluster.hosts[0].node.recover(now).unwrap();
@@ -72,7 +72,7 @@ fn tokens_of_locks_rise_if_a_council_is_lost_soon_after_its_restart() {
         let before = cluster.lock_block();
         let hosts = core::mem::take(&mut cluster.hosts);
         for host in hosts.iter().take(if is_recovered { 1 } else { 3 }) {
-            cluster.start(host.address.octets()[15], host.disk.as_ref());
+            cluster.start(host.number(), host.disk.as_ref());
         }
         if is_recovered {
             cluster.run(10_000);
@@ -121,7 +121,7 @@ fn tokens_of_locks_rise_when_a_founder_from_a_later_generation_joins() {
 
     let mut cluster = Cluster { now: own.now + WEEK, nodes_started: 60, ..Cluster::new() };
     for host in &old.hosts {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     let (leader, before) = (cluster.leader().unwrap(), cluster.lock_block());
@@ -200,7 +200,7 @@ fn restarted_voter_that_takes_over_from_the_leader_begins_the_next_term() {
     cluster.run(50_000);
     for _ in 0..2 {
         let voter = cluster.remove(1);
-        cluster.start(voter.address.octets()[15], voter.disk.as_ref());
+        cluster.start(voter.number(), voter.disk.as_ref());
         cluster.run(5_000);
     }
     let last = cluster.token(0);
@@ -292,7 +292,7 @@ fn each_member_can_recover_a_recovered_council_whose_only_voter_is_lost() {
         let mut cluster = Cluster::founded(4);
         cluster.run(10_000);
         let voters = cluster.voters(0);
-        let votes = |host: &Host| voters.contains(&host.address.octets()[15]);
+        let votes = |host: &Host| voters.contains(&host.number());
         // The leader is lost, and another voter is cut off. The council is recovered on the third voter.
         cluster.remove(0);
         let recovered = cluster.hosts.iter().position(votes).unwrap();
@@ -334,7 +334,7 @@ fn tokens_of_locks_rise_if_a_council_is_lost_soon_after_it_has_overtaken_another
     let before = cluster.lock_block();
     let hosts = core::mem::take(&mut cluster.hosts);
     for host in hosts {
-        cluster.start(host.address.octets()[15], host.disk.as_ref());
+        cluster.start(host.number(), host.disk.as_ref());
     }
     cluster.run_until("a leader", |cluster| cluster.leader().is_some());
     let (leader, now) = (cluster.leader().unwrap(), cluster.now);

@@ -175,7 +175,7 @@ fn two_founders_that_restart_together_share_one_council() {
     let now = cluster.now;
     cluster.hosts[1].node.join(now, address(11)).unwrap();
     cluster.run(90_000);
-    let leader = cluster.hosts[cluster.leader().unwrap()].address.octets()[15];
+    let leader = cluster.hosts[cluster.leader().unwrap()].number();
     cluster.assert_all_in_council_of(leader);
 }
 

@@ -2,10 +2,6 @@
 
 use super::*;
 
-fn is_elected(host: &Host) -> bool {
-    host.node.council().role() == Role::Leader
-}
-
 impl Cluster {
     /// How many hosts report a leader that may have a lease.
     fn count_believers(&self) -> usize {
@@ -31,7 +27,7 @@ impl Cluster {
         cluster.restart_first_three();
         let now = cluster.now;
         cluster.hosts[1..].iter_mut().for_each(|host| prepare(host, now));
-        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
+        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(Host::is_elected));
         cluster
     }
 }
@@ -45,8 +41,8 @@ fn members_know_that_an_elected_node_waits_for_earlier_leases() {
         cluster.add_listener();
         cluster.restart_first_three();
         cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_millis(5));
-        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(is_elected));
-        let elected = cluster.hosts.iter().find(|host| is_elected(host)).unwrap().address;
+        cluster.run_until("an election", |cluster| cluster.hosts.iter().any(Host::is_elected));
+        let elected = cluster.hosts.iter().find(|host| host.is_elected()).unwrap().address;
         if !reaches_listener {
             cluster.walls.push([elected, cluster.hosts[0].address].map(|it| it.octets()[15]));
         }

@@ -26,7 +26,7 @@ impl Clocked {
     }
 
     fn window(&self, host: &Host) -> Option<TimeWindow> {
-        let ahead_ms = self.ahead_ms[usize::from(host.address.octets()[15])]?;
+        let ahead_ms = self.ahead_ms[usize::from(host.number())]?;
         let micros = 1_790_000_000_000_000 + self.cluster.now.as_micros() as i64 + 1_000 * ahead_ms;
         TimeWindow::new(1_000 * (micros - 500), 1_000 * (micros + 500))
     }

@@ -13,8 +13,8 @@ fn assert_leader_after_loss(members: u8) {
     cluster.switch_on(running);
     cluster.run(20_000);
     let before = cluster.leading_versions()[0];
-    cluster.hosts.sort_by_key(|it| (!is_elected(it), !it.node.council().has_vote()));
-    let numbers: List<_> = cluster.hosts.iter().map(number).collect();
+    cluster.hosts.sort_by_key(|it| (!it.is_elected(), !it.node.council().has_vote()));
+    let numbers: List<_> = cluster.hosts.iter().map(Host::number).collect();
     cluster.walls = numbers[..2].iter().map(|it| [OLDER, *it]).collect();
     cluster.switch_on(returning);
     cluster.run_with_at_most_one_leader(20);
@@ -26,14 +26,6 @@ fn assert_leader_after_loss(members: u8) {
     cluster.run(150_000);
     assert!(cluster.leader().is_some());
     assert!(cluster.leading_versions()[0].is_above(before));
-}
-
-fn number(host: &Host) -> u8 {
-    host.address.octets()[15]
-}
-
-fn is_elected(host: &Host) -> bool {
-    host.node.council().role() == Role::Leader
 }
 
 #[test]
@@ -86,7 +78,7 @@ fn one_of_two_councils_gets_a_leader_although_they_hear_of_each_other_only_at_se
     }
     let elected = |cluster: &Cluster| -> List<u8> {
         let hosts = cluster.hosts.iter().filter(|it| it.node.council().is_before_first_lease());
-        hosts.map(number).collect()
+        hosts.map(Host::number).collect()
     };
     cluster.run_until("two elected nodes", |it| elected(it).len() == 2);
     let relay = |host| if host < YOUNGER { OLDER + 3 } else { YOUNGER + 3 };
@@ -118,15 +110,15 @@ fn tie_at_second_hand_is_broken_within_150_seconds_in_larger_clusters() {
         }
         cluster.hosts = hosts;
         cluster.run_until("two elected nodes", |it| {
-            it.hosts.iter().filter(|it| is_elected(it)).count() == 2
+            it.hosts.iter().filter(|it| it.is_elected()).count() == 2
         });
         cluster.run(2_000);
         let sides = [OLDER, YOUNGER].map(|first| {
-            let hosts = || cluster.hosts.iter().filter(|it| number(it) / 10 == first / 10);
+            let hosts = || cluster.hosts.iter().filter(|it| it.number() / 10 == first / 10);
             let has_vote = |it: &&Host| it.node.council().has_vote();
-            let voters: List<_> = hosts().filter(has_vote).map(number).collect();
-            let relay = hosts().find(|it| !has_vote(it)).map(number).unwrap();
-            (voters, hosts().find(|it| is_elected(it)).map(number).unwrap(), relay)
+            let voters: List<_> = hosts().filter(has_vote).map(Host::number).collect();
+            let relay = hosts().find(|it| !has_vote(it)).map(Host::number).unwrap();
+            (voters, hosts().find(|it| it.is_elected()).map(Host::number).unwrap(), relay)
         });
         let pairs =
             (0..SIZE).flat_map(|old| (0..SIZE).map(move |new| [OLDER + old, YOUNGER + new]));
@@ -166,13 +158,13 @@ fn member_that_misses_the_end_of_a_wait_does_not_deny_the_lease_for_ever() {
     cluster.run(20_000);
     cluster.switch_on(running);
     cluster.run(15_000);
-    cluster.hosts[1..].sort_by_key(|it| !is_elected(it));
-    let [elected, cut, third] = [1, 2, 3].map(|at| number(&cluster.hosts[at]));
+    cluster.hosts[1..].sort_by_key(|it| !it.is_elected());
+    let [elected, cut, third] = [1, 2, 3].map(|at| cluster.hosts[at].number());
     cluster.walls = std::vec![[elected, cut]];
     cluster.run(40_000);
     let stray = cluster.switch_off(1);
     // This member keeps the voter connected, and cannot get its vote.
-    let link = number(&member[0]);
+    let link = member[0].number();
     cluster.need_clocks.push(link);
     cluster.walls.extend([third, elected, link].map(|it| [OLDER, it]));
     cluster.walls.push([third, cut]);
@@ -198,9 +190,9 @@ fn voter_that_has_merged_tells_of_its_former_leader() {
     cluster.run(100_000);
     cluster.switch_on(running);
     cluster.run(20_000);
-    cluster.hosts.sort_by_key(is_elected);
-    let [link, follower, leader] = [0, 1, 2].map(|at| number(&cluster.hosts[at]));
-    let walls = returning.iter().flat_map(|it| [[number(it), follower], [number(it), leader]]);
+    cluster.hosts.sort_by_key(Host::is_elected);
+    let [link, follower, leader] = [0, 1, 2].map(|at| cluster.hosts[at].number());
+    let walls = returning.iter().flat_map(|it| [[it.number(), follower], [it.number(), leader]]);
     cluster.walls = walls.collect();
     cluster.switch_on(returning);
     cluster.run_with_at_most_one_leader(200);

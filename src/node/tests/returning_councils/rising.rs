@@ -74,7 +74,7 @@ fn wait_without_merge(lease_ms: u32) -> (Cluster, Version) {
     cluster.run(60_000);
     let (leader, version) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
     cluster.hosts.swap(0, leader);
-    let followers = cluster.hosts[1..].iter().map(|it| it.address.octets()[15]);
+    let followers = cluster.hosts[1..].iter().map(Host::number);
     cluster.walls = followers.flat_map(|it| (0..3).map(move |old| [OLDER + old, it])).collect();
     cluster.switch_on(returning);
     cluster.run(20_000);
