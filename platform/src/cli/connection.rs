@@ -11,6 +11,7 @@ use super::Failure;
 use super::agent::OptionError;
 use super::options::{Options, Value};
 use super::response::Broken;
+use crate::job::Silence;
 use crate::os::Reason;
 use crate::socket::{Socket, SocketPath, SocketPaths};
 
@@ -20,8 +21,6 @@ pub(super) const TIMEOUT_SECS: u16 = 10;
 /// How long `midge leave` waits until the agent has stopped. A voter waits for up to 3 minutes until another member has
 /// replaced it, and a script may end the machine as soon as the command returns.
 pub(super) const LEAVE_TIMEOUT_SECS: u16 = 200;
-
-pub(super) const NO_ACCESS: &str = "this user may not use the API of the agent";
 
 /// The value of `--cluster`, or `default`.
 pub(super) fn cluster(options: &Options) -> Result<&'static str, Failure> {
@@ -93,7 +92,7 @@ fn connect_to_first(paths: &SocketPaths) -> Result<(Socket, SocketPath), Failure
     }
     let is_denied = reasons.iter().flatten().any(|NoConnection(_, error)| *error == Errno::EACCES);
     let (what, remedy) = if is_denied {
-        (NO_ACCESS, "Use sudo, or join the agent's --api-group")
+        (Silence::NoAccess.text(), "Use sudo, or join the agent's --api-group")
     } else {
         ("no agent", "Start one, or choose another one with --cluster or --api")
     };
@@ -159,10 +158,6 @@ fn wait_for(stream: &Socket, readiness: PollFlags, secs: u16) -> Result<(), Brok
     }
 }
 
-/// Another program listens at the socket, for example a `midge-mini`.
-pub(super) const NO_AGENT_ANSWER: &str =
-    "this is no answer of a midge agent; check the path of --api";
-
 pub(super) fn explain(broken: Broken) -> Failure {
     match broken {
         Broken::Reported(failure) => failure,
@@ -173,7 +168,7 @@ pub(super) fn explain(broken: Broken) -> Failure {
             "the agent has not stopped after {secs} s; it may still be leaving. To wait for longer, run midge leave \
              again"
         )),
-        Broken::Nonsense => Failure::failed(format_args!("{NO_AGENT_ANSWER}")),
+        Broken::Nonsense => Failure::failed(format_args!("{}", Silence::OtherProgram.text())),
         Broken::Ended => broke(format_args!("it was closed before the end of the answer")),
         Broken::System(error) => broke(format_args!("{}", Reason(error))),
     }

@@ -12,7 +12,7 @@ use super::client::{REQUEST_BYTES, contains, start_request};
 use super::pending_request::{ANSWER_TIMEOUT, Requests};
 use super::response::{error_text, find_after, number_after, text_at};
 use crate::http::PAGE_BYTES;
-use crate::job::{Answer, Certificate, Lease, Moment};
+use crate::job::{Answer, Certificate, Lease, Moment, Silence};
 use crate::socket::SocketPath;
 
 /// How often the agent is asked while this node does not lead.
@@ -246,8 +246,8 @@ impl Lease for Leadership {
         &self.trouble
     }
 
-    fn silence(&self) -> &str {
-        self.requests.why_no_answer
+    fn silence(&self) -> Option<Silence> {
+        self.requests.silence
     }
 
     /// The council may be new, and replace one that was lost just before its founding. No voter knows the client

@@ -15,7 +15,7 @@ use super::response::Broken;
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
-    Answer, Certificate, Command, Lease, Loss, Outcome, Wrapper, default_start_delay,
+    Answer, Certificate, Command, Lease, Loss, Outcome, Silence, Wrapper, default_start_delay,
     throttled_periods, wait,
 };
 use crate::logger::{self, complain};
@@ -224,10 +224,7 @@ impl LeasedCommand {
                 None => {}
             }
             // Why no node is known to hold the lease; empty while another node holds it.
-            let trouble = match lease.silence() {
-                "" => lease.trouble(),
-                silence => silence,
-            };
+            let trouble = lease.silence().map_or(lease.trouble(), |it| it.text());
             // While no node is known to hold the lock, for example after the leader has failed, midge waits longer than
             // `--wait` says. Otherwise all nodes could give up, and none would run the command.
             let has_no_known_holder = matches!(purpose, Purpose::Lock(_)) && !trouble.is_empty();
@@ -237,7 +234,7 @@ impl LeasedCommand {
                 Some(end) => end + extra,
                 None => Instant::FAR_FUTURE,
             };
-            if !answered && lease.silence() == connection::NO_AGENT_ANSWER {
+            if !answered && lease.silence() == Some(Silence::OtherProgram) {
                 return Err(connection::explain(Broken::Nonsense));
             }
             let timed_out = now >= until;

@@ -9,7 +9,7 @@ use super::leadership::{read_trouble, set_trouble};
 use super::pending_request::{ANSWER_TIMEOUT, Received, Requests};
 use super::response::{error_text, number_after};
 use crate::http::{PAGE_BYTES, TextBuffer};
-use crate::job::{Answer, Certificate, Lease};
+use crate::job::{Answer, Certificate, Lease, Silence};
 use crate::locks::LEADER_TIMEOUT;
 use crate::os;
 use crate::socket::SocketPath;
@@ -148,7 +148,7 @@ impl Lock {
         let is_lost = status == 409 && (self.token > 0 || contains(body, LOST));
         self.is_waiting = self.token == 0 && status == 409 && contains(body, HELD);
         // The agent has just answered. So it does not matter if an earlier request about the leader got no answer.
-        self.leader.why_no_answer = "";
+        self.leader.silence = None;
         let text = if self.is_waiting { None } else { error_text(body) };
         set_trouble(&mut self.trouble, text);
         if is_lost {
@@ -212,8 +212,8 @@ impl Lease for Lock {
     }
 
     /// While a request waits for the lock, only the requests about the leader show whether the agent answers.
-    fn silence(&self) -> &str {
-        if self.is_waiting { self.leader.why_no_answer } else { self.requests.why_no_answer }
+    fn silence(&self) -> Option<Silence> {
+        if self.is_waiting { self.leader.silence } else { self.requests.silence }
     }
 
     fn forget(&mut self) {
@@ -315,9 +315,9 @@ mod tests {
     fn agent_that_answers_again_does_not_count_as_silent() {
         let mut lock = Lock { is_waiting: true, ..new_lock() };
         assert!(matches!(lock.poll(os::now()), Some(Answer::NoAgent)));
-        assert_eq!(lock.silence(), "the agent has ended");
+        assert_eq!(lock.silence(), Some(Silence::NoAgent));
         assert!(matches!(handle_answer(&mut lock, 409, HELD_BY_OTHERS), Some(Answer::NotHeld)));
-        assert_eq!(lock.silence(), "");
+        assert_eq!(lock.silence(), None);
     }
 
     #[test]

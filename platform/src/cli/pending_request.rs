@@ -9,7 +9,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use super::response::{BUFFER_BYTES, Broken, Response};
 use super::{client, connection};
 use crate::http::{PAGE_BYTES, TextBuffer};
-use crate::job::{Answer, Moment};
+use crate::job::{Answer, Moment, Silence};
 use crate::monotonic::now_and_slept;
 use crate::os;
 use crate::socket::{Socket, SocketPath};
@@ -31,8 +31,8 @@ pub(super) struct Requests {
     /// When the next request is due, if none is pending.
     pub(super) next: Instant,
     give_up_at: Instant,
-    /// Why the last request has no answer; empty if it has one.
-    pub(super) why_no_answer: &'static str,
+    /// Why the last request has no answer; `None` if it has one.
+    pub(super) silence: Option<Silence>,
 }
 
 /// An answer of the agent.
@@ -47,13 +47,7 @@ pub(super) struct Received<'b> {
 impl Requests {
     /// The first request is due at once.
     pub(super) fn new(path: SocketPath) -> Self {
-        Self {
-            path,
-            pending: None,
-            next: Instant::ZERO,
-            give_up_at: Instant::ZERO,
-            why_no_answer: "",
-        }
+        Self { path, pending: None, next: Instant::ZERO, give_up_at: Instant::ZERO, silence: None }
     }
 
     /// Returns the answer to the pending request if it has arrived. If the answer is late or malformed, gives up the
@@ -70,12 +64,12 @@ impl Requests {
             return None;
         }
         self.pending = None;
-        self.why_no_answer = match answer {
-            Err(Broken::Nonsense) => connection::NO_AGENT_ANSWER,
-            _ => "the agent does not answer",
+        self.silence = match answer {
+            Ok(Some(_)) => None,
+            Err(Broken::Nonsense) => Some(Silence::OtherProgram),
+            _ => Some(Silence::NoAnswer),
         };
         let (status, body) = answer.ok()??;
-        self.why_no_answer = "";
         Some(Received { status, body, sent_at })
     }
 
@@ -100,12 +94,11 @@ impl Requests {
         match PendingRequest::send(&self.path, start) {
             Ok(request) => self.pending = Some(request),
             Err(Errno::ENOENT | Errno::ECONNREFUSED) => {
-                self.why_no_answer = "the agent has ended";
+                self.silence = Some(Silence::NoAgent);
                 return Some(Answer::NoAgent);
             }
-            Err(Errno::EACCES) => self.why_no_answer = connection::NO_ACCESS,
-            // The agent may have a full queue of connections. A later request may succeed.
-            Err(_) => self.why_no_answer = "there is no connection to the agent",
+            Err(Errno::EACCES) => self.silence = Some(Silence::NoAccess),
+            Err(_) => self.silence = Some(Silence::NoConnection),
         }
         None
     }

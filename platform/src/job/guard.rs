@@ -313,8 +313,8 @@ mod tests {
             ""
         }
 
-        fn silence(&self) -> &str {
-            ""
+        fn silence(&self) -> Option<crate::job::Silence> {
+            None
         }
 
         fn release(&mut self) {}

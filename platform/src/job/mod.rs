@@ -26,6 +26,7 @@ mod command;
 mod guard;
 mod lifeline;
 mod priority;
+mod silence;
 mod throttling;
 mod tree;
 
@@ -49,6 +50,7 @@ use crate::os;
 pub(crate) use command::Command;
 use lifeline::Lifeline;
 use priority::Priority;
+pub(crate) use silence::Silence;
 pub(crate) use throttling::{default_start_delay, throttled_periods};
 use tree::Children;
 
@@ -144,8 +146,8 @@ pub(crate) trait Lease {
     /// holds the lease, because that is no problem.
     fn trouble(&self) -> &str;
 
-    /// Why the last request has no answer; empty if it has one.
-    fn silence(&self) -> &str;
+    /// Why the last request has no answer; `None` if it has one.
+    fn silence(&self) -> Option<Silence>;
 
     /// The command must not start before this instant, even if this node holds the lease. Call this after
     /// [`Answer::Held`].
