@@ -1,6 +1,6 @@
 //! Passes each section of a received datagram to the part of the node that handles it.
 
-use super::announcements::{Addition, is_dismissal};
+use super::announcements::{SentRemarks, is_dismissal};
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
@@ -80,21 +80,15 @@ impl<const N: usize> Node<N> {
                 let Some(announcement) = section.beacon() else { return false };
                 let (council, cluster) = (&self.protocols.council, announcement.cluster);
                 let check = beside(kind::CLAIM_CHECK).and_then(|it| it.claim_check());
-                let addition = Addition::of(cluster, check);
-                if addition.remarks.is_bound {
+                let sent = SentRemarks::of(cluster, check);
+                if sent.remarks.is_bound {
                     self.announcements.note_bound(council, cluster);
                 }
-                let has_old_origin = addition.remarks.has_old_origin;
+                let has_old_origin = sent.remarks.has_old_origin;
                 self.end_news.note_announcement(council, now, from, &announcement, has_old_origin);
                 let added = beside(kind::CONSTANTS).and_then(|it| it.known_constants());
                 self.handle_announcement(now, from, announcement.clone(), added);
-                self.announcements.handle_remarks(
-                    &self.protocols,
-                    now,
-                    from,
-                    &announcement,
-                    addition,
-                );
+                self.announcements.handle_remarks(&self.protocols, now, from, &announcement, sent);
                 true
             }
             // The code for `BEACON` uses this section.

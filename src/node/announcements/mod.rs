@@ -39,7 +39,7 @@ pub(super) use dismissal::is_dismissal;
 use intention::Intention;
 pub(super) use memory::own_memory;
 use memory::{RememberedCouncil, StateHolder, Told};
-pub(super) use remarks::Addition;
+pub(super) use remarks::SentRemarks;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;

@@ -7,16 +7,16 @@ use crate::node::protocols::Protocols;
 use crate::time::Instant;
 use crate::wire::{Outgoing, leader};
 
-/// What the claim check beside an announcement adds to it.
+/// The remarks and the wait that a member has sent beside an announcement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::node) struct Addition {
+pub(in crate::node) struct SentRemarks {
     pub(in crate::node) remarks: Remarks,
     /// For how many more milliseconds the leader [waits](super::waiting) at least.
     pub(super) wait_ms: u32,
 }
 
-impl Addition {
-    /// The addition to an announcement of this `cluster`. `check` is the claim check in the same datagram.
+impl SentRemarks {
+    /// Reads them for an announcement of this `cluster`. `check` is the claim check in the same datagram.
     pub(in crate::node) fn of(cluster: u64, check: Option<ClaimCheck>) -> Self {
         match check.filter(|it| it.cluster == cluster).map(|it| (it.step, it.age_ms)) {
             Some((ClaimStep::Announced(remarks), wait_ms)) => Self { remarks, wait_ms },
@@ -33,13 +33,13 @@ impl Announcements {
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        addition: Addition,
+        sent: SentRemarks,
     ) {
-        if announcement.leader().is_none() && addition.remarks.is_of_elected {
+        if announcement.leader().is_none() && sent.remarks.is_of_elected {
             self.note_still_elected(from, announcement.cluster);
         }
-        self.yielding.note_remarks(&protocols.council, now, from, announcement, addition);
-        self.handle_wait(protocols, now, from, announcement, addition);
+        self.yielding.note_remarks(&protocols.council, now, from, announcement, sent);
+        self.handle_wait(protocols, now, from, announcement, sent);
     }
 
     /// Adds the remarks on this announcement, if there are any.
@@ -60,11 +60,10 @@ impl Announcements {
             && cluster == council.record().cluster
             && self.has_announced_election(council)
             && council.follows(Rule::StayElectedInRequest);
-        let age_ms = self.wait_ms(protocols, now, announcement);
+        let (leader, age_ms) = self.leader_and_wait_ms(protocols, now, announcement);
         let has_old_leader =
             announcement.leader().is_some_and(|it| protocols.swim.runs_first_release(it))
                 && council.follows(Rule::TellOfOldLeader);
-        let leader = self.announced_leader(protocols, now, announcement);
         let remarks = Remarks { has_old_origin, is_bound, has_old_leader, is_of_elected, leader };
         if remarks != Remarks::default() || age_ms > 0 {
             let step = ClaimStep::Announced(remarks);

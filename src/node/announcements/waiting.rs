@@ -2,7 +2,7 @@
 //! long, so that the other members do not take it for a leader.
 
 use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
-use super::{Addition, Announcements, Broadcast};
+use super::{Announcements, Broadcast, SentRemarks};
 use crate::address::Address;
 use crate::council::{AnnouncedLeader, Announcement, Council, PROMISE_MS_MAX, Role, Rule, Term};
 use crate::node::protocols::Protocols;
@@ -70,40 +70,34 @@ impl Announcements {
         }
     }
 
-    /// For how many more milliseconds the leader in this announcement waits at least.
-    pub(super) fn wait_ms<const N: usize>(
+    /// What this node knows of the leader in this announcement, and for how many more milliseconds that leader waits at
+    /// least. Without that, another council could wait for ever for a node that has no lease.
+    pub(super) fn leader_and_wait_ms<const N: usize>(
         &self,
         protocols: &Protocols<N>,
         now: Instant,
         announcement: &Announcement,
-    ) -> u32 {
+    ) -> (AnnouncedLeader, u32) {
         let council = &protocols.council;
         if *announcement != self.latest || !council.follows(Rule::TellOfWait) {
-            return 0;
+            return (AnnouncedLeader::Believed, 0);
         }
         let rest_ms = self.wait.until.millis_since(now);
         if council.role() == Role::Leader {
             let leases_end = council.least_wait_end(&protocols.clocks(now));
-            return rest_ms.max(leases_end.millis_since(now + MARGIN));
+            return (AnnouncedLeader::Believed, rest_ms.max(leases_end.millis_since(now + MARGIN)));
         }
-        rest_ms
+        (self.announced_leader(protocols, now), rest_ms)
     }
 
-    /// What this node knows of the leader in this announcement. Without that, another council could wait for ever for a
-    /// node that has no lease.
-    pub(super) fn announced_leader<const N: usize>(
+    /// What this node knows of the latest announced leader, if it is not elected itself.
+    fn announced_leader<const N: usize>(
         &self,
         protocols: &Protocols<N>,
         now: Instant,
-        announcement: &Announcement,
     ) -> AnnouncedLeader {
         let council = &protocols.council;
-        if *announcement != self.latest
-            || council.role() == Role::Leader
-            || !council.follows(Rule::TellOfWait)
-        {
-            AnnouncedLeader::Believed
-        } else if OtherLeader::of(announcement).is_long_lost(protocols, now)
+        if OtherLeader::of(&self.latest).is_long_lost(protocols, now)
             && council.follows(Rule::TellOfLostLeader)
         {
             AnnouncedLeader::Lost
@@ -132,7 +126,7 @@ impl Announcements {
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        Addition { remarks, wait_ms }: Addition,
+        SentRemarks { remarks, wait_ms }: SentRemarks,
     ) {
         if *announcement != self.latest {
             return;

@@ -5,7 +5,7 @@ use heapless::Vec;
 
 use super::memory::time_to_elect;
 use super::other_leader::{OtherLeader, UNRELATED_TIMEOUT};
-use super::{Addition, may_be_other};
+use super::{SentRemarks, may_be_other};
 use crate::address::Address;
 use crate::council::{
     AnnouncedLeader, Announcement, AwaitedLeader, ClaimCheck, ClaimStep, Council, NEWS_TIME,
@@ -291,7 +291,7 @@ impl Yielding {
         now: Instant,
         from: Address,
         announcement: &Announcement,
-        Addition { remarks, wait_ms }: Addition,
+        SentRemarks { remarks, wait_ms }: SentRemarks,
     ) {
         let Some(leader) = announcement.leader() else { return };
         let is_announced = |it: &&mut OtherCouncil| {
