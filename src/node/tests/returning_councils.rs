@@ -1,11 +1,13 @@
 //! The voters of a council return after another one has been founded, and has got a leader.
 
+mod followers;
 mod relays;
 mod rising;
+mod ties;
 
 use super::merges::{OLDER, YOUNGER};
 use super::*;
-use crate::council::{AwaitedLeader, ClaimCheck, ClaimStep, OF_CLAIMANT};
+use crate::council::OF_CLAIMANT;
 
 impl Cluster {
     /// Stops the first `count` hosts, and returns them.
@@ -161,45 +163,6 @@ fn returning_voters_lead_when_the_other_council_has_lost_its_leader() {
     }
 }
 
-/// With the partition, only the older council hears of the other one.
-#[test]
-fn one_of_two_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge() {
-    for (seed, is_divided) in (0..8).zip([false, true].into_iter().cycle()) {
-        let mut cluster = Cluster::with_two_councils(seed);
-        let mut all = cluster.switch_off(cluster.hosts.len());
-        all.rotate_left(6);
-        cluster.switch_on(all);
-        if is_divided {
-            cluster.separate_voters();
-        } else {
-            cluster.keep_councils_apart();
-        }
-        cluster.run_with_at_most_one_leader(30);
-        assert!(cluster.leader().is_some(), "{seed}");
-    }
-}
-
-#[test]
-fn mutant_whose_elected_nodes_wait_for_each_other_is_found() {
-    assert_needed(
-        Rule::BreakTieOfWaits,
-        one_of_two_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge,
-    );
-}
-
-#[test]
-fn one_of_three_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge() {
-    for seed in 0..4 {
-        let mut cluster = Cluster::with_councils(seed, &[3, 3, 3]);
-        let all = cluster.switch_off(9);
-        cluster.switch_on(all);
-        cluster.keep_councils_apart();
-        cluster.run_with_at_most_one_leader(30);
-        assert!(cluster.leader().is_some(), "{seed}");
-        cluster.run_with_at_most_one_leader(90);
-    }
-}
-
 /// The first release does not say that it has lost its lease.
 #[test]
 fn returning_voters_do_not_wait_for_a_leader_of_the_first_release() {
@@ -240,27 +203,6 @@ fn mutant_that_waits_for_a_leader_that_never_gives_way_is_found() {
     assert_needed(
         Rule::LeadBesideLastingLeader,
         of_two_councils_with_claims_only_the_one_with_the_lower_token_waits,
-    );
-}
-
-#[test]
-fn council_with_the_lower_token_leads_if_the_other_elected_node_never_gets_a_lease() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    for (council, wait_secs) in [15, 3_600].map(|secs| (cluster.switch_off(3), secs)) {
-        cluster.switch_on(council);
-        cluster.keep_councils_apart();
-        let until = cluster.now + Duration::from_secs(wait_secs);
-        for host in cluster.hosts.iter_mut().rev().take(3) {
-            host.node.protocols.council.wait_for_other_leader(until);
-        }
-        cluster.run_without_leader(5_000);
-    }
-    cluster.run_without_leader(60_000);
-    cluster.run(30_000);
-    assert!(cluster.leader().is_some_and(|at| at < 3));
-    assert!(
-        cluster.hosts[0].node.council().record().term
-            < cluster.hosts[3].node.council().record().term
     );
 }
 
@@ -322,120 +264,6 @@ fn former_leader_of_a_merged_council_delays_no_later_election() {
     assert!(cluster.run_until("a successor", |it| it.leader().is_some()) < 3_200);
 }
 
-#[test]
-fn voter_that_crashes_again_and_again_before_its_lease_does_not_stop_another_council() {
-    let mut cluster = Cluster::with_councils(0, &[3, 1]);
-    let (mut healthy, mut stray) = (cluster.switch_off(3), cluster.switch_off(1));
-    give_claim(&mut healthy);
-    give_claim(&mut stray);
-    raise_tokens(&mut stray);
-    set_second_version(&mut stray);
-    set_promise(&mut stray, 3_000);
-    cluster.switch_on(healthy);
-    for _ in 0..12 {
-        cluster.switch_on(stray);
-        cluster.run(2_200);
-        stray = std::vec![cluster.remove(3)];
-        cluster.run(7_000);
-    }
-    assert!(cluster.leader().is_some());
-}
-
-/// The two returning councils hear each other, too. Then the running one loses its quorum.
-#[test]
-fn two_returning_councils_wait_for_the_leader_of_a_third_one_and_then_for_each_other() {
-    for (seed, size) in [(0, 3), (1, 1), (3, 1), (5, 1)] {
-        let mut cluster = Cluster::with_councils(seed, &[3, size, size]);
-        let mut running = cluster.switch_off(3);
-        let mut returning = cluster.switch_off(cluster.hosts.len());
-        // A lone founder at its first version would change over in any case.
-        returning.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq += 1);
-        raise_tokens(&mut running);
-        cluster.switch_on(running);
-        cluster.run(20_000);
-        let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-        cluster.switch_on(returning);
-        cluster.keep_councils_apart();
-        cluster.run_with_at_most_one_leader(90);
-        let awaited = cluster.hosts.iter().filter_map(|it| it.node.awaited_leader(cluster.now));
-        assert_eq!(awaited.collect::<List<_>>(), [cluster.hosts[leader].address; 2], "{seed}");
-        (0..3).filter(|at| *at != leader).for_each(|at| cluster.hosts[at].cut = true);
-        cluster.run_with_at_most_one_leader(120);
-        assert!(cluster.leading_versions()[0].is_above(before), "{seed}");
-    }
-}
-
-/// Only one of the returning voters reaches the other council.
-#[test]
-fn elected_node_waits_for_a_leader_that_only_its_follower_hears() {
-    for hearing in 0..3 {
-        let mut cluster = Cluster::with_councils(0, &[3, 3]);
-        let (returning, mut running) = (cluster.switch_off(3), cluster.switch_off(3));
-        raise_tokens(&mut running);
-        cluster.switch_on(running);
-        cluster.run(20_000);
-        let (leader, before) = (cluster.leader().unwrap(), cluster.leading_versions()[0]);
-        let deaf = (0..3).filter(|at| *at != hearing);
-        cluster.walls =
-            deaf.flat_map(|old| (0..3).map(move |new| [OLDER + old, YOUNGER + new])).collect();
-        cluster.switch_on(returning);
-        cluster.keep_councils_apart();
-        cluster.run_with_at_most_one_leader(100);
-        let awaited = cluster.hosts.iter().find_map(|it| it.node.awaited_leader(cluster.now));
-        assert_eq!(awaited, Some(cluster.hosts[leader].address));
-        cluster.switch_off(3);
-        cluster.run_until("a leader", |it| it.leader().is_some());
-        assert!(cluster.leading_versions()[0].is_above(before), "{hearing}");
-    }
-}
-
-#[test]
-fn mutant_whose_followers_do_not_tell_of_an_unrelated_leader_is_found() {
-    assert_needed(
-        Rule::TellOfUnrelatedLeader,
-        elected_node_waits_for_a_leader_that_only_its_follower_hears,
-    );
-}
-
-#[test]
-fn mutant_that_breaks_a_tie_beside_a_third_leader_is_found() {
-    assert_needed(
-        Rule::BreakTiesInOrder,
-        two_returning_councils_wait_for_the_leader_of_a_third_one_and_then_for_each_other,
-    );
-    assert_needed(
-        Rule::BreakTiesInOrder,
-        two_councils_that_wait_for_a_third_one_without_a_lease_do_not_begin_to_lead_at_once,
-    );
-}
-
-#[test]
-fn elected_node_yields_only_to_news_of_a_voter_and_only_before_its_first_lease() {
-    let mut cluster = Cluster::with_councils(0, &[4]);
-    let version = Version { term: Term::at_unix_secs(2_000_000_000), seq: 1 };
-    let leader = AwaitedLeader { address: address(YOUNGER), version, rises: false };
-    let news = ClaimCheck { cluster: 7 << 32, age_ms: 60_000, step: ClaimStep::Awaited(leader) };
-    let tell = |cluster: &mut Cluster, has_vote| {
-        let is_sender = |it: &&Host| !it.is_elected() && it.node.council().has_vote() == has_vote;
-        let from = cluster.hosts.iter().find(is_sender).unwrap().address;
-        let elected = cluster.hosts.iter_mut().find(|it| it.is_elected()).unwrap();
-        elected.node.handle_claim_check(cluster.now, from, news);
-    };
-    tell(&mut cluster, true);
-    cluster.run(1_000);
-    assert_eq!(cluster.leader(), Some(0));
-    for is_from_voter in [false, true] {
-        let all = cluster.switch_off(4);
-        cluster.switch_on(all);
-        cluster.run_until("an elected node", |it| {
-            it.hosts.iter().any(|host| host.node.council().is_before_first_lease())
-        });
-        tell(&mut cluster, is_from_voter);
-        cluster.run(20_000);
-        assert_eq!(cluster.leader().is_none(), is_from_voter);
-    }
-}
-
 /// The returning voters reach only one follower of that leader.
 #[test]
 fn returning_voters_do_not_wait_for_a_leader_of_the_first_release_that_they_never_meet() {
@@ -461,115 +289,6 @@ fn mutant_that_does_not_tell_of_an_old_leader_is_found() {
     );
 }
 
-/// A follower is cut off, and hears a stray council, which is gone when the follower returns.
-#[test]
-fn council_that_a_follower_has_heard_before_the_last_lease_delays_no_transfer() {
-    for successor in [1, 2] {
-        let mut cluster = Cluster::with_councils(0, &[3, 1]);
-        let (running, mut stray) = (cluster.switch_off(3), cluster.switch_off(1));
-        set_second_version(&mut stray);
-        set_promise(&mut stray, 30_000);
-        cluster.switch_on(stray);
-        cluster.run(40_000);
-        let stray = cluster.switch_off(1);
-        cluster.switch_on(running);
-        cluster.run(20_000);
-        let leader = cluster.leader().unwrap();
-        cluster.hosts.swap(0, leader);
-        let [first, second, follower] = [0, 1, 2].map(|at| cluster.hosts[at].number());
-        cluster.walls =
-            [first, second].iter().flat_map(|it| [[*it, follower], [*it, YOUNGER]]).collect();
-        cluster.run(5_000);
-        cluster.hosts.extend(stray);
-        cluster.hosts[3].node.join(cluster.now, address(follower)).unwrap();
-        cluster.keep_councils_apart();
-        cluster.run(40_000);
-        assert_eq!(cluster.hosts[2].node.other_council(), Some(address(YOUNGER)));
-        cluster.remove(3);
-        cluster.walls.clear();
-        cluster.run(6_000);
-        cluster.transfer_to(successor);
-        cluster.run(3_000);
-        assert_eq!(cluster.leader(), Some(successor));
-    }
-}
-
-/// Only the leader reaches the stray council. After its restart, it does not know that the two have led side by side.
-#[test]
-fn restarted_follower_does_not_stop_a_council_that_has_led_beside_another_one() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    cluster.keep_councils_apart();
-    cluster.walls =
-        (1..3).flat_map(|old| (0..3).map(move |new| [OLDER + old, YOUNGER + new])).collect();
-    let leader = cluster.switch_off(1);
-    cluster.run_until("an elected node", |it| {
-        it.hosts.iter().any(|host| host.node.council().is_before_first_lease())
-    });
-    cluster.switch_on(leader);
-    cluster.keep_councils_apart();
-    cluster.run(15_000);
-    assert_eq!(cluster.leading_versions().len(), 2);
-}
-
-#[test]
-fn mutant_that_yields_in_an_ordinary_election_is_found() {
-    let rule = Rule::YieldOnlyAfterAbsence;
-    assert_needed(rule, council_that_a_follower_has_heard_before_the_last_lease_delays_no_transfer);
-    assert_needed(rule, restarted_follower_does_not_stop_a_council_that_has_led_beside_another_one);
-}
-
-/// The elected node of the third council has the greatest or the lowest token, and is lost before its first lease.
-#[test]
-fn two_councils_that_wait_for_a_third_one_without_a_lease_do_not_begin_to_lead_at_once() {
-    for (seed, is_above) in (0..8).zip([true, false].into_iter().cycle()) {
-        let mut cluster = Cluster::with_councils(seed, &[3, 1, 1]);
-        let (mut third, mut others) = (cluster.switch_off(3), cluster.switch_off(2));
-        others.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.seq += 1);
-        raise_tokens(if is_above { &mut third } else { &mut others });
-        set_promise(&mut third, 300_000);
-        cluster.switch_on(third);
-        cluster.run(10_000);
-        cluster.switch_on(others);
-        cluster.keep_councils_apart();
-        cluster.run_without_leader(90_000);
-        cluster.switch_off(3);
-        cluster.run_with_at_most_one_leader(400);
-        assert!(cluster.leader().is_some(), "{seed}");
-    }
-}
-
-/// Starts the returning voters. Two of them elect a node, and the third one then hears of the younger council, but only
-/// from the member `relay`.
-fn return_with_one_link(cluster: &mut Cluster, mut returning: List<Host>, relay: u8) {
-    let pairs = (0..3).flat_map(|old| (0..4).map(move |new| [OLDER + old, YOUNGER + new]));
-    cluster.walls = pairs.filter(|it| *it != [OLDER + 2, relay]).collect();
-    let follower = returning.split_off(2);
-    cluster.switch_on(returning);
-    cluster.run_until("an elected node", |it| {
-        it.hosts.iter().any(|host| host.node.council().is_before_first_lease())
-    });
-    cluster.switch_on(follower);
-    cluster.keep_councils_apart();
-}
-
-/// The follower could not tell whether that leader is still there.
-#[test]
-fn follower_does_not_stop_its_council_for_a_leader_that_it_has_not_heard_itself() {
-    let mut cluster = Cluster::with_two_councils(0);
-    let returning = cluster.switch_off(3);
-    return_with_one_link(&mut cluster, returning, YOUNGER + 3);
-    cluster.run(15_000);
-    assert_eq!(cluster.leading_versions().len(), 2);
-}
-
-#[test]
-fn mutant_whose_follower_tells_of_a_leader_that_it_has_not_heard_is_found() {
-    assert_needed(
-        Rule::TellOnlyOfHeardLeader,
-        follower_does_not_stop_its_council_for_a_leader_that_it_has_not_heard_itself,
-    );
-}
-
 #[test]
 fn returning_voters_wait_for_a_leader_that_a_member_of_the_first_release_announces() {
     let mut cluster = Cluster::with_councils(0, &[3, 3]);
@@ -581,44 +300,6 @@ fn returning_voters_wait_for_a_leader_that_a_member_of_the_first_release_announc
     cluster.switch_on(older);
     cluster.run_with_at_most_one_leader(30);
     assert_eq!(cluster.leader(), Some(0));
-}
-
-/// Resources have seen greater tokens than that of the other leader.
-#[test]
-fn follower_does_not_stop_its_council_for_a_leader_with_a_lower_token_than_before() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let mut returning = cluster.switch_off(3);
-    raise_tokens(&mut returning);
-    returning.iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.term = it.term);
-    let founding_term = returning[2].node.first_term();
-    return_with_one_link(&mut cluster, returning, YOUNGER);
-    cluster.hosts[5].node.restore_first_term(founding_term);
-    cluster.run(15_000);
-    assert_eq!(cluster.leading_versions().len(), 2);
-}
-
-#[test]
-fn mutant_whose_follower_tells_of_a_leader_that_resources_refuse_is_found() {
-    assert_needed(
-        Rule::TellOnlyOfUsableLeader,
-        follower_does_not_stop_its_council_for_a_leader_with_a_lower_token_than_before,
-    );
-    assert_needed(
-        Rule::TellOnlyOfUsableLeader,
-        elected_node_does_not_wait_for_a_lower_token_because_of_a_follower_with_an_old_disk,
-    );
-}
-
-/// The follower has missed the terms in which its council has overtaken the other one.
-#[test]
-fn elected_node_does_not_wait_for_a_lower_token_because_of_a_follower_with_an_old_disk() {
-    let mut cluster = Cluster::with_councils(0, &[3, 3]);
-    let mut returning = cluster.switch_off(3);
-    raise_tokens(&mut returning[..2]);
-    returning[..2].iter_mut().flat_map(|it| &mut it.disk).for_each(|it| it.state.id.term = it.term);
-    return_with_one_link(&mut cluster, returning, YOUNGER);
-    cluster.run(15_000);
-    assert_eq!(cluster.leading_versions().len(), 2);
 }
 
 /// The running council would merge into the returning one, but reaches only its elected node. Its leader has many members,
@@ -650,30 +331,4 @@ fn request_to_rise_does_not_end_the_wait_for_its_sender() {
 #[test]
 fn mutant_whose_request_to_rise_looks_like_the_end_of_its_leadership_is_found() {
     assert_needed(Rule::StayElectedInRequest, request_to_rise_does_not_end_the_wait_for_its_sender);
-}
-
-/// Each elected node hears more councils than it remembers.
-#[test]
-fn one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge() {
-    let (mut cluster, mut all) = (Cluster { now: IN_2027, ..Cluster::new() }, List::new());
-    for host in 1..=6 {
-        cluster.start(host, None);
-        cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
-        cluster.run(20_000);
-        all.extend(cluster.switch_off(1));
-    }
-    set_second_version(&mut all);
-    cluster.switch_on(all);
-    cluster.keep_councils_apart();
-    cluster.run_with_at_most_one_leader(30);
-    assert!(cluster.leader().is_some());
-    cluster.run_with_at_most_one_leader(90);
-}
-
-#[test]
-fn mutant_whose_ties_begin_anew_in_a_full_list_is_found() {
-    assert_needed(
-        Rule::KeepTieInFullList,
-        one_of_six_councils_gets_a_leader_after_a_power_cut_although_they_cannot_merge,
-    );
 }
