@@ -357,6 +357,43 @@ fn mutant_that_announces_a_recovery_before_its_commit_is_found() {
         Rule::TellOnlyOfCommittedRecovery,
         one_council_remains_if_the_lost_voters_return_before_the_recovery_is_committed,
     );
+    assert_needed(
+        Rule::TellOnlyOfCommittedRecovery,
+        one_council_remains_if_the_recovering_node_restarts_twice,
+    );
+}
+
+/// The recovering node crashes twice before it has stored its first version. The lost voters return at the second restart.
+#[test]
+fn one_council_remains_if_the_recovering_node_restarts_twice() {
+    for (gap_ms, turn) in (0..1_000).step_by(250).flat_map(|it| (0..4).map(move |turn| (it, turn)))
+    {
+        let mut cluster = Cluster::founded(4);
+        cluster.run(10_000);
+        let mut returning: List<_> =
+            cluster.hosts.extract_if(.., |it| it.node.council().has_vote()).collect();
+        cluster.run(60_000);
+        cluster.hosts[0].node.recover(cluster.now).unwrap();
+        let start = |cluster: &mut Cluster, host: &Host| {
+            let at = cluster.start(host.number(), host.disk.as_ref());
+            cluster.hosts[at].write_time = host.write_time;
+        };
+        cluster.hosts[0].write_time = Duration::from_secs(2);
+        let crash = |cluster: &mut Cluster| {
+            cluster.run_until("an elected node", |it| it.hosts.iter().any(Host::is_elected));
+            cluster.run(1_000);
+            cluster.remove(cluster.hosts.iter().position(Host::is_elected).unwrap())
+        };
+        let recovering = crash(&mut cluster);
+        start(&mut cluster, &recovering);
+        returning.insert(turn, crash(&mut cluster));
+        for host in &returning {
+            start(&mut cluster, host);
+            cluster.run(gap_ms);
+        }
+        cluster.run(60_000);
+        assert!(cluster.leader().is_some(), "{gap_ms} {turn}");
+    }
 }
 
 /// The recovering node does not hear that the lost voters have elected a leader.
