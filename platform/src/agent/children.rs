@@ -184,6 +184,8 @@ pub(super) struct Children<'m> {
     log: CommandLog,
     /// How often `--bootstrap-cmd` has run since this node last knew a council.
     runs_without_council: u32,
+    /// How often it has failed in a row when it had to name a founder.
+    founding_failures: u32,
     join_command: JoinCommand,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
@@ -204,6 +206,7 @@ impl<'m> Children<'m> {
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
             runs_without_council: 0,
+            founding_failures: 0,
             join_command: JoinCommand::NEW,
             ends_at: None,
         };
@@ -250,7 +253,7 @@ impl<'m> Children<'m> {
                 self.hooks.stats.failed += u64::from(job == Job::Event);
                 self.republish_after_failure(job);
                 if job == Job::FoundingClaim {
-                    voting.claim.set_result(RunResult { kind, started_at, answer: Err(()) });
+                    self.finish_claim_run(now, Err(()), voting);
                     if voting.claim.is_outstanding() {
                         // The run may have hung for longer than its pause.
                         let (pause, jitter) = UNREAD_CLAIM_PAUSE;
@@ -285,13 +288,28 @@ impl<'m> Children<'m> {
             first.get_or_insert_with(|| Answer::read(line));
         });
         let answer = first.unwrap_or_default();
-        let Place { kind, started_at, .. } = self.places[OTHERS];
+        let kind = self.places[OTHERS].kind;
         let is_failure = answer == Answer::default() && !(first.is_none() && Run::only_reads(kind));
         let answer = if is_failure { Err(()) } else { Ok(answer) };
-        voting.claim.set_result(RunResult { kind, started_at, answer });
+        self.finish_claim_run(now, answer, voting);
         if is_failure {
             let what = "it printed no node id of 16 hexadecimal digits";
             self.log_failure(now, (Job::FoundingClaim, kind), (what, -1), &what);
+        }
+    }
+
+    /// A run that has failed may have written the claim. All nodes then wait for this one, so it soon asks again, however
+    /// long it has waited for another founder before.
+    fn finish_claim_run(&mut self, now: Instant, answer: Result<Answer, ()>, voting: &mut Voting) {
+        let Place { kind, started_at, .. } = self.places[OTHERS];
+        voting.claim.set_result(RunResult { kind, started_at, answer });
+        if answer.is_ok() {
+            self.founding_failures = 0;
+        } else if Run::founds(kind) {
+            let (pause, jitter) = doubling_pause(self.founding_failures);
+            let next_run = &mut self.not_before[Job::FoundingClaim as usize];
+            *next_run = with_jitter(now + pause, jitter).min(*next_run);
+            self.founding_failures = self.founding_failures.saturating_add(1);
         }
     }
 

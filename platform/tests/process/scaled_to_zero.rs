@@ -79,6 +79,42 @@ esac"#;
     council.agents[0].wait_for_log(&["event=command_failed option=bootstrap-cmd"]);
 }
 
+/// The claim names another node for so long that the pauses exceed the time of this test. Then the node writes the claim,
+/// but the answer is lost.
+#[test]
+fn node_that_has_waited_long_soon_asks_again_after_a_failure() {
+    let answers = r#"
+echo >>"$0.runs"
+case $(wc -l <"$0.runs") in
+    [1-6]) exec echo 0123456789abcdef replaces ;;
+    7) echo "$MIDGE_EVENT_ID" >"$0.claim"; exit 1 ;;
+esac"#;
+    let store = Store::new(&format!("{answers}{REPLACING_COMMAND}"));
+    let council = start_with_clock_that_skips(&store);
+    let runs = || fs::read(store.program().with_extension("runs")).map_or(0, |it| it.len());
+    for run in 1..=7 {
+        eventually(
+            "the command runs",
+            || if runs() >= run { Ok(()) } else { Err(run.to_string()) },
+        );
+        wait_until_programs_have_ended(&council.agents[0]);
+        if run < 7 {
+            skip_three_minutes(&council.agents[0]);
+        }
+    }
+    council.agents[0].wait_for_log(&["event=leader "]);
+}
+
+/// A skip of the clock would use up the time of a program that still runs.
+fn wait_until_programs_have_ended(agent: &Agent) {
+    eventually("the agent has no child", || {
+        let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", agent.pid()));
+        children
+            .map_err(|e| e.to_string())
+            .and_then(|it| if it.is_empty() { Ok(()) } else { Err(it) })
+    });
+}
+
 /// Machines that are off at night: all nodes return with their state directories.
 #[test]
 fn returning_nodes_form_one_cluster_with_either_claim_command() {
