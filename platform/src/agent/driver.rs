@@ -328,7 +328,10 @@ impl<E: Embedder> Driver<'_, E> {
             true_time: &mut self.clock.time,
             counters,
             voting: &voting,
-            ready: *is_ready && !voting.awaits_disk && !voting.awaits_clock,
+            ready: *is_ready
+                && !voting.awaits_disk
+                && !voting.awaits_clock
+                && !voting.awaits_replacement,
             now,
         };
         let serve = self.settings.api.serve;

@@ -41,6 +41,9 @@ impl<const N: usize> Api<'_, N> {
             _ if self.voting.awaits_disk => {
                 "this voter has restarted, and waits for a disk, or for the first lease of the elected node"
             }
+            _ if self.voting.awaits_replacement => {
+                "this node has lost its vote in a restart, and waits until the leader has replaced that voter"
+            }
             _ if status.seeds.is_empty() && self.seeds.has_unresolved() => {
                 "not joined yet: names do not resolve"
             }

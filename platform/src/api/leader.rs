@@ -25,7 +25,8 @@ trouble      !w
 
 /// What `GET /v1/status` says about the council, also as text and as JSON.
 const STATUS: &str = "!s|{\"leader\":!a,\"valid\":$a,\"token\":~a,\"voters\":#b,\"leases\":!l,\
-\"lease_left_ms\":~c,\"known_ms\":#d,\"awaits_disk\":?e,\"awaits_clock\":?f,\"other_council\":!o}";
+\"lease_left_ms\":~c,\"known_ms\":#d,\"awaits_disk\":?e,\"awaits_clock\":?f,\
+\"awaits_replacement\":?g,\"other_council\":!o}";
 
 const BOTH_CLOCKS: &str = "\nguarantee    by true time, and by the drift of clocks: one is enough";
 const MONOTONIC: &str = "\nguarantee    by the drift of clocks alone";
@@ -241,6 +242,7 @@ impl<const N: usize> Api<'_, N> {
                 known_ms,
                 self.voting.awaits_disk.into(),
                 self.voting.awaits_clock.into(),
+                self.voting.awaits_replacement.into(),
             ],
             texts: &[valid],
             write: &|page, what, in_json| match (what, leader) {

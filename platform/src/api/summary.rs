@@ -104,6 +104,8 @@ pub struct VotingStatus {
     pub awaits_disk: bool,
     /// This voter has restarted, and has not had the bounded clock that it needs since then.
     pub awaits_clock: bool,
+    /// This node was a voter before its restart, and the leader has not replaced that voter yet.
+    pub awaits_replacement: bool,
     /// The agent has the option `--keep-vote`.
     pub keeps_vote: bool,
     /// Why this node started with a new node id.

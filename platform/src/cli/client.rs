@@ -72,7 +72,9 @@ pub(super) fn status(options: &Options) -> Result<(), Failure> {
     let has_joined = contains(status, b"\"joined\":true") || contains(status, b"\"valid\":\"yes\"");
     // An operator who restarts one voter after the other has to wait until this one can vote again.
     let waits =
-        contains(status, b"\"awaits_disk\":true") || contains(status, b"\"awaits_clock\":true");
+        [&b"\"awaits_disk\":true"[..], b"\"awaits_clock\":true", b"\"awaits_replacement\":true"]
+            .iter()
+            .any(|it| contains(status, it));
     if has_joined && is_led && !waits { Ok(()) } else { Err(Failure::No) }
 }
 

@@ -1,9 +1,9 @@
-//! A voter runs at another address for a while, where it has no vote, and the constants of its council change.
+//! A voter runs at another address, where it has no vote.
 
 use std::fs;
 
 use crate::electing::{Council, hosts};
-use crate::harness::{eventually, run};
+use crate::harness::{Agent, eventually, request, run};
 
 /// Whether a slot of the file `council` has this value among its newest constants, and these are of this version or a
 /// later one. With an earlier version, the value is not committed, and the node may drop it again.
@@ -51,4 +51,31 @@ fn recovery_after_a_restart_has_the_drift_limit_that_rose_meanwhile() {
     council.wait_for_possible_recovery(away);
     let plan = run(&council.agents[away], &["recover", "--plan"]);
     assert!(plan.contains("drift_ppm=54321"), "{plan}");
+}
+
+/// Waits until the agent is not ready because of its lost vote, and then until it is ready.
+fn wait_for_replacement(agent: &Agent) {
+    eventually("the agent waits for the replacement", || {
+        let (_, why) = request(agent.api(), "GET", "/readyz")?;
+        if why.contains("has lost its vote") { Ok(()) } else { Err(why) }
+    });
+    assert!(!agent.client(&["status", "--check"]).status.success());
+    eventually("the agent is ready", || {
+        let (code, why) = request(agent.api(), "GET", "/readyz")?;
+        if code == 200 { Ok(()) } else { Err(why) }
+    });
+}
+
+/// Kubernetes stops the next pod as soon as the last one is ready, and voters of the last release do not wait.
+#[test]
+fn voter_that_has_lost_its_vote_is_ready_when_the_next_one_may_stop() {
+    let mut council = Council::found(3, &["--state-dir=STATE"]);
+    council.remove_founding_options(0);
+    let leader = council.leader_after(0);
+    let moved = (leader.agent + 1) % 3;
+    council.move_to(moved, &hosts(1)[0]);
+    wait_for_replacement(&council.agents[moved]);
+    let leader = council.leader_other_than(moved);
+    council.agents[leader.agent].crash();
+    council.leader_after(leader.token);
 }

@@ -2,6 +2,7 @@
 
 mod founding;
 mod moves;
+mod replacement;
 
 use log::Level;
 use midge::council::{Constants, Council, Past, Record, Term};
@@ -9,6 +10,7 @@ use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
 use self::moves::past_with_news;
+use self::replacement::Replacement;
 use super::clock::ClockWatch;
 use super::former_voters::FormerVoters;
 use super::founding_claim::FoundingClaim;
@@ -37,6 +39,7 @@ pub(super) struct Voting {
     has_seen_commit: bool,
     /// Since the agent's start, the node has had the clock that it needs, or has needed none.
     has_had_clock: bool,
+    replacement: Replacement,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
     had_council: bool,
     /// Whether the node still had to found a council then.
@@ -91,6 +94,7 @@ impl Voting {
             provisional_id: 0,
             has_seen_commit: false,
             has_had_clock: false,
+            replacement: Replacement::new(os::now()),
             had_council: false,
             is_away: false,
             away_change: 0,
@@ -115,7 +119,8 @@ impl Voting {
         let mut file = CouncilFile::new(owner);
         file.start_helper = start_helper;
         let read = file.read(directory);
-        let is_voter = file.voter().is_some();
+        let voting_addresses = file.voter().map(|(addresses, _)| addresses);
+        let is_voter = voting_addresses.is_some();
         let ClaimNotes { predecessor, has_unused_id, first_founder, offer, former_voters, .. } =
             file.notes();
         voting.claim.known.former_voters = FormerVoters::restored(former_voters);
@@ -154,6 +159,7 @@ impl Voting {
             let id = new_id(settings.council.bootstrap)?;
             record = record.and_then(|record| record.without_vote(id));
             voting.is_away = is_voter && record.is_some() && why == NewId::OtherAddress;
+            voting.replacement.former_addresses = voting_addresses.unwrap_or_default();
             // A node without a file is usually new. It has lost no vote, so the API has nothing to explain.
             voting.new_id = Some(why).filter(|why| *why != NewId::NoFile);
         }
@@ -227,6 +233,7 @@ impl Voting {
             disk,
             awaits_disk: self.awaits_disk(now, node),
             awaits_clock: node.council().has_vote() && !self.has_had_clock,
+            awaits_replacement: self.replacement.is_awaited(now, node),
             new_id,
             founding_claim,
             is_running,

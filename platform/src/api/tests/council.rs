@@ -14,7 +14,7 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
         let object = json!({"leader": largest().address.to_string(), "valid": "unknown",
             "token": (1_u64 << 53) - 1, "voters": most, "leases": "monotonic",
             "lease_left_ms": 600_000, "known_ms": (1_u64 << 53) - 1, "awaits_disk": false, "awaits_clock": false,
-            "other_council": largest().address.to_string()});
+            "awaits_replacement": false, "other_council": largest().address.to_string()});
         return page.display(&object);
     }
     // With so many voters, long names are shortened.
@@ -62,7 +62,7 @@ fn status_names_the_leader_or_the_missing_voters() {
     assert!((1..2_000).contains(&left_ms.as_u64().unwrap()), "{left_ms} ms of the lease left");
     let expected = json!({"leader": "10.0.0.1:6434", "valid": "yes", "token": 1, "voters": 3,
         "leases": "monotonic", "lease_left_ms": null, "known_ms": world.now.as_micros() / 1_000,
-        "awaits_disk": false, "awaits_clock": false, "other_council": null});
+        "awaits_disk": false, "awaits_clock": false, "awaits_replacement": false, "other_council": null});
     assert_eq!(council, expected);
     let line = |text: String| {
         let line = text.lines().find_map(|line| line.strip_prefix("council      "));
