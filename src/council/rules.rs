@@ -347,6 +347,12 @@ pub enum Rule {
     TellOnlyOfCommittedRecovery,
     /// A node follows a leader without the tag `voter=keep` only to the address in the state of that leader.
     LeaderAtItsAddress,
+    /// A voter that stops counts only the answers that it has got since then.
+    CountOnlyNewAnswers,
+    /// A leader that leaves stays until its removal is committed, even if the other voters leave, too.
+    CommitOwnRemoval,
+    /// A member that knows of an end does not store a council that has begun before that end.
+    AdoptNoEarlierCouncil,
 }
 
 impl From<Rule> for u32 {

@@ -83,14 +83,15 @@ impl QuorumCheck {
         if protocols.council.may_strand_old_voters() {
             return true;
         }
-        let others = Others { protocols, id_conflicts, now };
+        let has_asked = self.round_ends_at != Instant::ZERO;
+        let others = Others { protocols, id_conflicts, now, has_asked };
         self.has_seen_write |= others.is_any_voter_writing();
         let helps_election =
             self.has_seen_write && now < self.began_at + ELECTION_TIME && others.are_electing();
         if !helps_election && !others.may_need_me() {
             return false;
         }
-        if !helps_election && self.round_ends_at != Instant::ZERO {
+        if !helps_election && has_asked {
             let mends_split = (now < self.began_at + ELECTION_TIME
                 || others.protocols.council.awaits_learners())
                 && others.may_be_split();
@@ -103,7 +104,7 @@ impl QuorumCheck {
                 return false;
             }
         }
-        let has_successor = self.round_ends_at != Instant::ZERO && others.have_successor();
+        let has_successor = has_asked && others.have_successor();
         if now >= self.round_ends_at {
             self.wishes_to_lead = self.has_hope && others.need_other_leader();
             protocols.swim.forget_answers();
@@ -116,7 +117,8 @@ impl QuorumCheck {
         }
         if now >= self.request_at {
             self.request_at = now + REQUEST_INTERVAL;
-            let asked = Others { protocols, id_conflicts, now }.to_ask(&mut self.next_spare);
+            let asked =
+                Others { protocols, id_conflicts, now, has_asked }.to_ask(&mut self.next_spare);
             let asks_all = self.requests.is_multiple_of(REQUESTS_A_DOUBTFUL_ONE);
             self.requests += 1;
             for address in asked {
@@ -152,6 +154,8 @@ struct Others<'a, const N: usize> {
     protocols: &'a Protocols<N>,
     id_conflicts: &'a IdConflicts,
     now: Instant,
+    /// The first round has begun. Earlier answers may be of members that have long stopped.
+    has_asked: bool,
 }
 
 impl<const N: usize> Others<'_, N> {
@@ -207,7 +211,9 @@ impl<const N: usize> Others<'_, N> {
     fn is_other_voter_stopping(&self) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
         let mut voters = council.record().state.configuration.voters();
-        voters.any(|it| *it != council.me() && self.stops(it) && swim.has_answered(it.address))
+        (self.has_asked || !council.follows(Rule::CountOnlyNewAnswers))
+            && voters
+                .any(|it| *it != council.me() && self.stops(it) && swim.has_answered(it.address))
     }
 
     /// Whether it is worth asking, as far as gossip shows. A follower asks even without a spare member: the leader may
@@ -360,7 +366,7 @@ impl<const N: usize> Others<'_, N> {
 
     /// The other members that `count`, may vote, and neither stop nor leave.
     fn staying(&self, count: Count) -> impl Iterator<Item = Voter> {
-        let Self { protocols, id_conflicts, now } = *self;
+        let Self { protocols, id_conflicts, now, .. } = *self;
         let may_be_restarting = move |it: &Voter| {
             let is_recent = |at| now.since(at) < AGENT_RESTART_TIME;
             count == Count::Expected

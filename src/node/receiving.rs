@@ -187,7 +187,10 @@ impl<const N: usize> Node<N> {
         // A founder does this in its tasks. With a claim, the store decides whether a remembered council is lost.
         let is_bystander = matches!(self.tasks.founders, founding::Founders::None)
             && protocols.council.record().cluster == 0;
-        if is_bystander && !protocols.council.checks_end() && !announcements.remembers_claimant() {
+        if is_bystander
+            && !protocols.council.checks_end()
+            && !announcements.leaves_memory_to_claim(&protocols.council)
+        {
             announcements.adopt_memory(protocols, now);
         }
         if let Some(told) = added {

@@ -360,9 +360,21 @@ impl<const N: usize> Departure<'_, N> {
             && (self.can_be_replaced()
                 || self.leaves_after_restart()
                 || council.awaits_learners()
+                || self.replicates_own_removal()
                 || self.is_leaving
                     && council.tells_removed_voters(&|it| is_live(&self.protocols.swim, it))
                 || self.can_member_take_over(id_conflicts))
+    }
+
+    /// Whether this leader leaves, and a live voter may still lack the version without it. That voter may leave, too, and
+    /// can end the council only with this version.
+    fn replicates_own_removal(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        self.is_leaving
+            && council.role() == Role::Leader
+            && council.may_still_have_vote()
+            && council.record().state.configuration.voters().any(|it| is_live(swim, it))
+            && council.follows(Rule::CommitOwnRemoval)
     }
 
     /// Whether the council may have no leader if this node does not wait. Such a node gets extra time.

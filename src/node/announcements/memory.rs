@@ -208,10 +208,14 @@ impl Announcements {
         protocols.council.awaits_state()
     }
 
-    /// Whether the remembered council was founded with the founding claim for certain.
-    pub(in crate::node) fn remembers_claimant(&self) -> bool {
+    /// Whether only the founding claim can tell that the remembered council still exists: it was founded with the claim
+    /// for certain, or has begun before the last end. A node that stored such a council would announce it with the term
+    /// of that end, and no node would found the next one.
+    pub(in crate::node) fn leaves_memory_to_claim(&self, council: &Council) -> bool {
         let Announcement { cluster, id, .. } = self.memory.announcement;
         has_origin_of_claim(cluster, id.term)
+            || self.ended.is_after(cluster, id.term, true)
+                && council.follows(Rule::AdoptNoEarlierCouncil)
     }
 
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {

@@ -318,6 +318,32 @@ fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
     }
 }
 
+/// The member cannot read the claim. Host 3 was off while a later council began and ended.
+#[test]
+fn member_that_knows_an_end_does_not_store_an_earlier_council() {
+    let day_before = IN_2027 - Duration::from_secs(86_400);
+    let mut earlier = Cluster { now: day_before, ..Cluster::new() }.found_with_the_claim(1_000);
+    let mut record = earlier.remove(2).disk.unwrap();
+    record.cluster &= !crate::council::OF_CLAIMANT;
+    let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
+    let member = cluster.start(4, None);
+    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+    assert!(cluster.hosts[member].node.note_ended_council(cluster.now, ended, 0));
+    cluster.start(3, Some(&record));
+    cluster.run(30_000);
+    assert_eq!(cluster.hosts[member].node.council().ended(), Some(ended));
+    assert_eq!(cluster.hosts[member].node.council().record().cluster, 0);
+}
+
+#[test]
+fn mutant_that_stores_a_council_from_before_the_last_end_is_found() {
+    assert_needed(
+        Rule::AdoptNoEarlierCouncil,
+        member_that_knows_an_end_does_not_store_an_earlier_council,
+    );
+}
+
 /// The ended council was recovered by force, so its generation is ahead of the clock. The next one has no claim.
 #[test]
 fn node_that_knows_an_end_does_not_end_a_later_council_in_a_lower_generation() {

@@ -365,6 +365,41 @@ fn last_node_tells_its_driver_that_it_may_be_cut_off() {
     }
 }
 
+/// The only voter and its successor leave almost at once. The datagrams of the voter are lost for a moment.
+#[test]
+fn one_of_two_nodes_ends_the_council_although_the_last_version_is_lost() {
+    for delay_ms in (0..40).step_by(2) {
+        let mut cluster = Cluster::founded(1);
+        cluster.run(10_000);
+        for host in &mut cluster.hosts {
+            host.node.set_ends_council(true);
+            host.write_time = Duration::from_millis(10);
+        }
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run(delay_ms);
+        cluster.hosts[1].node.leave(cluster.now);
+        let has_removed_itself = |it: &Cluster| it.hosts[0].node.council().may_still_have_vote();
+        let is_joint =
+            |it: &Cluster| it.hosts[1].node.council().record().state.configuration.is_joint();
+        cluster.run_until("the joint version", |it| is_joint(it) || it.last().is_some());
+        if is_joint(&cluster) {
+            cluster.broken_ways.push([1, 2]);
+            cluster.run_until("the last version", has_removed_itself);
+            cluster.run(15);
+            cluster.broken_ways.clear();
+        }
+        cluster.run_until("the last node", |it| it.last().is_some());
+    }
+}
+
+#[test]
+fn mutant_that_leaves_before_its_removal_is_committed_is_found() {
+    assert_needed(
+        Rule::CommitOwnRemoval,
+        one_of_two_nodes_ends_the_council_although_the_last_version_is_lost,
+    );
+}
+
 /// The members have the tag `voter=never`, and cannot read the claim.
 #[test]
 fn last_voter_ends_the_council_beside_members_that_never_vote_and_tells_them() {

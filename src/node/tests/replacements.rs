@@ -78,6 +78,34 @@ fn staying_for_the_quorum_is_needed() {
     assert_needed(Rule::StayForQuorum, council_survives_the_replacement_of_all_voters);
 }
 
+/// The new nodes do not say that they keep their records, as with the first release. The leader stops last.
+#[test]
+fn council_survives_the_replacement_of_all_voters_by_members_without_a_record() {
+    for pause_ms in [1_000, 6_000] {
+        let mut cluster = Cluster::founded(2);
+        cluster.run(10_000);
+        cluster.diskless = std::vec![11, 12, 13];
+        for host in [3, 2, 1] {
+            // The leader may have asked for details at any time.
+            cluster.hosts[0].node.protocols.swim.request_details(address(host));
+            cluster.run(100);
+            cluster.stop(host);
+            cluster.add(host + 10);
+            cluster.run(pause_ms);
+        }
+        cluster.run(15_000);
+        assert!(cluster.leader().is_some(), "{pause_ms}");
+    }
+}
+
+#[test]
+fn counting_only_new_answers_is_needed() {
+    assert_needed(
+        Rule::CountOnlyNewAnswers,
+        council_survives_the_replacement_of_all_voters_by_members_without_a_record,
+    );
+}
+
 #[test]
 fn only_voter_stops_when_two_new_members_vote() {
     let mut cluster = Cluster::founded(1);
