@@ -37,6 +37,7 @@ spec:
       labels: {app: midge}
     spec:
       automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 200 # a voter that the quorum needs waits up to 150 s for other voters
       securityContext:
         runAsUser: 65534
         runAsNonRoot: true

@@ -353,6 +353,8 @@ pub enum Rule {
     CommitOwnRemoval,
     /// A member that knows of an end does not store a council that has begun before that end.
     AdoptNoEarlierCouncil,
+    /// A voter that stops gives a leader of the first release more time to replace a lost voter.
+    StayForOldLeader,
 }
 
 impl From<Rule> for u32 {

@@ -182,7 +182,9 @@ impl Shutdown {
             // Members of the other council take no vote here, and the fleet has a leader without this node.
             let is_dispensable =
                 now >= until && council.is_only_voter() && announcements.awaits_merge(protocols);
-            let is_in_time = (now < while_needed || has_time) && !is_dispensable;
+            let awaits_old_leader = now < begun_at + longest && hears_old_leader(protocols, now);
+            let is_in_time =
+                (now < while_needed || has_time || awaits_old_leader) && !is_dispensable;
             // A leader goes on leading meanwhile, because an election would delay the change of voters.
             if is_in_time && check.run(protocols, id_conflicts, now) {
                 return true;
@@ -241,6 +243,16 @@ impl Shutdown {
         protocols.swim.leave(now);
         false
     }
+}
+
+/// Whether this node follows a leader of the first release. Such a leader gives a vote only to a member that has been
+/// alive for 30 s, so it needs longer than [`EXTRA_TIMEOUT`].
+fn hears_old_leader<const N: usize>(protocols: &Protocols<N>, now: Instant) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    let longest_silence = council.record().state.constants.lease() + TIMEOUT;
+    council.last_leader().is_some_and(|(leader, _, heard_at)| {
+        swim.runs_first_release(leader.address) && now.since(heard_at) < longest_silence
+    }) && council.follows(Rule::StayForOldLeader)
 }
 
 /// Whether this node is the only voter, or may have restarted while it gave the founding claim back.

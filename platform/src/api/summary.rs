@@ -187,6 +187,9 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
             Some(slow @ Trouble::Slow) => return write!(f, "; {slow}"),
             Some(trouble) => trouble,
             None if needs_clock => &no_clock,
+            None if self.voting.awaits_replacement && !council.has_vote() => {
+                &"it is not ready until the leader has replaced the voter that it was"
+            }
             None => return Ok(()),
         };
         write!(f, "; this node has no vote: {why}")

@@ -60,6 +60,7 @@ fn wait_for_replacement(agent: &Agent) {
         if why.contains("has lost its vote") { Ok(()) } else { Err(why) }
     });
     assert!(!agent.client(&["status", "--check"]).status.success());
+    assert!(run(agent, &["status"]).contains("not ready until the leader has replaced"));
     eventually("the agent is ready", || {
         let (code, why) = request(agent.api(), "GET", "/readyz")?;
         if code == 200 { Ok(()) } else { Err(why) }

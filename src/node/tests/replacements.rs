@@ -106,6 +106,35 @@ fn counting_only_new_answers_is_needed() {
     );
 }
 
+/// The only spare member can get a vote after 50 s.
+#[test]
+fn voter_that_stops_waits_for_a_slow_leader_of_the_first_release() {
+    let mut cluster = Cluster { first_release: [1].into(), ..Cluster::new() };
+    (1..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.found_at_once(0);
+    cluster.run(40_000);
+    cluster.add(4);
+    cluster.stop(3);
+    let spare = cluster.position(4);
+    cluster.hosts[spare].cut = true;
+    cluster.hosts[1].node.stop(cluster.now);
+    cluster.run(50_000);
+    assert!(!cluster.hosts[1].node.may_stop());
+    cluster.hosts[spare].cut = false;
+    cluster.run_until("it may stop", |it| it.hosts[1].node.may_stop());
+    cluster.remove(1);
+    cluster.run(15_000);
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn staying_for_an_old_leader_is_needed() {
+    assert_needed(
+        Rule::StayForOldLeader,
+        voter_that_stops_waits_for_a_slow_leader_of_the_first_release,
+    );
+}
+
 #[test]
 fn only_voter_stops_when_two_new_members_vote() {
     let mut cluster = Cluster::founded(1);

@@ -2,36 +2,48 @@
 //! the leader has replaced it. A rolling restart has to wait for that, because voters of the first release do not.
 
 use midge::council::NOBODY;
-use midge::{Address, Duration, Instant, Node};
+use midge::node::VoterStatus;
+use midge::{Duration, Instant, Node};
 
 use crate::council_file::VotingAddresses;
 
-/// A leader of the first release needs about half of this time. No member may be able to take the vote, so the wait has
-/// to end.
+/// The wait has to end, because there may be no member that can take the vote.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// A leader of the first release needs 30 s, and longer if datagrams are lost.
+const LONGEST_WAIT_BESIDE_OLD_VOTER: Duration = Duration::from_secs(180);
 
 #[derive(Debug)]
 pub(super) struct Replacement {
-    until: Instant,
+    started_at: Instant,
     /// Where the voter in the state directory had its vote, if this node has not kept that vote.
     pub(super) former_addresses: VotingAddresses,
 }
 
 impl Replacement {
     pub(super) fn new(started_at: Instant) -> Self {
-        Self { until: started_at + LONGEST_WAIT, former_addresses: VotingAddresses::new() }
+        Self { started_at, former_addresses: VotingAddresses::new() }
     }
 
-    /// Whether the council still counts the voter that this node was, and has the quorum to replace it.
+    /// Whether the council still counts the voter that this node was, and may have the quorum to replace it.
     pub(super) fn is_awaited<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        let was_here =
-            |at: Address| at == node.council().me().address || self.former_addresses.contains(&at);
-        // A voter that has just stopped seems alive, but does not tell its id.
-        now < self.until
-            && node
-                .voters(now)
-                .iter()
-                .any(|it| was_here(it.address) && (it.id == NOBODY || !it.is_live))
-            && node.voter_counts(now).iter().all(|it| it.live >= it.majority())
+        let waited = now.since(self.started_at);
+        let has_time = waited < LONGEST_WAIT
+            || waited < LONGEST_WAIT_BESIDE_OLD_VOTER && node.has_first_release_voter(now);
+        if !has_time {
+            return false;
+        }
+        let was_this_node = |it: &VoterStatus| {
+            let was_here = it.address == node.council().me().address
+                || self.former_addresses.contains(&it.address);
+            // A voter that has just stopped seems alive, but does not tell its id.
+            was_here && (it.id == NOBODY || !it.is_live)
+        };
+        // A voter that this node has not met yet is not lost.
+        let is_lost = |it: &&VoterStatus| {
+            was_this_node(it) || it.state.is_some_and(|it| !it.is_live()) || node.has_lost_vote(it)
+        };
+        let voters = node.voters(now);
+        voters.iter().any(was_this_node) && voters.iter().filter(is_lost).count() * 2 < voters.len()
     }
 }
