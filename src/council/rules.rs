@@ -349,12 +349,14 @@ pub enum Rule {
     LeaderAtItsAddress,
     /// A voter that stops counts only the answers that it has got since then.
     CountOnlyNewAnswers,
-    /// A leader that leaves stays until its removal is committed, even if the other voters leave, too.
+    /// A node that leaves stays until the removal that it has proposed is committed, even if all voters leave.
     CommitOwnRemoval,
     /// A member that knows of an end does not store a council that has begun before that end.
     AdoptNoEarlierCouncil,
     /// A voter that stops gives a leader of the first release more time to replace a lost voter.
     StayForOldLeader,
+    /// After an end, the holder of the claim does not wait for a remembered council whose terms count from 1.
+    PassOverCouncilFrom1,
 }
 
 impl From<Rule> for u32 {

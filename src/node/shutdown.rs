@@ -372,20 +372,23 @@ impl<const N: usize> Departure<'_, N> {
             && (self.can_be_replaced()
                 || self.leaves_after_restart()
                 || council.awaits_learners()
-                || self.replicates_own_removal()
+                || self.awaits_own_removal()
                 || self.is_leaving
                     && council.tells_removed_voters(&|it| is_live(&self.protocols.swim, it))
                 || self.can_member_take_over(id_conflicts))
     }
 
-    /// Whether this leader leaves, and a live voter may still lack the version without it. That voter may leave, too, and
-    /// can end the council only with this version.
-    fn replicates_own_removal(&self) -> bool {
+    /// Whether this node leaves, and a voter may still lack the version without it. That voter may leave, too, and can
+    /// end the council only with this version.
+    fn awaits_own_removal(&self) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
+        let may_answer = |voter: &Voter| {
+            let row = swim.member_with_last_change(voter.address);
+            is_live(swim, voter) || row.is_some_and(|(it, since)| self.may_return(&it, since))
+        };
         self.is_leaving
-            && council.role() == Role::Leader
             && council.may_still_have_vote()
-            && council.record().state.configuration.voters().any(|it| is_live(swim, it))
+            && council.record().state.configuration.voters().any(may_answer)
             && council.follows(Rule::CommitOwnRemoval)
     }
 

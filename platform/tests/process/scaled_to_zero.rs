@@ -115,6 +115,34 @@ fn wait_until_programs_have_ended(agent: &Agent) {
     });
 }
 
+/// The member cannot read the claim, and was off while a later cluster began and ended. The terms of its own cluster count
+/// from 1, so they do not show that it is the earlier one.
+#[test]
+fn member_that_remembers_a_cluster_of_the_last_release_does_not_block_a_free_claim() {
+    let mut earlier = Council::led_by_released(2, &["--state-dir=STATE", "--tag=voter=never"]);
+    eventually("the member stores its cluster", || {
+        let voters = earlier.agents[1].get("/v1/voters")?;
+        fs::metadata(earlier.state(1).join("council")).map_err(|e| e.to_string())?;
+        if voters["voters"][0].is_object() { Ok(()) } else { Err(voters.to_string()) }
+    });
+    leave(&mut earlier, &[1]);
+    earlier.agents[0].crash();
+    let store = Store::new(REPLACING_COMMAND);
+    let mut later = Council::start(store.options(&hosts(1)));
+    let last = later.leader_after(0);
+    leave(&mut later, &[0]);
+    earlier.restart(&[1]);
+    let (member, worker) = (&earlier.agents[1], hosts(1));
+    let mut options = store.options(&worker);
+    options[0].join = vec![member.addr().to_string()];
+    let next = Council::start(options);
+    eventually("the worker hears of the earlier cluster", || {
+        let status = run(&next.agents[0], &["status"]);
+        if status.contains("remembers") { Ok(()) } else { Err(status) }
+    });
+    next.leader_after(last.token);
+}
+
 /// Machines that are off at night: all nodes return with their state directories.
 #[test]
 fn returning_nodes_form_one_cluster_with_either_claim_command() {

@@ -213,9 +213,18 @@ impl Announcements {
     /// of that end, and no node would found the next one.
     pub(in crate::node) fn leaves_memory_to_claim(&self, council: &Council) -> bool {
         let Announcement { cluster, id, .. } = self.memory.announcement;
+        // An inferred end has no number, but the record has the term of the last end that this node has heard of.
+        let last = council.record().term;
+        let is_earlier = self.ended.is_after(cluster, id.term, true)
+            || council.ended().is_some() && (id.term < last || id.term.number() < last.number());
         has_origin_of_claim(cluster, id.term)
-            || self.ended.is_after(cluster, id.term, true)
-                && council.follows(Rule::AdoptNoEarlierCouncil)
+            || is_earlier && council.follows(Rule::AdoptNoEarlierCouncil)
+    }
+
+    /// Whether the remembered council counts its terms from 1, unlike the ended one.
+    pub(in crate::node) fn remembers_council_from_1(&self) -> bool {
+        let remembered = &self.memory.announcement;
+        remembered.is_some() && remembered.id.term.is_counted_from_1(self.ended.term)
     }
 
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {

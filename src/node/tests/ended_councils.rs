@@ -318,6 +318,38 @@ fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
     }
 }
 
+/// Host 3 remembers a council that does not show its age. Only an end shows that the fleet has gone on without it.
+#[test]
+fn holder_of_the_claim_does_not_wait_for_a_council_from_1_after_an_end() {
+    for knows_end in [true, false] {
+        let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
+        record.cluster &= !crate::council::OF_CLAIMANT;
+        let id = Some(crate::node_id(0x4321_8765_9abc_def0, false));
+        let mut cluster = Cluster { now: IN_2027, nodes_started: 50, id, ..Cluster::new() };
+        let founder = cluster.start(4, None);
+        cluster.id = None;
+        let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+        cluster.hosts[founder].node.set_checks_end(true);
+        if knows_end {
+            assert!(cluster.hosts[founder].node.note_ended_council(cluster.now, ended, 0));
+        }
+        cluster.start(3, Some(&record));
+        cluster.run(15_000);
+        cluster.hosts[founder].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(30_000);
+        assert_eq!(cluster.leader().is_some(), knows_end);
+    }
+}
+
+#[test]
+fn mutant_that_waits_for_a_council_from_1_after_an_end_is_found() {
+    assert_needed(
+        Rule::PassOverCouncilFrom1,
+        holder_of_the_claim_does_not_wait_for_a_council_from_1_after_an_end,
+    );
+}
+
 /// The member cannot read the claim. Host 3 was off while a later council began and ended.
 #[test]
 fn member_that_knows_an_end_does_not_store_an_earlier_council() {
@@ -325,15 +357,24 @@ fn member_that_knows_an_end_does_not_store_an_earlier_council() {
     let mut earlier = Cluster { now: day_before, ..Cluster::new() }.found_with_the_claim(1_000);
     let mut record = earlier.remove(2).disk.unwrap();
     record.cluster &= !crate::council::OF_CLAIMANT;
-    let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
-    let member = cluster.start(4, None);
-    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
-    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
-    assert!(cluster.hosts[member].node.note_ended_council(cluster.now, ended, 0));
-    cluster.start(3, Some(&record));
-    cluster.run(30_000);
-    assert_eq!(cluster.hosts[member].node.council().ended(), Some(ended));
-    assert_eq!(cluster.hosts[member].node.council().record().cluster, 0);
+    for missed_an_end in [false, true] {
+        let mut cluster = Cluster { now: IN_2027, nodes_started: 50, ..Cluster::new() };
+        let member = cluster.start(4, None);
+        let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+        if missed_an_end {
+            let clocks = cluster.hosts[member].node.protocols.clocks(cluster.now);
+            let council = &mut cluster.hosts[member].node.protocols.council;
+            council.remember_council(&clocks, ended.cluster, term, 3_000);
+        }
+        let node = &mut cluster.hosts[member].node;
+        let told = if missed_an_end { node.council().as_inferred_end() } else { ended };
+        assert!(node.note_ended_council(cluster.now, told, 0));
+        assert_eq!(node.council().ended().map(|it| it.is_inferred()), Some(missed_an_end));
+        cluster.start(3, Some(&record));
+        cluster.run(30_000);
+        assert_eq!(cluster.hosts[member].node.council().record().cluster, 0, "{missed_an_end}");
+    }
 }
 
 #[test]

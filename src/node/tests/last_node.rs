@@ -365,10 +365,11 @@ fn last_node_tells_its_driver_that_it_may_be_cut_off() {
     }
 }
 
-/// The only voter and its successor leave almost at once. The datagrams of the voter are lost for a moment.
+/// The only voter and its successor leave almost at once. The datagrams of the voter are lost for a moment, or for
+/// longer than its lease.
 #[test]
 fn one_of_two_nodes_ends_the_council_although_the_last_version_is_lost() {
-    for delay_ms in (0..40).step_by(2) {
+    for (delay_ms, outage_ms) in (0..40).step_by(2).flat_map(|it| [(it, 15), (it, 10_000)]) {
         let mut cluster = Cluster::founded(1);
         cluster.run(10_000);
         for host in &mut cluster.hosts {
@@ -385,7 +386,7 @@ fn one_of_two_nodes_ends_the_council_although_the_last_version_is_lost() {
         if is_joint(&cluster) {
             cluster.broken_ways.push([1, 2]);
             cluster.run_until("the last version", has_removed_itself);
-            cluster.run(15);
+            cluster.run(outage_ms);
             cluster.broken_ways.clear();
         }
         cluster.run_until("the last node", |it| it.last().is_some());
