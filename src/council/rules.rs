@@ -355,8 +355,8 @@ pub enum Rule {
     AdoptNoEarlierCouncil,
     /// A voter that stops gives a leader of the first release more time to replace a lost voter.
     StayForOldLeader,
-    /// After an end, the holder of the claim does not wait for a remembered council whose terms count from 1.
-    PassOverCouncilFrom1,
+    /// Of the councils that other members remember, a node keeps the latest one.
+    KeepLatestMemory,
 }
 
 impl From<Rule> for u32 {

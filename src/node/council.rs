@@ -166,14 +166,6 @@ impl<const N: usize> Node<N> {
         holder.or_else(|| self.announcements.remembering_member(&self.protocols))
     }
 
-    /// Whether the council that a [member remembers](Self::remembering_member) counts its terms from 1, unlike the
-    /// ended one that this node knows. Then the first release or a node with a clock in 1970 has founded it. Neither
-    /// founds such a council with a claim that names this end, so that council does not delay a founding with the claim.
-    #[must_use]
-    pub fn remembers_council_from_1(&self) -> bool {
-        self.announcements.remembers_council_from_1()
-    }
-
     /// A failed founder that keeps this node from founding a council [alone](Self::found). That founder may only be cut
     /// off, and have a council. If it is gone for good, [`forget`](Self::forget) it on a node that knows it.
     #[must_use]

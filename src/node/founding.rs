@@ -128,9 +128,7 @@ impl Founders {
         protocols.update_least_term(now);
         let me = protocols.council.me().id;
         let has_later_claim = matches!(self, Self::Claimant(..))
-            && (is_of_other_claimant(announcements.remembered_cluster(), me)
-                || announcements.remembers_council_from_1()
-                    && protocols.council.follows(Rule::PassOverCouncilFrom1));
+            && is_of_other_claimant(announcements.remembered_cluster(), me);
         let expects_leader = if has_later_claim {
             announcements.is_yielding(now)
         } else {

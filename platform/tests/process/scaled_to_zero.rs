@@ -116,9 +116,9 @@ fn wait_until_programs_have_ended(agent: &Agent) {
 }
 
 /// The member cannot read the claim, and was off while a later cluster began and ended. The terms of its own cluster count
-/// from 1, so they do not show that it is the earlier one.
+/// from 1, so they do not show that it is the earlier one. It could have a leader elsewhere.
 #[test]
-fn member_that_remembers_a_cluster_of_the_last_release_does_not_block_a_free_claim() {
+fn free_claim_is_used_when_no_member_remembers_a_cluster_of_the_last_release() {
     let mut earlier = Council::led_by_released(2, &["--state-dir=STATE", "--tag=voter=never"]);
     eventually("the member stores its cluster", || {
         let voters = earlier.agents[1].get("/v1/voters")?;
@@ -140,6 +140,10 @@ fn member_that_remembers_a_cluster_of_the_last_release_does_not_block_a_free_cla
         let status = run(&next.agents[0], &["status"]);
         if status.contains("remembers") { Ok(()) } else { Err(status) }
     });
+    assert!(next.claims().is_empty() && store.claim().starts_with("ended-"));
+    earlier.agents[1].crash();
+    fs::remove_file(earlier.state(1).join("council")).unwrap();
+    earlier.restart(&[1]);
     next.leader_after(last.token);
 }
 

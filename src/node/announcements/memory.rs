@@ -221,12 +221,6 @@ impl Announcements {
             || is_earlier && council.follows(Rule::AdoptNoEarlierCouncil)
     }
 
-    /// Whether the remembered council counts its terms from 1, unlike the ended one.
-    pub(in crate::node) fn remembers_council_from_1(&self) -> bool {
-        let remembered = &self.memory.announcement;
-        remembered.is_some() && remembered.id.term.is_counted_from_1(self.ended.term)
-    }
-
     fn remember_own_record<const N: usize>(&mut self, protocols: &Protocols<N>, now: Instant) {
         let council = &protocols.council;
         let announcement = own_memory(protocols);
@@ -295,7 +289,7 @@ impl Announcements {
 
     /// Handles an announcement without a leader. If the announcement comes from the leader that this node knows, that
     /// leader leads no more. If this node knows no leader, it stores the announcement, unless it already stores one
-    /// from a live member.
+    /// from a live member, and that is of the same council or a later one.
     pub(super) fn handle_leaderless_announcement<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
@@ -333,7 +327,13 @@ impl Announcements {
         if self.latest.is_some() {
             return self.note_end_of_leadership(now, from, announcement);
         }
-        if self.remembering_member(protocols).is_some() {
+        // The kept council may have ended long ago, and must not hide one that still exists.
+        let kept = &self.memory.announcement;
+        let is_later = kept.cluster != announcement.cluster
+            && kept.id.term.number() < announcement.id.term.number()
+            && !self.memory.is_of(protocols.own_address())
+            && protocols.council.follows(Rule::KeepLatestMemory);
+        if self.remembering_member(protocols).is_some() && !is_later {
             return;
         }
         let is_known = self.memory.announcement.cluster == announcement.cluster;

@@ -318,35 +318,40 @@ fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
     }
 }
 
-/// Host 3 remembers a council that does not show its age. Only an end shows that the fleet has gone on without it.
+/// Host 3 remembers a council from before the end in the claim, and is heard first. Host 5 remembers a later one.
 #[test]
-fn holder_of_the_claim_does_not_wait_for_a_council_from_1_after_an_end() {
-    for knows_end in [true, false] {
-        let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
-        record.cluster &= !crate::council::OF_CLAIMANT;
-        let id = Some(crate::node_id(0x4321_8765_9abc_def0, false));
-        let mut cluster = Cluster { now: IN_2027, nodes_started: 50, id, ..Cluster::new() };
-        let founder = cluster.start(4, None);
-        cluster.id = None;
-        let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
-        let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
-        cluster.hosts[founder].node.set_checks_end(true);
-        if knows_end {
-            assert!(cluster.hosts[founder].node.note_ended_council(cluster.now, ended, 0));
-        }
-        cluster.start(3, Some(&record));
-        cluster.run(15_000);
-        cluster.hosts[founder].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
-        cluster.run(30_000);
-        assert_eq!(cluster.leader().is_some(), knows_end);
+fn memory_of_an_earlier_council_does_not_hide_that_of_a_later_one() {
+    let day = Duration::from_secs(86_400);
+    let [earlier, later] =
+        [(IN_2027 - day - day, 10), (IN_2027, 20)].map(|(now, nodes_started)| {
+            let mut cluster =
+                Cluster { now, nodes_started, ..Cluster::new() }.found_with_the_claim(1_000);
+            let mut record = cluster.remove(2).disk.unwrap();
+            record.cluster ^= nodes_started << 32;
+            record.without_vote(nodes_started).unwrap()
+        });
+    let mut cluster = Cluster { now: IN_2027 + day, nodes_started: 50, ..Cluster::new() };
+    let worker = cluster.start(4, None);
+    cluster.hosts[worker].node.set_checks_end(true);
+    for (host, record) in [(3, &earlier), (5, &later)] {
+        cluster.start(host, Some(record));
+        cluster.run(10_000);
     }
+    let term = Term::at_unix_secs((IN_2027 - day).as_micros() / 1_000_000);
+    let node = &mut cluster.hosts[worker].node;
+    assert!(node.note_ended_council(
+        cluster.now,
+        EndedCouncil { cluster: 1 << 63 | 7 << 32, term },
+        0
+    ));
+    assert_eq!(node.remembering_member(), Some(address(5)));
 }
 
 #[test]
-fn mutant_that_waits_for_a_council_from_1_after_an_end_is_found() {
+fn mutant_that_keeps_the_first_memory_is_found() {
     assert_needed(
-        Rule::PassOverCouncilFrom1,
-        holder_of_the_claim_does_not_wait_for_a_council_from_1_after_an_end,
+        Rule::KeepLatestMemory,
+        memory_of_an_earlier_council_does_not_hide_that_of_a_later_one,
     );
 }
 

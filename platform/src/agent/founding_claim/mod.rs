@@ -236,10 +236,9 @@ impl FoundingClaim {
             Step::None if needs_founder && !is_ready => Due::Soon,
             Step::None if needs_founder && !may_write => Due::Now(Run::CHECK),
             Step::None if needs_founder => {
-                let is_earlier = self.known.entry.founder == 0 && node.remembers_council_from_1();
                 // If the last council of this node has ended, an operator may have recovered it by force without this
                 // node. Then a member may remember the recovered council, which needs the present claim.
-                let may_replace = (!is_remembered || is_earlier)
+                let may_replace = !is_remembered
                     && self.known.may_be_replaced(ended)
                     && node.knows_possible_voter();
                 let replaces = if may_replace { self.known.entry } else { NO_ENTRY };
