@@ -208,6 +208,12 @@ pub(crate) fn takes_less_than(limit: Duration, what: &str, mut attempt: impl FnM
     });
 }
 
+/// The process ids of the children of a process.
+pub(crate) fn children(pid: impl std::fmt::Display) -> Vec<String> {
+    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
+    text.expect("the process is there").split_whitespace().map(String::from).collect()
+}
+
 /// A new key, as a line of a key file.
 pub(crate) fn new_key() -> String {
     let output = midge(&["keygen"]);

@@ -11,8 +11,8 @@ use nix::unistd::{Pid, dup};
 use serde_json::Value;
 
 use crate::harness::{
-    Agent, Directory, Options, Running, binary, cluster, command, eventually, limit_descriptors,
-    takes_less_than, wait_for_one_view, write_program,
+    Agent, Directory, Options, Running, binary, children, cluster, command, eventually,
+    limit_descriptors, takes_less_than, wait_for_one_view, write_program,
 };
 
 /// Writes a shell script to the file `hook`, and returns its path.
@@ -553,9 +553,5 @@ fn exit_status_is_known_even_if_sigchld_was_ignored() {
 #[test]
 fn agents_without_hooks_start_nothing() {
     let agents = cluster(2);
-    let children = |agent: &Agent| {
-        let path = format!("/proc/{0}/task/{0}/children", agent.pid());
-        fs::read_to_string(path).expect("the agent runs")
-    };
-    assert!(agents.iter().all(|agent| children(agent).is_empty()));
+    assert!(agents.iter().all(|agent| children(agent.pid()).is_empty()));
 }

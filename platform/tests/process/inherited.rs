@@ -9,7 +9,7 @@ use std::process::Command;
 use nix::libc;
 
 use crate::harness::{
-    Agent, Options, Running, binary, eventually, skip, stderr, stdout, without_variables,
+    Agent, Options, Running, binary, children, eventually, skip, stderr, stdout, without_variables,
 };
 use crate::lead_status::{council_of_one, lead, pid_of, shell};
 
@@ -25,8 +25,8 @@ fn children_that_end_while_midge_waits_do_not_stay_zombies() {
         eventually("midge has no child any more", || {
             assert!(midge.try_wait().unwrap().is_none(), "midge waits");
             let is_midge = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap() == "midge\n";
-            let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap();
-            if is_midge && children.is_empty() { Ok(()) } else { Err(children) }
+            let children = children(pid);
+            if is_midge && children.is_empty() { Ok(()) } else { Err(children.join(" ")) }
         });
     }
 }

@@ -17,7 +17,9 @@ use nix::unistd::{Pid, geteuid};
 
 use crate::claims::{Claim, conflict};
 use crate::electing::{Council, LONG_LEASE, now_us, voter, wait_for_probes};
-use crate::harness::{Directory, Options, Running, command_with_default_signals, eventually, skip};
+use crate::harness::{
+    Directory, Options, Running, children, command_with_default_signals, eventually, skip,
+};
 use crate::late_network::{SWITCH, in_network, ip, program_on_machine};
 use crate::pauses::{pause, pause_for_good, resume};
 use crate::runs::{log_runs, runs};
@@ -154,10 +156,8 @@ impl Cluster {
 
 /// The first child of a process.
 pub(crate) fn child_of(pid: Pid) -> Pid {
-    let path = format!("/proc/{pid}/task/{pid}/children");
-    let children = fs::read_to_string(path).expect("the process is there");
-    let first = children.split(' ').next().expect("a number");
-    Pid::from_raw(first.parse().expect("the process has a child"))
+    let first = children(pid).into_iter().next().expect("the process has a child");
+    Pid::from_raw(first.parse().expect("a number"))
 }
 
 /// Causes an incident on the node that runs the command. Then waits until a node runs the command again, and checks

@@ -11,7 +11,7 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::harness::{Directory, Running, eventually, stderr, stdout};
+use crate::harness::{Directory, Running, children, eventually, stderr, stdout};
 use crate::lead_status::{council_of_one, lead, shell};
 
 /// The command leaves a process behind that ignores SIGTERM and has a session of its own.
@@ -76,8 +76,8 @@ fn command_is_ended_although_both_processes_of_midge_are_stopped() {
     assert_eq!(line, "stopped\n");
     council.agents[0].signal(Signal::SIGSTOP);
     // The guard ends when all processes of the command have ended. The wrapper cannot reap it.
-    let guard = fs::read_to_string(format!("/proc/{0}/task/{0}/children", lead.id())).unwrap();
-    let stat = format!("/proc/{}/stat", guard.trim());
+    let [guard] = &children(lead.id())[..] else { panic!("the wrapper has one child") };
+    let stat = format!("/proc/{guard}/stat");
     eventually("the guard has ended", || {
         let state = fs::read_to_string(&stat).unwrap();
         if state.contains(") Z ") { Ok(()) } else { Err(state) }

@@ -9,7 +9,9 @@ use nix::sys::signal::Signal;
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, Directory, Options, eventually, released, replace_file, run};
+use crate::harness::{
+    Agent, Directory, Options, children, eventually, released, replace_file, run,
+};
 use crate::marked_claim::own_claim;
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -108,10 +110,8 @@ esac"#;
 /// A skip of the clock would use up the time of a program that still runs.
 fn wait_until_programs_have_ended(agent: &Agent) {
     eventually("the agent has no child", || {
-        let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", agent.pid()));
-        children
-            .map_err(|e| e.to_string())
-            .and_then(|it| if it.is_empty() { Ok(()) } else { Err(it) })
+        let children = children(agent.pid());
+        if children.is_empty() { Ok(()) } else { Err(children.join(" ")) }
     });
 }
 

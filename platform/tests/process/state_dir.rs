@@ -12,8 +12,8 @@ use nix::unistd::mkfifo;
 
 use crate::electing::wait_for_probes;
 use crate::harness::{
-    Agent, Directory, Options, eventually, midge, skip, stderr, takes_less_than, wait_for_one_view,
-    wait_for_seeds,
+    Agent, Directory, Options, children, eventually, midge, skip, stderr, takes_less_than,
+    wait_for_one_view, wait_for_seeds,
 };
 
 fn with_state_dir(state: &Path) -> Options {
@@ -168,12 +168,6 @@ fn full_or_read_only_disk_is_a_warning() {
     let agent = Agent::start(&with_state_dir(&state));
     agent.wait_for_log(&["cannot write the file `peers`, trying again: Read-only file system"]);
     assert_eq!(agent.get("/v1/status").unwrap()["joined"], true);
-}
-
-/// The process ids of the running children of a process.
-fn children(pid: u32) -> Vec<String> {
-    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap();
-    text.split_whitespace().map(String::from).collect()
 }
 
 /// Even an agent that runs for only a few seconds has to find its members again at its next start.
