@@ -381,11 +381,8 @@ impl<const N: usize> Departure<'_, N> {
     /// Whether this node leaves, and a voter may still lack the version without it. That voter may leave, too, and can
     /// end the council only with this version.
     fn awaits_own_removal(&self) -> bool {
-        let Protocols { council, swim, .. } = self.protocols;
-        let may_answer = |voter: &Voter| {
-            let row = swim.member_with_last_change(voter.address);
-            is_live(swim, voter) || row.is_some_and(|(it, since)| self.may_return(&it, since))
-        };
+        let council = &self.protocols.council;
+        let may_answer = |voter| self.may_answer(voter) == Some(true);
         self.is_leaving
             && council.may_still_have_vote()
             && council.record().state.configuration.voters().any(may_answer)
@@ -467,24 +464,27 @@ impl<const N: usize> Departure<'_, N> {
     /// about to leave, too, and only the leader knows this. During a change, a majority of one set is enough: the
     /// leader may abandon the change, and another voter may know that it is complete.
     fn can_be_replaced(&self) -> bool {
-        let Protocols { council, swim, clock, .. } = self.protocols;
+        let Protocols { council, clock, .. } = self.protocols;
         let me = council.me().id;
         let configuration = &council.record().state.configuration;
         let is_live_voter = |id| {
             let voter = configuration.voters().find(|voter| voter.id == id);
-            let row = voter.and_then(|voter| swim.member_with_last_change(voter.address));
-            // A new voter may not know the ids of the other voters yet.
-            let is_there = |(member, since): (Member<'_>, Instant)| {
-                (member.is_live() || self.may_return(&member, since))
-                    && (member.id == id || member.id == NOBODY)
-            };
+            let may_answer = voter.and_then(|voter| self.may_answer(voter));
             // If this node has not found a voter since its own restart, that voter may be restarting, too.
-            id == me || row.map_or(self.is_recent(clock.awake_since), is_there)
+            id == me || may_answer.unwrap_or(self.is_recent(clock.awake_since))
         };
         self.is_leaving
             && council.has_vote()
             && configuration.voters().any(|voter| voter.id != me && is_live_voter(voter.id))
             && configuration.has_majority_of_one_set(&is_live_voter)
+    }
+
+    /// Whether this voter is live, or may return. `None` if this node knows no member at its address.
+    fn may_answer(&self, voter: &Voter) -> Option<bool> {
+        let (member, since) = self.protocols.swim.member_with_last_change(voter.address)?;
+        // A new voter may not know the ids of the other voters yet.
+        let is_voter = member.id == voter.id || member.id == NOBODY;
+        Some(is_voter && (member.is_live() || self.may_return(&member, since)))
     }
 
     /// Whether a member has failed, at `since`, but may only be restarting or be cut off for a moment.

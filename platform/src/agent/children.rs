@@ -254,11 +254,6 @@ impl<'m> Children<'m> {
                 self.republish_after_failure(job);
                 if job == Job::FoundingClaim {
                     self.finish_claim_run(now, Err(()), voting);
-                    if voting.claim.is_outstanding() {
-                        // The run may have hung for longer than its pause.
-                        let (pause, jitter) = UNREAD_CLAIM_PAUSE;
-                        self.not_before[job as usize] = with_jitter(now + pause, jitter);
-                    }
                 }
                 self.log_failure(now, (job, kind), (outcome.what, outcome.number), &outcome);
             } else if self.ends_at.is_some() {
@@ -298,16 +293,21 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// A run that has failed may have written the claim. All nodes then wait for this one, so it soon asks again, however
-    /// long it has waited for another founder before.
+    /// Passes the answer of `--bootstrap-cmd` on. After a failure, it also sets the pause before the next run.
     fn finish_claim_run(&mut self, now: Instant, answer: Result<Answer, ()>, voting: &mut Voting) {
         let Place { kind, started_at, .. } = self.places[OTHERS];
         voting.claim.set_result(RunResult { kind, started_at, answer });
+        let next_run = &mut self.not_before[Job::FoundingClaim as usize];
         if answer.is_ok() {
             self.founding_failures = 0;
+        } else if voting.claim.is_outstanding() {
+            // The run may have hung for longer than its pause.
+            let (pause, jitter) = UNREAD_CLAIM_PAUSE;
+            *next_run = with_jitter(now + pause, jitter);
         } else if Run::founds(kind) {
+            // The run may have written the claim. All nodes then wait for this one, so it soon asks again, however long
+            // it has waited for another founder before.
             let (pause, jitter) = doubling_pause(self.founding_failures);
-            let next_run = &mut self.not_before[Job::FoundingClaim as usize];
             *next_run = with_jitter(now + pause, jitter).min(*next_run);
             self.founding_failures = self.founding_failures.saturating_add(1);
         }

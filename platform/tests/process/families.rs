@@ -44,7 +44,7 @@ fn members_of_both_address_families_stay_alive() {
     }
     for agent in &agents[3..] {
         agent.wait_for_log(&["warn event=other_family addr=[::1]"]);
-        let minutes = agent.get("/v1/status").unwrap()["uptime_ms"].as_u64().unwrap() / 60_000;
+        let minutes = agent.uptime_ms().unwrap() / 60_000;
         let warnings = agent.log().matches("other_family").count() as u64;
         assert!(warnings <= minutes + 1, "one a minute at most: {}", agent.log());
     }

@@ -263,10 +263,7 @@ pub(crate) fn founding_claim_command(directory: &Directory) -> (String, PathBuf)
 
 /// Waits until the agent has run long enough to make a claim, and checks that it has made none.
 pub(crate) fn check_makes_no_founding_claim(agent: &Agent, claim: &Path) {
-    eventually("the agent has run long enough to make a claim", || {
-        let status = agent.get("/v1/status")?;
-        if status["uptime_ms"].as_u64() > Some(2_500) { Ok(()) } else { Err(status.to_string()) }
-    });
+    agent.wait_for_uptime(2_500);
     assert!(!claim.exists());
 }
 

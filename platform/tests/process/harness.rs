@@ -442,6 +442,18 @@ impl Agent {
         })
     }
 
+    /// Waits until the agent's own clock shows this uptime. Tests use this to show that something does not happen.
+    pub(crate) fn wait_for_uptime(&self, ms: u64) {
+        eventually(&format!("{} has run for {ms} ms", self.addr), || {
+            let uptime_ms = self.uptime_ms()?;
+            if uptime_ms > ms { Ok(()) } else { Err(format!("{uptime_ms} ms")) }
+        });
+    }
+
+    pub(crate) fn uptime_ms(&self) -> Result<u64, String> {
+        Ok(self.get("/v1/status")?["uptime_ms"].as_u64().expect("a number"))
+    }
+
     /// Asks for a dump of the state, and returns it from the log.
     pub(crate) fn dump(&self) -> String {
         const FIRST: &str = "dump addr=";

@@ -226,10 +226,8 @@ fn leaving_agent_does_not_spin() {
     let more = vec![format!("--join-file={}", file.display())];
     let mut agent = Agent::start(&Options { more, period_ms: 60_000, ..Options::default() });
     wait_for_one_view(&[&seed, &agent]);
-    eventually("the next check of the file is near", || match agent.get("/v1/status")? {
-        status if status["uptime_ms"].as_u64() > Some(8_500) => Ok(()),
-        status => Err(status.to_string()),
-    });
+    // The next check of the file is near then.
+    agent.wait_for_uptime(8_500);
     let before = agent.get("/v1/stats").unwrap()["loop_rounds"].as_u64().expect("a number");
     agent.signal(Signal::SIGTERM);
     let mut rounds = before;

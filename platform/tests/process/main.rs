@@ -15,6 +15,7 @@ mod decode;
 mod description;
 mod electing;
 mod exhaustion;
+mod failing_store;
 mod failure;
 mod families;
 mod flood;

@@ -2,16 +2,13 @@
 //! the cluster, names the one node that may found the cluster. The last node that leaves *gives the claim back*: it
 //! replaces the claim by a note that the cluster has ended.
 
-use std::{fs, thread};
+use std::fs;
 
 use nix::sys::signal::Signal;
 
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
-use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
-use crate::harness::{
-    Agent, Directory, Options, children, eventually, released, replace_file, run,
-};
+use crate::harness::{Agent, Options, eventually, released, replace_file, run};
 use crate::marked_claim::own_claim;
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -66,55 +63,6 @@ fn new_nodes_found_the_next_cluster_after_all_have_left() {
     council.check_claims();
 }
 
-/// The store fails once. Then the new node finds the claim of a last node that has not given it back yet.
-#[test]
-fn new_node_soon_asks_again_after_a_failure_and_while_the_claim_names_another_node() {
-    let answers = r#"
-echo >>"$0.runs"
-case $(wc -l <"$0.runs") in
-    1) exit 1 ;;
-    2) exec echo 0123456789abcdef replaces ;;
-esac"#;
-    let store = Store::new(&format!("{answers}{REPLACING_COMMAND}"));
-    let council = Council::start(store.options(&hosts(1)));
-    council.leader_after(0);
-    council.agents[0].wait_for_log(&["event=command_failed option=bootstrap-cmd"]);
-}
-
-/// The claim names another node for so long that the pauses exceed the time of this test. Then the node writes the claim,
-/// but the answer is lost.
-#[test]
-fn node_that_has_waited_long_soon_asks_again_after_a_failure() {
-    let answers = r#"
-echo >>"$0.runs"
-case $(wc -l <"$0.runs") in
-    [1-6]) exec echo 0123456789abcdef replaces ;;
-    7) echo "$MIDGE_EVENT_ID" >"$0.claim"; exit 1 ;;
-esac"#;
-    let store = Store::new(&format!("{answers}{REPLACING_COMMAND}"));
-    let council = start_with_clock_that_skips(&store);
-    let runs = || fs::read(store.program().with_extension("runs")).map_or(0, |it| it.len());
-    for run in 1..=7 {
-        eventually(
-            "the command runs",
-            || if runs() >= run { Ok(()) } else { Err(run.to_string()) },
-        );
-        wait_until_programs_have_ended(&council.agents[0]);
-        if run < 7 {
-            skip_three_minutes(&council.agents[0]);
-        }
-    }
-    council.agents[0].wait_for_log(&["event=leader "]);
-}
-
-/// A skip of the clock would use up the time of a program that still runs.
-fn wait_until_programs_have_ended(agent: &Agent) {
-    eventually("the agent has no child", || {
-        let children = children(agent.pid());
-        if children.is_empty() { Ok(()) } else { Err(children.join(" ")) }
-    });
-}
-
 /// The member cannot read the claim, and was off while a later cluster began and ended. The terms of its own cluster count
 /// from 1, so they do not show that it is the earlier one. It could have a leader elsewhere.
 #[test]
@@ -140,7 +88,9 @@ fn free_claim_is_used_when_no_member_remembers_a_cluster_of_the_last_release() {
         let status = run(&next.agents[0], &["status"]);
         if status.contains("remembers") { Ok(()) } else { Err(status) }
     });
-    assert!(next.claims().is_empty() && store.claim().starts_with("ended-"));
+    // The voters of a remembered cluster have about 12 s to elect a leader. The worker has to wait for longer.
+    next.agents[0].wait_for_uptime(20_000);
+    assert!(next.claims().is_empty() && store.claim().starts_with("ended-"), "{}", store.claim());
     earlier.agents[1].crash();
     fs::remove_file(earlier.state(1).join("council")).unwrap();
     earlier.restart(&[1]);
@@ -201,11 +151,7 @@ fn worker_with_the_command_founds_the_next_cluster_only_beside_a_node_that_may_v
     let (worker, claim) = (&council.agents[1], store.claim());
     assert!(claim.starts_with("ended-"), "{claim}");
     worker.wait_for_log(&["bootstrap_claim=ended-"]);
-    let uptime_ms = || worker.get("/v1/status").unwrap()["uptime_ms"].as_u64().unwrap();
-    let until_ms = uptime_ms() + 6_000;
-    eventually("the worker has had time to take the claim", || {
-        if uptime_ms() > until_ms { Ok(()) } else { Err("not yet".into()) }
-    });
+    worker.wait_for_uptime(worker.uptime_ms().unwrap() + 6_000);
     assert_eq!(store.claim(), claim);
     let status = run(worker, &["status"]);
     assert!(status.contains("founded when a node without --voter never starts"), "{status}");
@@ -225,10 +171,7 @@ fn voter_without_the_command_warns_that_it_cannot_give_the_claim_back() {
     leave(&mut council, &[0]);
     member.wait_for_log(&["warn bootstrap_claim=unreadable", "--voter never"]);
     // A node that has looked for other members for 5 s leaves at once, within the request.
-    eventually("the node has nothing to wait for", || match member.get("/v1/status")? {
-        status if status["uptime_ms"].as_u64() > Some(8_000) => Ok(()),
-        status => Err(status.to_string()),
-    });
+    member.wait_for_uptime(8_000);
     assert!(run(&member, &["leave"]).contains("has not given the founding claim back"));
     member.wait_for_end();
     member.wait_for_log(&["bootstrap_claim=kept", "this node has no --bootstrap-cmd"]);
@@ -428,139 +371,6 @@ fn last_node_leaves_the_claim_to_the_cluster_that_was_recovered_without_it() {
     council.restart(&[2]);
     council.leader_after(token);
     council.check_claims();
-}
-
-/// A leaving node starts the claim command at most once a second. Here, each run during the shutdown takes 1.5 s, so
-/// the next run is due as soon as a run ends. The node has to handle the output of one run before it starts the next.
-#[test]
-fn last_node_gives_the_claim_back_through_a_slow_command() {
-    let slow = r#"[ "$MIDGE_EVENT_KIND" = bootstrap ] || sleep 1.5"#;
-    let store = Store::new(&format!("{slow}{REPLACING_COMMAND}"));
-    let mut council = store.found();
-    leave_all(&mut council);
-    assert!(store.claim().starts_with("ended-"), "{}", store.claim());
-}
-
-/// The claim command cannot run while a hook (the program of `--on-event`) runs. Here, the agent has to end a hook that
-/// would run for 1,000 s.
-#[test]
-fn last_node_gives_the_claim_back_although_a_hook_hangs() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut options = store.options(&hosts(1));
-    options[0].more.extend(["--on-event".into(), "sleep 1000".into()]);
-    let mut council = Council::start(options);
-    council.leader_after(0);
-    leave(&mut council, &[0]);
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-}
-
-#[test]
-fn last_node_reads_the_claim_again_until_the_store_answers() {
-    let fails = r#"
-if [ "$MIDGE_EVENT_KIND" = bootstrap_read ] && ! grep -qs xxxxxxxx "$0.failed"; then
-    printf x >>"$0.failed"
-    exit 1
-fi"#;
-    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    council.leader_after(0);
-    leave(&mut council, &[0]);
-    assert!(store.program().with_extension("failed").exists());
-    assert!(store.claim().starts_with("ended-"), "{}", store.claim());
-}
-
-/// The store writes the claim, but its answer is lost, and then it is down for 8 runs of the command.
-#[test]
-fn founder_that_leaves_asks_until_the_store_answers() {
-    let fails = r#"
-if ! grep -qs xxxxxxxxx "$0.failed"; then
-    [ -e "$0.claim" ] || echo "$MIDGE_EVENT_ID" >"$0.claim"
-    printf x >>"$0.failed"
-    exit 1
-fi"#;
-    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    council.agents[0].wait_for_log(&["event=command_failed"]);
-    leave(&mut council, &[0]);
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-}
-
-/// Starts a single node, for [`skip_three_minutes`].
-fn start_with_clock_that_skips(store: &Store) -> Council {
-    let directory = Directory::new();
-    let mut options = store.options(&hosts(1));
-    options[0].program = env!("CARGO_BIN_EXE_midge").into();
-    options[0].environment.extend([preload_clocks(&directory), ("SLEEP_MS", "180000".into())]);
-    Council::start(options)
-}
-
-/// Uses up the time of the last node. The agent may end before it answers.
-fn skip_three_minutes(agent: &Agent) {
-    let _ = agent.get("/v1/status?sleep");
-}
-
-/// If the agent only wants to read the claim, it does not set `MIDGE_EVENT_ID`. A command that was written for an
-/// earlier release may fail then.
-#[test]
-fn last_node_keeps_the_claim_if_the_command_cannot_read_it() {
-    let store = Store::new(&format!("set -u; : $MIDGE_EVENT_ID; {KEEPING_COMMAND}"));
-    let mut council = start_with_clock_that_skips(&store);
-    council.leader_after(0);
-    let (claim, agent) = (store.claim(), &council.agents[0]);
-    let answer = thread::scope(|scope| {
-        let client = scope.spawn(|| run(agent, &["leave"]));
-        agent.wait_for_log(&["event=command_failed", "bootstrap_read"]);
-        skip_three_minutes(agent);
-        client.join().expect("the command succeeds")
-    });
-    assert!(
-        answer.contains("warning: this node has not given the founding claim back"),
-        "{answer}"
-    );
-    assert!(council.agents[0].wait_for_end().success());
-    council.agents[0].wait_for_log(&["warn bootstrap_claim=kept", "--bootstrap-cmd has failed"]);
-    assert_eq!(store.claim(), claim);
-}
-
-#[test]
-fn last_node_says_that_it_keeps_the_claim_if_the_command_hangs() {
-    let hangs = r#"[ "$MIDGE_EVENT_KIND" != bootstrap_read ] || sleep 60 3>"$0.hangs""#;
-    let store = Store::new(&format!("{hangs}{REPLACING_COMMAND}"));
-    let mut council = start_with_clock_that_skips(&store);
-    store.wait_until_read(&council.agents);
-    let claim = store.claim();
-    council.agents[0].signal(Signal::SIGTERM);
-    eventually("the command hangs", || {
-        fs::metadata(store.hanging_marker()).map_err(|e| e.to_string())
-    });
-    skip_three_minutes(&council.agents[0]);
-    assert!(council.agents[0].wait_for_end().success());
-    council.agents[0].wait_for_log(&["bootstrap_claim=kept", "--bootstrap-cmd", "in time"]);
-    assert_eq!(store.claim(), claim);
-}
-
-#[test]
-fn last_node_runs_the_command_again_if_it_has_hung() {
-    let store = Store::that_hangs_at_the_end();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
-    leave(&mut council, &[0]);
-    assert!(store.hanging_marker().exists());
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-}
-
-/// The store applies the write of the mark only when the last node has read the claim.
-#[test]
-fn last_node_gives_the_claim_back_although_its_mark_arrives_late() {
-    let delays = r#"case $MIDGE_EVENT_KIND in
-        bootstrap_restore) echo "$MIDGE_EVENT_ID" >"$0.hangs"; exit 1 ;;
-        bootstrap_end) [ ! -e "$0.hangs" ] || mv "$0.hangs" "$0.claim" ;;
-    esac"#;
-    let store = Store::new(&format!("{delays}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    council.agents[0].wait_for_log(&["event=command_failed", "bootstrap_restore"]);
-    leave(&mut council, &[0]);
-    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
 }
 
 /// Starts two nodes, of which only the first one votes.

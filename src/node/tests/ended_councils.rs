@@ -318,6 +318,32 @@ fn memory_of_an_earlier_council_does_not_delay_a_founding_with_the_claim() {
     }
 }
 
+/// Terms that count from 1 do not show that a council is older than the end in the claim. It may have a leader elsewhere.
+#[test]
+fn holder_of_the_claim_waits_while_a_member_remembers_a_council_from_1() {
+    let mut record = Cluster::founded_with_the_claim(1_000).remove(2).disk.unwrap();
+    record.cluster &= !crate::council::OF_CLAIMANT;
+    let id = Some(crate::node_id(0x4321_8765_9abc_def0, false));
+    let mut cluster = Cluster { now: IN_2027, nodes_started: 50, id, ..Cluster::new() };
+    let founder = cluster.start(4, None);
+    cluster.id = None;
+    let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
+    let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
+    cluster.hosts[founder].node.set_checks_end(true);
+    assert!(cluster.hosts[founder].node.note_ended_council(cluster.now, ended, 0));
+    let member = cluster.start(3, Some(&record));
+    cluster.run(15_000);
+    let found = |cluster: &mut Cluster| {
+        cluster.hosts[founder].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(30_000);
+        cluster.leader()
+    };
+    assert_eq!(found(&mut cluster), None);
+    cluster.remove(member);
+    cluster.run(30_000);
+    assert_eq!(found(&mut cluster), Some(founder));
+}
+
 /// Host 3 remembers a council from before the end in the claim, and is heard first. Host 5 remembers a later one.
 #[test]
 fn memory_of_an_earlier_council_does_not_hide_that_of_a_later_one() {
