@@ -201,12 +201,12 @@ pub(super) fn can_advertise(preferred: Address, bound: Address) -> bool {
 
 /// Whether the machine has this address.
 pub(super) fn has_address(address: Address) -> bool {
-    is_loopback(address) || udp::has_address(address)
+    is_loopback(address) || udp::has_address(address) == Some(true)
 }
 
-/// Whether the machine lacks this address, and not only the agent a file descriptor to find that out.
+/// Whether the machine certainly lacks this address.
 pub(super) fn has_lost_address(address: Address) -> bool {
-    !has_address(address) && udp::can_check(address)
+    !is_loopback(address) && udp::has_address(address) == Some(false)
 }
 
 /// Whether a seed with this address is this node itself. `is_of_name`: the address comes from a name.

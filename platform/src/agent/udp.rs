@@ -274,26 +274,23 @@ pub(super) fn source_address(target: Address) -> Result<Address, Errno> {
     find_source(&socket(v6, SockType::Datagram)?, target, v6)
 }
 
-/// Whether the machine has this address. No datagram is sent: this function only asks the system which source address a
-/// datagram to `address` would have. This is `address` itself if the machine has it.
-pub(super) fn has_address(address: Address) -> bool {
+/// Whether the machine has this address; `None` if the agent cannot find that out, because descriptors, ports or memory
+/// are used up. No datagram is sent: this function only asks the system which source address a datagram to `address`
+/// would have. This is `address` itself if the machine has it.
+pub(super) fn has_address(address: Address) -> Option<bool> {
     let v6 = address.octets_v4().is_none();
-    let source = socket(v6, SockType::Datagram).and_then(|socket| {
-        if !v6 {
-            // An interface may have two IPv4 addresses in one network. Without `bind`, the system would choose the
-            // first one as the source even if `address` is the second one.
-            socket.bind(&to_system(address.with_port(0), v6))?;
-        }
-        // With the setting `net.ipv4.ip_nonlocal_bind`, `bind` accepts every IPv4 address. But `find_source` calls
-        // `connect`, which fails if the machine does not have the address.
-        find_source(&socket, address, v6)
-    });
-    source.is_ok_and(|source| source.ip() == address.ip())
-}
-
-/// Whether the agent can open another socket for this address. Without one, [`has_address`] finds nothing.
-pub(super) fn can_check(address: Address) -> bool {
-    socket(address.octets_v4().is_none(), SockType::Datagram).is_ok()
+    let socket = socket(v6, SockType::Datagram).ok()?;
+    // An interface may have two IPv4 addresses in one network. Without `bind`, the system would choose the first one as
+    // the source even if `address` is the second one.
+    let bound = if v6 { Ok(()) } else { socket.bind(&to_system(address.with_port(0), v6)) };
+    // With the setting `net.ipv4.ip_nonlocal_bind`, `bind` accepts every IPv4 address. But `find_source` calls
+    // `connect`, which fails if the machine does not have the address.
+    match bound.and_then(|()| find_source(&socket, address, v6)) {
+        Ok(source) => Some(source.ip() == address.ip()),
+        // Without a free port, `bind` returns the first error, and `connect` the second one.
+        Err(Errno::EADDRINUSE | Errno::EAGAIN | Errno::ENOBUFS | Errno::ENOMEM) => None,
+        Err(_) => Some(false),
+    }
 }
 
 fn find_source(socket: &Socket, target: Address, v6: bool) -> Result<Address, Errno> {

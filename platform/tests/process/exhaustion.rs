@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
+use std::net::UdpSocket;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::thread;
@@ -73,6 +74,23 @@ fn agent_with_few_descriptors_says_so_and_does_not_blame_its_address() {
         // The agent checks its address every 2 s.
         thread::sleep(Duration::from_secs(5));
         assert!(!agent.log().contains("no longer has"), "{}", agent.log());
+    });
+}
+
+/// The agent needs a free port to check its address.
+#[test]
+fn agent_does_not_blame_its_address_when_other_programs_have_all_ports() {
+    in_network(DEFAULT_ROUTE, || {
+        ip(&["addr", "add", "fd00::2/64", "dev", "far", "nodad"]);
+        fs::write("/proc/sys/net/ipv4/ip_local_port_range", "40000 40000").unwrap();
+        let agents = ["10.1.0.2:6434", "[fd00::2]:6434"]
+            .map(|bind| Agent::start(&Options { bind: bind.into(), ..Options::default() }));
+        let _socket =
+            eventually("the port is free", || UdpSocket::bind("[::]:0").map_err(|e| e.to_string()));
+        for agent in &agents {
+            agent.wait_for_uptime(5_000);
+            assert!(!agent.log().contains("no longer has"), "{}", agent.log());
+        }
     });
 }
 
