@@ -91,7 +91,8 @@ impl LeasedCommand {
             complain(format_args!("{command}: {why}"));
             os::exit(status.into());
         }
-        let (_, path) = connection::connect_to_agent(options)?;
+        // While this socket is open, the wrapper starts only if it leaves a descriptor for later requests.
+        let (_socket, path) = connection::connect_to_agent(options)?;
         // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
         logger::never_wait();
         let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;

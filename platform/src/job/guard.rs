@@ -123,6 +123,8 @@ fn start_and_guard(
     waker.set(certificate.sigterm_at())?;
     shared.has_started.store(true, Ordering::Relaxed);
     write(&go, &[0])?;
+    // This leaves descriptors for the requests to the agent, however low the limit is.
+    drop((wait_to_go, go));
     let mut guard = Guard {
         lease,
         shared,

@@ -321,3 +321,23 @@ fn lead_fails_if_it_sees_the_socket_through_the_mount_of_a_removed_directory() {
         assert!(stderr(&output).contains("start the container again"), "{api}: {output:?}");
     }
 }
+
+/// The command outlasts its first certificate, so it only ends by itself if the guard can ask for the next one.
+#[test]
+fn lead_names_a_low_limit_for_open_files_until_the_command_can_run() {
+    let (council, directory) = (council_of_one(), Directory::new());
+    let runs_with = |limit: &u32| {
+        let script = format!(
+            r#"exec 3>&- 4>&-; ulimit -n {limit}
+            exec "$MIDGE" lead --api "$API" -- sh -c 'mkdir "$ONCE" && sleep 6'"#
+        );
+        let mut lead = shell(&council.agents[0], &script);
+        let output = lead.env("ONCE", directory.path("once")).output().unwrap();
+        if !output.status.success() {
+            assert_eq!(stderr(&output), "midge: cannot run `sh`: Too many open files\n", "{limit}");
+            assert_eq!(output.status.code(), Some(125), "{limit}");
+        }
+        output.status.success()
+    };
+    assert!((5..64).find(runs_with).is_some_and(|limit| limit > 5));
+}
