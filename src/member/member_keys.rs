@@ -15,7 +15,7 @@ use crate::seal::{Keyring, Seal};
 use crate::time::Duration;
 
 /// A request counts as unanswered after two of these ticks. So the next heartbeat or round of an inquiry shows that.
-const REQUEST_TICK: Duration = Duration::from_millis(125);
+const TICK: Duration = Duration::from_millis(125);
 /// The count of ticks begins anew after this many, so that it fits into a `NonZeroU8`.
 const TICKS: u16 = 255;
 
@@ -31,7 +31,7 @@ impl<const N: usize> Swim<N> {
         if self.key_count() < 2 || !self.rules.contains(Rule::GreetSilentMember) {
             return;
         }
-        let tick = self.setup.interval_number(self.now, REQUEST_TICK) % TICKS;
+        let tick = self.setup.interval_number(self.now, TICK) % TICKS;
         let stamp = NonZeroU8::MIN.saturating_add(tick as u8);
         let since = *self.row_mut(slot).session.unanswered_since.get_or_insert(stamp);
         if (TICKS + u16::from(stamp.get()) - u16::from(since.get())) % TICKS >= 2 {
@@ -41,21 +41,25 @@ impl<const N: usize> Swim<N> {
 
     /// Learns from a verified datagram which key its sender accepts: a node accepts each key with which it seals.
     pub(super) fn note_key(&mut self, slot: Slot, seal: &Seal) {
-        let second = self.setup.interval_number(self.now, Duration::from_secs(1));
+        let tick = self.setup.interval_number(self.now, TICK);
         // The top bit is always set, because a `NonZeroU16` cannot be 0.
-        let stamp = |second: u16| NonZeroU16::new(second | 0x8000);
-        let row = self.row_mut(slot);
-        let session = &mut row.session;
+        let stamp = |tick: u16| NonZeroU16::new(tick | 0x8000);
+        let session = &mut self.row_mut(slot).session;
         if seal.key_offset == 0 {
-            (session.key_offset, session.used_own_key) = (0, stamp(second));
+            session.key_offset = 0;
+        }
+        // Other datagrams show only which key the member prefers. If they set a key, two nodes could copy an old one from
+        // each other for ever.
+        if !seal.is_introduction {
             return;
         }
-        // Other datagrams show only which key the member prefers. If they counted, two nodes could copy an old key from
-        // each other for ever. A member that accepts several keys answers the hellos under all of them.
+        // A member that accepts several keys answers the hellos under all of them at once. Anything earlier does not
+        // count: the member may have dropped the key in use since, and a leader has to find that out within its lease.
         let accepts_own_key =
-            [stamp(second), stamp(second.wrapping_sub(1))].contains(&session.used_own_key);
-        if seal.is_introduction
-            && !accepts_own_key
+            [stamp(tick), stamp(tick.wrapping_sub(1))].contains(&session.introduced_with_own_key);
+        if seal.key_offset == 0 {
+            session.introduced_with_own_key = stamp(tick);
+        } else if !accepts_own_key
             && core::mem::replace(&mut session.key_offset, seal.key_offset) == 0
         {
             self.introductions.last_with_other_key = Some(slot);
@@ -70,7 +74,7 @@ impl<const N: usize> Swim<N> {
                 session.key_offset = new.offset_of(old.key_at(session.key_offset).0).unwrap_or(0);
             }
             if old.in_use() != new.in_use() {
-                session.used_own_key = None;
+                session.introduced_with_own_key = None;
             }
         }
     }

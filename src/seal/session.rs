@@ -26,8 +26,8 @@ pub(crate) struct Session {
     /// The [offset](super::Keyring::key_at) of the key for datagrams to the member. It is 0 unless the member seems to
     /// refuse the key in use.
     pub(crate) key_offset: u8,
-    /// The last second in which the member has sealed with the key that this node uses.
-    pub(crate) used_own_key: Option<NonZeroU16>,
+    /// The tick of the member's last introduction under the key that this node uses.
+    pub(crate) introduced_with_own_key: Option<NonZeroU16>,
     /// The tick of the first request that the member has not answered. Only a node with several keys sets it.
     pub(crate) unanswered_since: Option<NonZeroU8>,
 }
@@ -41,7 +41,7 @@ impl Session {
         may_be_over: false,
         introduced: None,
         key_offset: 0,
-        used_own_key: None,
+        introduced_with_own_key: None,
         unanswered_since: None,
     };
 

@@ -7,12 +7,16 @@ use crate::seal::{SESSION_BYTES, Sealing};
 impl Cluster {
     /// Each host starts with its list of keys, and seals with the first one. Host 1 founds a council.
     fn with_keys(period_ms: u32, lists: &[&[u8]]) -> Self {
+        Self::with_keys_and_constants(period_ms, lists, Constants::DEFAULT)
+    }
+
+    fn with_keys_and_constants(period_ms: u32, lists: &[&[u8]], constants: Constants) -> Self {
         let mut cluster = Self { period_ms, now: IN_2027, ..Self::new() };
         for (at, keys) in lists.iter().enumerate() {
             cluster.start(at as u8 + 1, None);
             cluster.give_keys(at, keys);
         }
-        cluster.found_at_once(0);
+        cluster.hosts[0].node.found_by_claim(cluster.now, constants).unwrap();
         cluster.run(60_000);
         assert_eq!(cluster.voters(0).len(), 3, "{lists:?}");
         cluster
@@ -75,6 +79,27 @@ fn leader_stays_when_it_changes_to_a_key_that_its_followers_lack() {
     let before = refused(&cluster);
     cluster.run_with_leader(0, 1_000);
     assert_eq!(refused(&cluster), before);
+}
+
+/// A `midge-mini` hears of no change, and goes on sealing with the former key. The others change to the new key, and soon
+/// drop the former one. The lease is the shortest default one.
+#[test]
+fn leader_stays_when_some_voters_drop_the_key_that_the_others_use() {
+    for changing in [&[0][..], &[1, 2]] {
+        let mut cluster =
+            Cluster::with_keys_and_constants(1_000, &[&[1_u8, 2][..]; 3], Constants::UNCHOSEN);
+        let token = cluster.token(0);
+        // The changes come at many different instants between two heartbeats.
+        for pause_ms in [0, 20, 300, 1_500].repeat(8) {
+            changing.iter().for_each(|at| cluster.give_keys(*at, &[2, 1]));
+            cluster.run_with_leader(0, pause_ms);
+            changing.iter().for_each(|at| cluster.give_keys(*at, &[2]));
+            cluster.run_with_leader(0, 2_000);
+            changing.iter().for_each(|at| cluster.give_keys(*at, &[1, 2]));
+            cluster.run_with_leader(0, 3_010);
+        }
+        assert_eq!(cluster.token(0), token, "{changing:?}");
+    }
 }
 
 /// The followers cannot tell who sends the datagrams that they cannot open.
