@@ -357,6 +357,12 @@ pub enum Rule {
     StayForOldLeader,
     /// Of the councils that other members remember, a node keeps the latest one.
     KeepLatestMemory,
+    /// Of the councils that other members remember, a node prefers one that a founder would store to a first version.
+    KeepStoredMemory,
+    /// A node keeps a second remembered council, for the case that the first one turns out to have ended.
+    KeepSecondMemory,
+    /// A member that knows no leader announces the council that it remembers whenever it sends its details.
+    TellMemoryWithDetails,
 }
 
 impl From<Rule> for u32 {

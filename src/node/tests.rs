@@ -25,6 +25,7 @@ mod ended_councils;
 mod failed_disks;
 mod filters;
 mod founders;
+mod hidden_memories;
 mod inferred_ends;
 mod inquiries;
 mod inquiry_handovers;

@@ -46,7 +46,13 @@ impl Announcements {
                 && self.skipped >= SLOW_REMINDER_INTERVAL
                 && council.has_vote()
                 && council.follows(Rule::RetractLeadership);
-        let is_introduction = out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE);
+        // A new node asks each member for its details. It may have joined through one that remembers another council.
+        let answers_new_node = is_source
+            && !is_known
+            && out.builder.has(kind::DETAILS)
+            && council.follows(Rule::TellMemoryWithDetails);
+        let is_introduction =
+            out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE) || answers_new_node;
         // A challenge or a refusal must not be longer than the datagram that it answers.
         let is_limited = out.builder.has(kind::CHALLENGE) || out.builder.has(kind::REFUSED);
         if !(is_new || is_reminder || is_introduction) || is_limited {

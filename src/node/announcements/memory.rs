@@ -3,6 +3,7 @@
 //! A member that restarts announces the council that it remembers, so that nobody founds a second one: see "After a
 //! power cut" in `docs/council.md`. A former leader does the same, so that other members stop naming it as the leader.
 
+use super::remembered::RememberedCouncil;
 use super::{ANNOUNCE_INTERVAL, Announcements};
 use crate::address::Address;
 use crate::council::{
@@ -35,56 +36,6 @@ pub(in crate::node) fn own_memory<const N: usize>(protocols: &Protocols<N>) -> A
 /// Two founders may wait for each other's council. Then one of them waits this much longer, so that the other one is
 /// elected first.
 const TURN: Duration = Duration::from_secs(5);
-
-/// A council that a member remembers.
-#[derive(Debug)]
-pub(super) struct RememberedCouncil {
-    /// The announcement of that member. It names no leader, and its only address is that of the member.
-    /// [`Announcement::NONE`] = no member remembers a council.
-    announcement: Announcement,
-    /// The node id of that member; [`NOBODY`] = not known yet.
-    member_id: u64,
-    /// When this node first heard of that council. If this node wants to found a council, it renews this time as long
-    /// as that member is live.
-    told_at: Instant,
-}
-
-impl RememberedCouncil {
-    pub(super) const NONE: Self =
-        Self { announcement: Announcement::NONE, member_id: NOBODY, told_at: Instant::ZERO };
-
-    fn member(&self) -> Option<Address> {
-        self.announcement.addresses.first().copied()
-    }
-
-    /// Whether `member` is the one that remembers the council.
-    pub(super) fn is_of(&self, member: Address) -> bool {
-        self.member() == Some(member)
-    }
-
-    /// Whether the voters may still need time to elect a leader.
-    fn is_recent(&self, now: Instant) -> bool {
-        let longest = time_to_elect(self.announcement.promise_ms);
-        self.announcement.is_some() && now.since(self.told_at) < longest
-    }
-
-    /// Whether the member is live, and no other node has taken over its address.
-    fn is_member_live<const N: usize>(&self, protocols: &Protocols<N>) -> bool {
-        let member = self.member().and_then(|address| protocols.swim.member(address));
-        member.is_some_and(|member| {
-            member.is_live() && (self.member_id == NOBODY || member.id == self.member_id)
-        })
-    }
-
-    /// Notes the member's node id as soon as possible, because another node may take over the address later.
-    pub(super) fn learn_id<const N: usize>(&mut self, protocols: &Protocols<N>) {
-        if self.member_id == NOBODY
-            && let Some(member) = self.member().and_then(|at| protocols.swim.member(at))
-        {
-            self.member_id = member.id;
-        }
-    }
-}
 
 /// A member that has the replicated state of a council without a leader, according to its announcement.
 #[derive(Debug)]
@@ -267,7 +218,7 @@ impl Announcements {
     }
 
     /// Notes that a council has ended. Also forgets all announcements, unless one of them is of a council that may
-    /// still exist.
+    /// still exist. The second memory takes the place of a first one whose council has ended.
     pub(in crate::node) fn note_end(
         &mut self,
         council: &Council,
@@ -276,8 +227,14 @@ impl Announcements {
     ) {
         (self.ended, self.next_founder) = (ended, NOBODY);
         let is_over = |told: &Announcement| !told.is_some() || self.has_ended(council, told);
-        if is_over(&self.latest) && is_over(&self.memory.announcement) {
-            *self = Self { led_at: now, ..Self::NONE };
+        let forgets_all = is_over(&self.latest) && is_over(&self.memory.announcement);
+        // Beside a leader, the member with the second memory may have gone over to that leader.
+        if self.latest.is_some() || is_over(&self.second_memory.announcement) {
+            self.second_memory = RememberedCouncil::NONE;
+        }
+        if forgets_all {
+            let memory = core::mem::replace(&mut self.second_memory, RememberedCouncil::NONE);
+            *self = Self { led_at: now, memory, ..Self::NONE };
         }
         (self.ended, self.is_end_claimed) = (ended, false);
     }
@@ -288,8 +245,7 @@ impl Announcements {
     }
 
     /// Handles an announcement without a leader. If the announcement comes from the leader that this node knows, that
-    /// leader leads no more. If this node knows no leader, it stores the announcement, unless it already stores one
-    /// from a live member, and that is of the same council or a later one.
+    /// leader leads no more. If this node knows no leader, it may [keep](Self::keep_memory) the announcement.
     pub(super) fn handle_leaderless_announcement<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
@@ -327,20 +283,7 @@ impl Announcements {
         if self.latest.is_some() {
             return self.note_end_of_leadership(now, from, announcement);
         }
-        // The kept council may have ended long ago, and must not hide one that still exists.
-        let kept = &self.memory.announcement;
-        let is_later = kept.cluster != announcement.cluster
-            && kept.id.term.number() < announcement.id.term.number()
-            && !self.memory.is_of(protocols.own_address())
-            && protocols.council.follows(Rule::KeepLatestMemory);
-        if self.remembering_member(protocols).is_some() && !is_later {
-            return;
-        }
-        let is_known = self.memory.announcement.cluster == announcement.cluster;
-        let told_at = if is_known { self.memory.told_at } else { now };
-        self.memory = RememberedCouncil { announcement, member_id: NOBODY, told_at };
-        self.memory.learn_id(protocols);
-        self.sent = 0;
+        self.keep_memory(protocols, now, announcement);
     }
 
     /// Checks whether an announcement without a leader shows that the leadership in `latest` is over.

@@ -13,6 +13,7 @@ mod merging;
 mod old_voters;
 mod other_leader;
 mod remarks;
+mod remembered;
 mod replaced_voters;
 mod rival;
 mod successor;
@@ -38,8 +39,9 @@ use confirmation::Confirmation;
 pub(super) use dismissal::is_dismissal;
 use intention::Intention;
 pub(super) use memory::own_memory;
-use memory::{RememberedCouncil, StateHolder, Told};
+use memory::{StateHolder, Told};
 pub(super) use remarks::SentRemarks;
+use remembered::RememberedCouncil;
 use successor::Successor;
 use unrelated::{LeaderlessCouncil, UnrelatedCouncil};
 use voter_ids::VoterId;
@@ -80,6 +82,8 @@ pub(super) struct Announcements {
     led_at: Instant,
     /// A council without a known leader, as one member remembers it.
     memory: RememberedCouncil,
+    /// Another such council. This node acts on it only when that of `memory` has ended.
+    second_memory: RememberedCouncil,
     /// The member on which an operator can recover a council without a leader.
     state_holder: StateHolder,
     /// The latest term and the longest promise that members have announced for this node's council.
@@ -136,6 +140,7 @@ impl Announcements {
         had_leader: false,
         led_at: Instant::ZERO,
         memory: RememberedCouncil::NONE,
+        second_memory: RememberedCouncil::NONE,
         state_holder: StateHolder::NONE,
         told: Told::NONE,
         successor: Successor::NONE,
@@ -445,6 +450,7 @@ impl Announcements {
     ) {
         self.correct_id(protocols, member);
         self.memory.learn_id(protocols);
+        self.second_memory.learn_id(protocols);
         self.learn_unrelated_ids(protocols, now);
         self.ask_introduced_successor(protocols, member);
     }

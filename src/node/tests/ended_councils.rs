@@ -344,43 +344,6 @@ fn holder_of_the_claim_waits_while_a_member_remembers_a_council_from_1() {
     assert_eq!(found(&mut cluster), Some(founder));
 }
 
-/// Host 3 remembers a council from before the end in the claim, and is heard first. Host 5 remembers a later one.
-#[test]
-fn memory_of_an_earlier_council_does_not_hide_that_of_a_later_one() {
-    let day = Duration::from_secs(86_400);
-    let [earlier, later] =
-        [(IN_2027 - day - day, 10), (IN_2027, 20)].map(|(now, nodes_started)| {
-            let mut cluster =
-                Cluster { now, nodes_started, ..Cluster::new() }.found_with_the_claim(1_000);
-            let mut record = cluster.remove(2).disk.unwrap();
-            record.cluster ^= nodes_started << 32;
-            record.without_vote(nodes_started).unwrap()
-        });
-    let mut cluster = Cluster { now: IN_2027 + day, nodes_started: 50, ..Cluster::new() };
-    let worker = cluster.start(4, None);
-    cluster.hosts[worker].node.set_checks_end(true);
-    for (host, record) in [(3, &earlier), (5, &later)] {
-        cluster.start(host, Some(record));
-        cluster.run(10_000);
-    }
-    let term = Term::at_unix_secs((IN_2027 - day).as_micros() / 1_000_000);
-    let node = &mut cluster.hosts[worker].node;
-    assert!(node.note_ended_council(
-        cluster.now,
-        EndedCouncil { cluster: 1 << 63 | 7 << 32, term },
-        0
-    ));
-    assert_eq!(node.remembering_member(), Some(address(5)));
-}
-
-#[test]
-fn mutant_that_keeps_the_first_memory_is_found() {
-    assert_needed(
-        Rule::KeepLatestMemory,
-        memory_of_an_earlier_council_does_not_hide_that_of_a_later_one,
-    );
-}
-
 /// The member cannot read the claim. Host 3 was off while a later council began and ended.
 #[test]
 fn member_that_knows_an_end_does_not_store_an_earlier_council() {
