@@ -64,7 +64,12 @@ impl Disruptions {
 
     /// Returns each disruption once. Of several ones, returns only the gravest.
     pub(crate) fn detect(&mut self, signs: &Signs) -> Option<Disruption> {
-        let is_new = self.note_markers(signs.markers);
+        // A daemon cannot read a stuck `VMClock` either. So the last marker from there holds until the write ends.
+        let [of_device, of_segment] = signs.markers;
+        let of_device = of_device.or(self.markers[0].filter(|_| signs.is_stuck));
+        let is_unconfirmed =
+            signs.is_stuck && of_segment.is_some() && of_segment != self.markers[1];
+        let is_new = self.note_markers([of_device, of_segment]);
         let was_reported = self.is_reported;
         self.is_reported = match signs.status {
             Some(status) => status == ClockStatus::Disrupted,
@@ -77,14 +82,15 @@ impl Disruptions {
         self.generation = signs.generation.or(self.generation);
         if generations.is_some_and(|(last, present)| last != present) {
             Some(Disruption::Restored)
-        } else if is_new && generations.is_none() || has_new_status && signs.markers[0].is_none() {
+        } else if is_new && generations.is_none() || has_new_status && of_device.is_none() {
             Some(Disruption::Paused)
         } else if slept_ns > 0 {
             Some(Disruption::Slept(Duration::from_micros(slept_ns as u64 / 1_000)))
         } else if is_new {
             Some(Disruption::Migrated)
         } else {
-            (has_new_status || signs.is_stuck && !was_stuck).then_some(Disruption::Suspected)
+            (has_new_status || is_unconfirmed || signs.is_stuck && !was_stuck)
+                .then_some(Disruption::Suspected)
         }
     }
 
@@ -146,6 +152,23 @@ mod tests {
         assert_eq!(found_in(&[unreadable, signs(5, 0), signs(5, 5)]), [Disruption::Suspected]);
         let early = [signs(5, 5), signs(5, 6), signs(6, 6)];
         assert_eq!(found_in(&early), [Disruption::Suspected, Disruption::Paused]);
+    }
+
+    #[test]
+    fn daemon_cannot_show_a_copy_while_the_vm_clock_is_stuck() {
+        use Disruption::{Paused, Suspected};
+        for status in [None, Some(ClockStatus::Synchronized), Some(ClockStatus::Disrupted)] {
+            let stuck = |marker| Signs {
+                markers: [None, Some(marker)],
+                is_stuck: true,
+                status,
+                ..signs(5, 5)
+            };
+            let readings = [signs(5, 5), stuck(5), stuck(0), stuck(0), signs(5, 5)];
+            assert_eq!(found_in(&readings), [Suspected, Suspected], "{status:?}");
+            let readings = [signs(5, 5), stuck(5), stuck(6), signs(6, 6)];
+            assert_eq!(found_in(&readings), [Suspected, Suspected, Paused], "{status:?}");
+        }
     }
 
     #[test]
