@@ -28,13 +28,11 @@ impl<const N: usize> Swim<N> {
     /// refuse the key that it gets. Then this node greets it under each key. The member itself cannot always do so: it may
     /// have forgotten this node, or not know its source address.
     pub(super) fn note_request(&mut self, slot: Slot) {
-        if self.key_count() < 2 || !self.rules.contains(Rule::GreetSilentMember) {
-            return;
-        }
         let tick = self.setup.interval_number(self.now, TICK) % TICKS;
         let stamp = NonZeroU8::MIN.saturating_add(tick as u8);
         let since = *self.row_mut(slot).session.unanswered_since.get_or_insert(stamp);
-        if (TICKS + u16::from(stamp.get()) - u16::from(since.get())) % TICKS >= 2 {
+        let is_silent = (TICKS + u16::from(stamp.get()) - u16::from(since.get())) % TICKS >= 2;
+        if is_silent && self.key_count() >= 2 && self.rules.contains(Rule::GreetSilentMember) {
             self.introduce_to(slot);
         }
     }

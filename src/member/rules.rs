@@ -7,6 +7,8 @@ use crate::rules::RuleSet;
 pub(crate) enum Rule {
     /// A node with several keys greets a member under each of them if that member does not answer a request.
     GreetSilentMember,
+    /// A node greets a member whenever it cannot open what may be the answer to a request.
+    GreetAfterEachAnswer,
 }
 
 impl From<Rule> for u32 {

@@ -11,6 +11,7 @@ use core::num::NonZeroU16;
 use super::incarnation::State;
 use super::introduce::Sender;
 use super::row::{Flags, Row, Slot};
+use super::rules::Rule;
 use super::swim::Swim;
 use crate::address::Address;
 use crate::event::Event;
@@ -165,7 +166,12 @@ impl<const N: usize> Swim<N> {
     /// Answers a hello that this node ignores, or a datagram that it cannot open, if that comes from the address of this
     /// row. The member may have another key that both nodes share.
     pub(super) fn answer_ignored_datagram(&mut self, row: Option<Slot>) {
-        if let Some(slot) = row.filter(|slot| self.start_introduction(*slot)) {
+        let Some(slot) = row else { return };
+        // The datagram may answer a heartbeat. Then a lost hello must not cost the leader its lease, so each request
+        // allows one more greeting.
+        let may_be_answer = self.row_mut(slot).session.unanswered_since.take().is_some()
+            && self.rules.contains(Rule::GreetAfterEachAnswer);
+        if self.start_introduction(slot) || may_be_answer {
             let to = self.row(slot).address;
             self.queue_hellos(&to, 0);
         }

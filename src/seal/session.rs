@@ -28,7 +28,7 @@ pub(crate) struct Session {
     pub(crate) key_offset: u8,
     /// The tick of the member's last introduction under the key that this node uses.
     pub(crate) introduced_with_own_key: Option<NonZeroU16>,
-    /// The tick of the first request that the member has not answered. Only a node with several keys sets it.
+    /// The tick of the first request that the member has not answered.
     pub(crate) unanswered_since: Option<NonZeroU8>,
 }
 

@@ -102,6 +102,32 @@ fn leader_stays_when_some_voters_drop_the_key_that_the_others_use() {
     }
 }
 
+#[test]
+fn leader_that_drops_a_key_stays_although_its_first_hellos_are_lost() {
+    for phase_ms in (0..1_000).step_by(250) {
+        let mut cluster =
+            Cluster::with_keys_and_constants(1_000, &[&[1_u8, 2][..]; 3], Constants::UNCHOSEN);
+        cluster.distant = std::vec![(1, Duration::from_millis(5))];
+        cluster.run(phase_ms);
+        cluster.give_keys(0, &[2]);
+        let refused = |cluster: &Cluster| cluster.hosts[0].node.stats().rejects;
+        let before = refused(&cluster);
+        while refused(&cluster) == before {
+            cluster.run(1);
+        }
+        cluster.travelling.clear();
+        cluster.run_with_leader(0, 3_000);
+    }
+}
+
+#[test]
+fn greeting_after_each_answer_is_needed() {
+    assert_needed(
+        crate::member::rules::Rule::GreetAfterEachAnswer,
+        leader_that_drops_a_key_stays_although_its_first_hellos_are_lost,
+    );
+}
+
 /// The followers cannot tell who sends the datagrams that they cannot open.
 #[test]
 fn leader_with_another_source_address_stays_when_it_changes_to_a_key_that_its_followers_lack() {
