@@ -361,6 +361,8 @@ pub enum Rule {
     KeepStoredMemory,
     /// A node keeps a second remembered council, for the case that the first one turns out to have ended.
     KeepSecondMemory,
+    /// The holder of the claim waits for a second remembered council that had no claim.
+    AwaitSecondMemory,
     /// A member that knows no leader announces the council that it remembers whenever it sends its details.
     TellMemoryWithDetails,
 }

@@ -9,9 +9,7 @@ use super::outsiders::Outsiders;
 use super::protocols::{INTRODUCTION_TIME, Protocols};
 use super::voters::needs_default_lease;
 use crate::address::Address;
-use crate::council::{
-    Constants, NOBODY, OF_CLAIMANT, Rule, Voter, Voters, cluster_of_claimant, is_of_other_claimant,
-};
+use crate::council::{Constants, NOBODY, OF_CLAIMANT, Rule, Voter, Voters, cluster_of_claimant};
 use crate::limits::VOTERS;
 use crate::member::Member;
 use crate::rng::mix;
@@ -128,7 +126,7 @@ impl Founders {
         protocols.update_least_term(now);
         let me = protocols.council.me().id;
         let has_later_claim = matches!(self, Self::Claimant(..))
-            && is_of_other_claimant(announcements.remembered_cluster(), me);
+            && announcements.remembers_only_earlier_claims(protocols);
         let expects_leader = if has_later_claim {
             announcements.is_yielding(now)
         } else {

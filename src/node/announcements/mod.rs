@@ -82,7 +82,7 @@ pub(super) struct Announcements {
     led_at: Instant,
     /// A council without a known leader, as one member remembers it.
     memory: RememberedCouncil,
-    /// Another such council. This node acts on it only when that of `memory` has ended.
+    /// Another such council. It counts when that of `memory` has ended, or is from an earlier founding claim.
     second_memory: RememberedCouncil,
     /// The member on which an operator can recover a council without a leader.
     state_holder: StateHolder,

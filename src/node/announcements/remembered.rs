@@ -4,7 +4,7 @@
 use super::Announcements;
 use super::memory::time_to_elect;
 use crate::address::Address;
-use crate::council::{Announcement, Council, NOBODY, Rule};
+use crate::council::{Announcement, Council, NOBODY, Rule, is_of_other_claimant};
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
 
@@ -104,6 +104,20 @@ impl Announcements {
         } else {
             self.keep_second_memory(protocols, new);
         }
+    }
+
+    /// Whether the holder of the founding claim may pass over the remembered councils: other nodes have founded them with
+    /// earlier claims.
+    pub(in crate::node) fn remembers_only_earlier_claims<const N: usize>(
+        &self,
+        protocols: &Protocols<N>,
+    ) -> bool {
+        let Protocols { council, .. } = protocols;
+        let is_earlier =
+            |it: &RememberedCouncil| is_of_other_claimant(it.announcement.cluster, council.me().id);
+        let has_second = self.second_memory.is_member_live(protocols)
+            && council.follows(Rule::AwaitSecondMemory);
+        is_earlier(&self.memory) && (!has_second || is_earlier(&self.second_memory))
     }
 
     fn keep_second_memory<const N: usize>(

@@ -122,6 +122,36 @@ fn telling_the_memory_with_the_details_is_needed() {
     );
 }
 
+/// The store is empty, so it tells of no end. A new claim only shows that the council with the earlier claim is lost.
+#[test]
+fn holder_of_a_new_claim_waits_for_a_council_without_a_claim_beside_a_later_one_that_had_one() {
+    let mut live = record_of(20, IN_2027 - DAY);
+    live.cluster &= !OF_CLAIMANT;
+    let mut cluster = Cluster::a_day_later(50);
+    cluster.start(3, Some(&record_of(10, IN_2027)));
+    let member = cluster.start(5, Some(&live));
+    cluster.id = Some(crate::node_id(0x4321_8765_9abc_def0, false));
+    let founder = cluster.start_with_claim(4);
+    let found = |cluster: &mut Cluster, at| {
+        cluster.run(30_000);
+        cluster.found_at_once(at);
+        cluster.run(30_000);
+        cluster.leader()
+    };
+    assert_eq!(found(&mut cluster, founder), None);
+    cluster.remove(member);
+    let founder = cluster.position(4);
+    assert_eq!(found(&mut cluster, founder), Some(founder));
+}
+
+#[test]
+fn waiting_for_the_second_memory_is_needed() {
+    assert_needed(
+        Rule::AwaitSecondMemory,
+        holder_of_a_new_claim_waits_for_a_council_without_a_claim_beside_a_later_one_that_had_one,
+    );
+}
+
 /// Host 3 comes from an image of a machine that had founded a council of its own, later than the other one.
 #[test]
 fn founder_stores_a_remembered_council_beside_a_later_first_version() {
