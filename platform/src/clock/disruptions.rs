@@ -43,6 +43,8 @@ pub(crate) enum Disruption {
 #[derive(Debug)]
 pub(crate) struct Disruptions {
     markers: [Option<u64>; 2],
+    /// The last marker of the segment, also while the `VMClock` is stuck.
+    of_segment: Option<u64>,
     generation: Option<u64>,
     /// If this is `true`, the status `Disrupted` shows no new disruption: [`detect`](Self::detect) has already returned
     /// the disruption behind this status.
@@ -54,7 +56,14 @@ pub(crate) struct Disruptions {
 impl Disruptions {
     /// Sleep before this call does not count as a disruption.
     pub(crate) const fn new(slept_ns: i64) -> Self {
-        Self { markers: [None; 2], generation: None, is_reported: false, is_stuck: false, slept_ns }
+        Self {
+            markers: [None; 2],
+            of_segment: None,
+            generation: None,
+            is_reported: false,
+            is_stuck: false,
+            slept_ns,
+        }
     }
 
     /// Whether [`detect`](Self::detect) has not seen this state of the `VMClock` yet.
@@ -64,12 +73,13 @@ impl Disruptions {
 
     /// Returns each disruption once. Of several ones, returns only the gravest.
     pub(crate) fn detect(&mut self, signs: &Signs) -> Option<Disruption> {
-        // A daemon cannot read a stuck `VMClock` either. So the last marker from there holds until the write ends.
+        // A daemon cannot read a stuck `VMClock` either. So markers count only when the write has ended.
+        let is_new = !signs.is_stuck && self.note_markers(signs.markers);
         let [of_device, of_segment] = signs.markers;
-        let of_device = of_device.or(self.markers[0].filter(|_| signs.is_stuck));
         let is_unconfirmed =
-            signs.is_stuck && of_segment.is_some() && of_segment != self.markers[1];
-        let is_new = self.note_markers([of_device, of_segment]);
+            signs.is_stuck && of_segment.is_some() && of_segment != self.of_segment;
+        self.of_segment = of_segment.or(self.of_segment);
+        let lacks_device = of_device.is_none() && !signs.is_stuck;
         let was_reported = self.is_reported;
         self.is_reported = match signs.status {
             Some(status) => status == ClockStatus::Disrupted,
@@ -82,7 +92,7 @@ impl Disruptions {
         self.generation = signs.generation.or(self.generation);
         if generations.is_some_and(|(last, present)| last != present) {
             Some(Disruption::Restored)
-        } else if is_new && generations.is_none() || has_new_status && of_device.is_none() {
+        } else if is_new && generations.is_none() || has_new_status && lacks_device {
             Some(Disruption::Paused)
         } else if slept_ns > 0 {
             Some(Disruption::Slept(Duration::from_micros(slept_ns as u64 / 1_000)))
@@ -166,6 +176,7 @@ mod tests {
             };
             let readings = [signs(5, 5), stuck(5), stuck(0), stuck(0), signs(5, 5)];
             assert_eq!(found_in(&readings), [Suspected, Suspected], "{status:?}");
+            assert_eq!(found_in(&readings[1..]), [Suspected, Suspected], "{status:?} at the start");
             let readings = [signs(5, 5), stuck(5), stuck(6), signs(6, 6)];
             assert_eq!(found_in(&readings), [Suspected, Suspected, Paused], "{status:?}");
         }
