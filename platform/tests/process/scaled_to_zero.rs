@@ -63,27 +63,29 @@ fn new_nodes_found_the_next_cluster_after_all_have_left() {
     council.check_claims();
 }
 
-/// The member cannot read the claim, and was off while a later cluster began and ended. The terms of its own cluster count
-/// from 1, so they do not show that it is the earlier one. It could have a leader elsewhere.
+/// The members cannot read the claim, and were off while a later cluster began and ended. The terms of their own cluster
+/// count from 1, so they do not show that it is the earlier one. It could have a leader elsewhere.
 #[test]
 fn free_claim_is_used_when_no_member_remembers_a_cluster_of_the_last_release() {
-    let mut earlier = Council::led_by_released(2, &["--state-dir=STATE", "--tag=voter=never"]);
-    eventually("the member stores its cluster", || {
-        let voters = earlier.agents[1].get("/v1/voters")?;
-        fs::metadata(earlier.state(1).join("council")).map_err(|e| e.to_string())?;
-        if voters["voters"][0].is_object() { Ok(()) } else { Err(voters.to_string()) }
-    });
-    leave(&mut earlier, &[1]);
+    let members = [1, 2];
+    let mut earlier = Council::led_by_released(3, &["--state-dir=STATE", "--tag=voter=never"]);
+    for at in members {
+        eventually("the member stores its cluster", || {
+            let voters = earlier.agents[at].get("/v1/voters")?;
+            fs::metadata(earlier.state(at).join("council")).map_err(|e| e.to_string())?;
+            if voters["voters"][0].is_object() { Ok(()) } else { Err(voters.to_string()) }
+        });
+    }
+    leave(&mut earlier, &members);
     earlier.agents[0].crash();
     let store = Store::new(REPLACING_COMMAND);
     let mut later = Council::start(store.options(&hosts(1)));
     let last = later.leader_after(0);
     leave(&mut later, &[0]);
-    earlier.restart(&[1]);
-    let (member, worker) = (&earlier.agents[1], hosts(1));
-    let mut options = store.options(&worker);
-    options[0].join = vec![member.addr().to_string()];
-    let next = Council::start(options);
+    earlier.restart(&members);
+    let mut options = store.options(&hosts(1));
+    options[0].join = members.map(|at| earlier.agents[at].addr().to_string()).into();
+    let mut next = Council::start(options);
     eventually("the worker hears of the earlier cluster", || {
         let status = run(&next.agents[0], &["status"]);
         if status.contains("remembers") { Ok(()) } else { Err(status) }
@@ -91,9 +93,12 @@ fn free_claim_is_used_when_no_member_remembers_a_cluster_of_the_last_release() {
     // The voters of a remembered cluster have about 12 s to elect a leader. The worker has to wait for longer.
     next.agents[0].wait_for_uptime(20_000);
     assert!(next.claims().is_empty() && store.claim().starts_with("ended-"), "{}", store.claim());
-    earlier.agents[1].crash();
-    fs::remove_file(earlier.state(1).join("council")).unwrap();
-    earlier.restart(&[1]);
+    // This is the repair of the manual.
+    leave(&mut next, &[0]);
+    leave(&mut earlier, &members);
+    members.iter().for_each(|at| fs::remove_file(earlier.state(*at).join("council")).unwrap());
+    earlier.restart(&members);
+    next.restart(&[0]);
     next.leader_after(last.token);
 }
 
