@@ -66,7 +66,7 @@ fn new_nodes_found_the_next_cluster_after_all_have_left() {
 /// The members cannot read the claim, and were off while a later cluster began and ended. The terms of their own cluster
 /// count from 1, so they do not show that it is the earlier one. It could have a leader elsewhere.
 #[test]
-fn free_claim_is_used_when_no_member_remembers_a_cluster_of_the_last_release() {
+fn founder_waits_for_a_remembered_cluster_of_the_last_release_until_the_operator_starts_over() {
     let members = [1, 2];
     let mut earlier = Council::led_by_released(3, &["--state-dir=STATE", "--tag=voter=never"]);
     for at in members {
@@ -93,10 +93,11 @@ fn free_claim_is_used_when_no_member_remembers_a_cluster_of_the_last_release() {
     // The voters of a remembered cluster have about 12 s to elect a leader. The worker has to wait for longer.
     next.agents[0].wait_for_uptime(20_000);
     assert!(next.claims().is_empty() && store.claim().starts_with("ended-"), "{}", store.claim());
-    // This is the repair of the manual.
     leave(&mut next, &[0]);
     leave(&mut earlier, &members);
     members.iter().for_each(|at| fs::remove_file(earlier.state(*at).join("council")).unwrap());
+    fs::remove_file(next.state(0).join("council")).unwrap();
+    store.remove_claim();
     earlier.restart(&members);
     next.restart(&[0]);
     next.leader_after(last.token);
