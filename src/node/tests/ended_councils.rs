@@ -325,16 +325,15 @@ fn holder_of_the_claim_waits_while_a_member_remembers_a_council_from_1() {
     record.cluster &= !crate::council::OF_CLAIMANT;
     let id = Some(crate::node_id(0x4321_8765_9abc_def0, false));
     let mut cluster = Cluster { now: IN_2027, nodes_started: 50, id, ..Cluster::new() };
-    let founder = cluster.start(4, None);
+    let founder = cluster.start_with_claim(4);
     cluster.id = None;
     let term = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000);
     let ended = EndedCouncil { cluster: 1 << 63 | 7 << 32, term };
-    cluster.hosts[founder].node.set_checks_end(true);
     assert!(cluster.hosts[founder].node.note_ended_council(cluster.now, ended, 0));
     let member = cluster.start(3, Some(&record));
     cluster.run(15_000);
     let found = |cluster: &mut Cluster| {
-        cluster.hosts[founder].node.found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.found_at_once(founder);
         cluster.run(30_000);
         cluster.leader()
     };

@@ -112,9 +112,7 @@ fn leader_that_drops_a_key_stays_although_its_first_hellos_are_lost() {
         cluster.give_keys(0, &[2]);
         let refused = |cluster: &Cluster| cluster.hosts[0].node.stats().rejects;
         let before = refused(&cluster);
-        while refused(&cluster) == before {
-            cluster.run(1);
-        }
+        cluster.run_until("the leader refuses an answer", |cluster| refused(cluster) != before);
         cluster.travelling.clear();
         cluster.run_with_leader(0, 3_000);
     }
