@@ -198,7 +198,7 @@ impl<'p> TrueTime<'p> {
     /// Reads the `VMClock`, and returns whether its marker may be new. A new marker means that the machine was paused,
     /// restored or cloned. The next [`refresh`](Self::refresh) reports this to the node.
     pub(crate) fn has_new_marker(&mut self) -> bool {
-        let [marker, _] = self.clock.read_markers();
+        let marker = self.clock.read_markers().of_device;
         self.disruptions.is_unseen(marker, self.clock.is_vm_clock_stuck())
     }
 

@@ -9,11 +9,37 @@ use core::mem;
 use midge::Duration;
 use midge::clockbound::ClockStatus;
 
+/// The disruption markers. `None` means that the source has none, or cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Markers {
+    pub(crate) of_device: Option<u64>,
+    pub(crate) of_segment: Option<u64>,
+}
+
+impl Markers {
+    const NONE: Self = Self { of_device: None, of_segment: None };
+
+    /// Records the `present` markers, and returns whether one is new. That of the segment counts only without two
+    /// readings of the `VMClock`, because a daemon may write a wrong one.
+    fn update(&mut self, present: Self) -> bool {
+        let is_new = match present.of_device.zip(self.of_device) {
+            Some((marker, last)) => marker != last,
+            // The daemon may only now have copied the last marker of the `VMClock`.
+            None => {
+                let is_known = [self.of_device, self.of_segment].contains(&present.of_segment);
+                *self != Self::NONE && present.of_segment.is_some() && !is_known
+            }
+        };
+        self.of_device = present.of_device.or(self.of_device.filter(|_| !is_new));
+        self.of_segment = present.of_segment.or(self.of_segment);
+        is_new
+    }
+}
+
 /// What a reading tells about disruptions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Signs {
-    /// The marker of the `VMClock`, if that can be read, and the marker in the present segment.
-    pub(crate) markers: [Option<u64>; 2],
+    pub(crate) markers: Markers,
     /// The [generation](midge::clockbound::VmClock::generation) of the `VMClock`.
     pub(crate) generation: Option<u64>,
     /// The hypervisor has not ended a write to the `VMClock` in time.
@@ -42,7 +68,8 @@ pub(crate) enum Disruption {
 /// What the last readings have shown.
 #[derive(Debug)]
 pub(crate) struct Disruptions {
-    markers: [Option<u64>; 2],
+    /// The last markers that were read while the `VMClock` was not stuck.
+    markers: Markers,
     /// The last marker of the segment, also while the `VMClock` is stuck.
     of_segment: Option<u64>,
     generation: Option<u64>,
@@ -57,7 +84,7 @@ impl Disruptions {
     /// Sleep before this call does not count as a disruption.
     pub(crate) const fn new(slept_ns: i64) -> Self {
         Self {
-            markers: [None; 2],
+            markers: Markers::NONE,
             of_segment: None,
             generation: None,
             is_reported: false,
@@ -68,14 +95,14 @@ impl Disruptions {
 
     /// Whether [`detect`](Self::detect) has not seen this state of the `VMClock` yet.
     pub(crate) fn is_unseen(&self, marker: Option<u64>, is_stuck: bool) -> bool {
-        marker.is_some() && marker != self.markers[0] || is_stuck && !self.is_stuck
+        marker.is_some() && marker != self.markers.of_device || is_stuck && !self.is_stuck
     }
 
     /// Returns each disruption once. Of several ones, returns only the gravest.
     pub(crate) fn detect(&mut self, signs: &Signs) -> Option<Disruption> {
         // A daemon cannot read a stuck `VMClock` either. So markers count only when the write has ended.
-        let is_new = !signs.is_stuck && self.note_markers(signs.markers);
-        let [of_device, of_segment] = signs.markers;
+        let is_new = !signs.is_stuck && self.markers.update(signs.markers);
+        let Markers { of_device, of_segment } = signs.markers;
         let is_unconfirmed =
             signs.is_stuck && of_segment.is_some() && of_segment != self.of_segment;
         self.of_segment = of_segment.or(self.of_segment);
@@ -103,19 +130,6 @@ impl Disruptions {
                 .then_some(Disruption::Suspected)
         }
     }
-
-    /// Returns whether there is a new marker. That of the segment counts only without two readings of the `VMClock`,
-    /// because a daemon may write a wrong one.
-    fn note_markers(&mut self, [of_device, of_segment]: [Option<u64>; 2]) -> bool {
-        let before = self.markers;
-        let is_new = match of_device.zip(before[0]) {
-            Some((marker, last)) => marker != last,
-            // The daemon may only now have copied the last marker of the `VMClock`.
-            None => before != [None; 2] && of_segment.is_some() && !before.contains(&of_segment),
-        };
-        self.markers = [of_device.or(before[0].filter(|_| !is_new)), of_segment.or(before[1])];
-        is_new
-    }
 }
 
 #[cfg(test)]
@@ -129,12 +143,16 @@ mod tests {
         let status =
             if vm_clock == segment { ClockStatus::Synchronized } else { ClockStatus::Disrupted };
         Signs {
-            markers: [Some(vm_clock), Some(segment)],
+            markers: Markers { of_device: Some(vm_clock), of_segment: Some(segment) },
             generation: None,
             is_stuck: false,
             status: Some(status),
             slept_ns: NO_SLEEP,
         }
+    }
+
+    fn only_of_segment(marker: u64) -> Markers {
+        Markers { of_device: None, of_segment: Some(marker) }
     }
 
     fn found_in(readings: &[Signs]) -> Vec<Disruption> {
@@ -158,7 +176,7 @@ mod tests {
                 [Disruption::Suspected]
             );
         }
-        let unreadable = Signs { markers: [None, Some(0)], status: None, ..signs(5, 0) };
+        let unreadable = Signs { markers: only_of_segment(0), status: None, ..signs(5, 0) };
         assert_eq!(found_in(&[unreadable, signs(5, 0), signs(5, 5)]), [Disruption::Suspected]);
         let early = [signs(5, 5), signs(5, 6), signs(6, 6)];
         assert_eq!(found_in(&early), [Disruption::Suspected, Disruption::Paused]);
@@ -169,7 +187,7 @@ mod tests {
         use Disruption::{Paused, Suspected};
         for status in [None, Some(ClockStatus::Synchronized), Some(ClockStatus::Disrupted)] {
             let stuck = |marker| Signs {
-                markers: [None, Some(marker)],
+                markers: only_of_segment(marker),
                 is_stuck: true,
                 status,
                 ..signs(5, 5)
@@ -192,7 +210,7 @@ mod tests {
     #[test]
     fn new_marker_shows_a_disruption_without_the_status_disrupted() {
         assert_eq!(count(&[signs(5, 5), signs(6, 6), signs(6, 6)]), 1);
-        let unreadable = Signs { markers: [None; 2], status: None, ..signs(5, 5) };
+        let unreadable = Signs { markers: Markers::NONE, status: None, ..signs(5, 5) };
         assert_eq!(count(&[signs(5, 5), unreadable, unreadable, signs(6, 6)]), 1);
         assert_eq!(count(&[signs(5, 5), unreadable, unreadable, signs(5, 5)]), 0);
         let unmarked = Signs { status: Some(ClockStatus::Synchronized), ..unreadable };
@@ -201,7 +219,7 @@ mod tests {
 
     #[test]
     fn disruption_is_returned_once_whichever_source_shows_it_first() {
-        let of_segment = |marker| Signs { markers: [None, Some(marker)], ..signs(5, 5) };
+        let of_segment = |marker| Signs { markers: only_of_segment(marker), ..signs(5, 5) };
         assert_eq!(count(&[signs(5, 5), of_segment(6), signs(6, 6)]), 1);
         // The `VMClock` has a new marker, but the segment gives no time.
         let unread = Signs { status: None, ..signs(6, 5) };
@@ -210,7 +228,7 @@ mod tests {
 
     #[test]
     fn disruption_without_a_marker_is_returned_once() {
-        let says = |status| Signs { markers: [None; 2], status, ..signs(5, 5) };
+        let says = |status| Signs { markers: Markers::NONE, status, ..signs(5, 5) };
         let disrupted = says(Some(ClockStatus::Disrupted));
         let good = says(Some(ClockStatus::Synchronized));
         assert_eq!(count(&[good, disrupted, disrupted, says(None), disrupted, good]), 1);
@@ -223,7 +241,7 @@ mod tests {
         let of =
             |marker, generation| Signs { generation: Some(generation), ..signs(marker, marker) };
         assert_eq!(found_in(&[of(5, 0), of(6, 0), of(7, 1), of(7, 1)]), [Migrated, Restored]);
-        let unreadable = Signs { markers: [None; 2], status: None, ..signs(5, 5) };
+        let unreadable = Signs { markers: Markers::NONE, status: None, ..signs(5, 5) };
         assert_eq!(found_in(&[of(5, 0), unreadable, of(6, 1)]), [Restored]);
         let woken = Signs { slept_ns: NO_SLEEP + 1_000, ..of(6, 0) };
         assert_eq!(found_in(&[of(5, 0), woken]), [Disruption::Slept(Duration::from_micros(1))]);

@@ -17,6 +17,7 @@ use midge::clockbound::{Bounded, ClockError, Segment, SegmentError};
 use nix::errno::Errno;
 
 use crate::os::Reason;
+use disruptions::Markers;
 use marker::Marker;
 use page::{Kind, Page};
 
@@ -175,9 +176,12 @@ impl<'p> Clock<'p> {
 
     /// Reads the marker of the `VMClock`, even if the segment has none. Returns it, and the marker of the segment.
     #[inline(never)]
-    pub(crate) fn read_markers(&mut self) -> [Option<u64>; 2] {
+    pub(crate) fn read_markers(&mut self) -> Markers {
         let segment = self.segment.filter(|segment| segment.disruption_support);
-        [self.vm_clock.read().ok(), segment.map(|segment| segment.disruption_marker)]
+        Markers {
+            of_device: self.vm_clock.read().ok(),
+            of_segment: segment.map(|segment| segment.disruption_marker),
+        }
     }
 
     /// The generation of the `VMClock` at the last call of [`read_markers`](Self::read_markers).

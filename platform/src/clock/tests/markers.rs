@@ -4,6 +4,10 @@ use midge::clockbound::VM_CLOCK_SEQUENCE_OFFSET;
 
 use super::*;
 
+fn only_of_device(marker: Option<u64>) -> Markers {
+    Markers { of_device: marker, of_segment: None }
+}
+
 #[test]
 fn changed_marker_means_disrupted() {
     let folder = Folder::new("marker");
@@ -72,10 +76,10 @@ fn vm_clock_that_appears_later_is_found_without_a_segment() {
     let folder = Folder::new("late-device");
     let device = folder.path("vmclock0");
     let mut clock = Clock::new(&[], name(&device));
-    assert_eq!(clock.read_markers(), [None, None]);
+    assert_eq!(clock.read_markers(), only_of_device(None));
     fs::write(&device, vm_clock(5)).expect("the file can be written");
     clock.vm_clock.renewed_ns -= LOOK_AGAIN_NS;
-    assert_eq!(clock.read_markers(), [Some(5), None]);
+    assert_eq!(clock.read_markers(), only_of_device(Some(5)));
 }
 
 #[test]
@@ -94,7 +98,7 @@ fn reader_waits_for_the_marker_that_the_hypervisor_is_writing() {
             std::thread::sleep(Duration::from_millis(20));
             set_sequence(2);
         });
-        assert_eq!(clock.read_markers(), [Some(5), None]);
+        assert_eq!(clock.read_markers(), only_of_device(Some(5)));
         assert!(!clock.is_vm_clock_stuck());
     });
 }
@@ -105,9 +109,9 @@ fn marker_stays_readable_while_the_device_cannot_be_opened_again() {
     let (device, moved) = (folder.path("vmclock0"), folder.path("moved"));
     fs::write(&device, vm_clock(5)).expect("the file can be written");
     let mut clock = Clock::new(&[], name(&device));
-    assert_eq!(clock.read_markers(), [Some(5), None]);
+    assert_eq!(clock.read_markers(), only_of_device(Some(5)));
     fs::rename(&device, &moved).expect("the file can be moved");
     clock.read().expect_err("the reader looks for a segment in vain");
     patch(&moved, 0, &vm_clock(6));
-    assert_eq!(clock.read_markers(), [Some(6), None]);
+    assert_eq!(clock.read_markers(), only_of_device(Some(6)));
 }
