@@ -5,13 +5,13 @@
 //! keys, because each answer comes under the key of the hello. This file names a key by its *offset*: how many keys it
 //! comes after the one in use.
 
-use core::num::{NonZeroU8, NonZeroU16};
+use core::num::NonZeroU8;
 
 use super::row::{Row, Slot};
 use super::rules::Rule;
 use super::swim::Swim;
 use crate::address::Address;
-use crate::seal::{Keyring, Seal};
+use crate::seal::{Keyring, Seal, Stamp};
 use crate::time::Duration;
 
 /// A request counts as unanswered after two of these ticks. So the next heartbeat or round of an inquiry shows that.
@@ -40,8 +40,7 @@ impl<const N: usize> Swim<N> {
     /// Learns from a verified datagram which key its sender accepts: a node accepts each key with which it seals.
     pub(super) fn note_key(&mut self, slot: Slot, seal: &Seal) {
         let tick = self.setup.interval_number(self.now, TICK);
-        // The top bit is always set, because a `NonZeroU16` cannot be 0.
-        let stamp = |tick: u16| NonZeroU16::new(tick | 0x8000);
+        let [present, previous] = [tick, tick.wrapping_sub(1)].map(|tick| Some(Stamp::of(tick)));
         let session = &mut self.row_mut(slot).session;
         if seal.key_offset == 0 {
             session.key_offset = 0;
@@ -53,10 +52,9 @@ impl<const N: usize> Swim<N> {
         }
         // A member that accepts several keys answers the hellos under all of them at once. Anything earlier does not
         // count: the member may have dropped the key in use since, and a leader has to find that out within its lease.
-        let accepts_own_key =
-            [stamp(tick), stamp(tick.wrapping_sub(1))].contains(&session.introduced_with_own_key);
+        let accepts_own_key = [present, previous].contains(&session.introduced_with_own_key);
         if seal.key_offset == 0 {
-            session.introduced_with_own_key = stamp(tick);
+            session.introduced_with_own_key = present;
         } else if !accepts_own_key
             && core::mem::replace(&mut session.key_offset, seal.key_offset) == 0
         {

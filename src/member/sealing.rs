@@ -6,8 +6,6 @@
 //! receiver has sent to the sender's address. Without this proof, the receiver at most asks for it, with a hello or a
 //! challenge.
 
-use core::num::NonZeroU16;
-
 use super::incarnation::State;
 use super::introduce::Sender;
 use super::row::{Flags, Row, Slot};
@@ -17,7 +15,7 @@ use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, is_introduction};
+use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, Stamp, is_introduction};
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
 
@@ -206,10 +204,8 @@ impl<const N: usize> Swim<N> {
     /// caller has to send a hello, because all further calls in this time return `false`.
     pub(super) fn start_introduction(&mut self, slot: Slot) -> bool {
         let pause = self.setup.period.min(LONGEST_INTRODUCTION_PAUSE);
-        // The top bit is always set, because a `NonZeroU16` cannot be 0.
-        let interval = NonZeroU16::new(self.setup.interval_number(self.now, pause) | 0x8000);
-        let row = self.row_mut(slot);
-        core::mem::replace(&mut row.session.introduced, interval) != interval
+        let stamp = Stamp::of(self.setup.interval_number(self.now, pause));
+        self.row_mut(slot).session.introduced.replace(stamp) != Some(stamp)
     }
 
     /// Whether the sealed datagram may be a recording: it has arrived before, or comes too late.

@@ -13,6 +13,7 @@ mod key;
 mod keyring;
 mod sealer;
 mod session;
+mod stamp;
 #[cfg(test)]
 mod tests;
 
@@ -22,3 +23,4 @@ pub use keyring::{Keyring, KeyringError, Sealing};
 pub(crate) use sealer::{OVERHEAD_BYTES, Seal, Sealer, is_introduction};
 pub use sealer::{SESSION_BYTES, VERSION_SEALED};
 pub(crate) use session::Session;
+pub(crate) use stamp::Stamp;

@@ -1,8 +1,9 @@
 //! Recognises recordings, which are datagrams that an attacker sends again. `docs/wire.md` 2.14 has the rules.
 
-use core::num::{NonZeroU8, NonZeroU16, NonZeroU64};
+use core::num::{NonZeroU8, NonZeroU64};
 
 use super::sealer::Seal;
+use super::stamp::Stamp;
 
 /// How many counters a node remembers of each member. A counter is the number of a sealed datagram in its session.
 const COUNTERS: usize = 4;
@@ -22,12 +23,12 @@ pub(crate) struct Session {
     /// without its key. If its clock is behind, no new epoch shows that.
     pub(crate) may_be_over: bool,
     /// The last interval in which this node introduced itself to the member: a period, or a second if that is shorter.
-    pub(crate) introduced: Option<NonZeroU16>,
+    pub(crate) introduced: Option<Stamp>,
     /// The [offset](super::Keyring::key_at) of the key for datagrams to the member. It is 0 unless the member seems to
     /// refuse the key in use.
     pub(crate) key_offset: u8,
     /// The tick of the member's last introduction under the key that this node uses.
-    pub(crate) introduced_with_own_key: Option<NonZeroU16>,
+    pub(crate) introduced_with_own_key: Option<Stamp>,
     /// The tick of the first request that the member has not answered.
     pub(crate) unanswered_since: Option<NonZeroU8>,
 }
