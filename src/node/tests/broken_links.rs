@@ -500,3 +500,20 @@ fn founder_founds_no_council_when_its_only_seed_has_told_it_of_one_and_leaves() 
     cluster.run(60_000);
     assert_eq!(cluster.leader(), None);
 }
+
+/// A firewall drops the challenges to the new source address. So the followers ignore the leader until a probe fails.
+#[test]
+fn cluster_soon_has_a_leader_after_the_source_address_of_its_leader_has_changed() {
+    for phase_ms in (0..1_000).step_by(170) {
+        let mut cluster = Cluster::founded_with(Constants::UNCHOSEN, 2);
+        cluster.run(60_000 + phase_ms);
+        cluster.other_sources = std::vec![(1, 100)];
+        let mut without_leader_ms = 0;
+        for _ in 0..2_000 {
+            cluster.run(10);
+            without_leader_ms += if cluster.leader().is_none() { 10 } else { 0 };
+        }
+        assert!(without_leader_ms < 1_000, "{without_leader_ms} ms at the phase {phase_ms}");
+        assert!(cluster.hosts.iter().all(|host| host.node.status().alive == 3));
+    }
+}
