@@ -94,7 +94,14 @@ impl Announcements {
         if !self.memory.is_member_live(protocols) {
             (self.memory, self.sent) = (new, 0);
         } else if is_known {
-            // The member that has told of this council first is enough.
+            // The member that has told of this council first is enough. But one of the first release may only repeat the
+            // announcement of another member, and then an operator cannot recover the council there.
+            let is_old = |it: &RememberedCouncil| {
+                it.member().is_some_and(|at| protocols.swim.reads_short_details(at))
+            };
+            if is_old(&self.memory) && !is_old(&new) && new.is_member_live(protocols) {
+                self.memory = new;
+            }
         } else if outranks(&protocols.council, &new.announcement, &self.memory.announcement)
             && !self.memory.is_of(protocols.own_address())
         {

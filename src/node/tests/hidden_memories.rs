@@ -182,3 +182,21 @@ fn preferring_a_memory_that_is_stored_is_needed() {
         founder_stores_a_remembered_council_beside_a_later_first_version,
     );
 }
+
+#[test]
+fn member_of_a_later_release_is_named_whichever_is_heard_first() {
+    // These two members have never voted, so neither has the replicated state.
+    let mut lost = Cluster::founded(4);
+    lost.run(10_000);
+    assert_eq!(lost.voters(0), [1, 4, 5]);
+    let [of_later, of_old] = [2, 1].map(|at| lost.remove(at).disk.unwrap());
+    for members in [[(3, &of_old), (5, &of_later)], [(5, &of_later), (3, &of_old)]] {
+        let mut cluster = Cluster { first_release: std::vec![3], ..Cluster::a_day_later(50) };
+        let worker = cluster.start_with_claim(4);
+        for (host, record) in members {
+            cluster.start(host, Some(record));
+            cluster.run(10_000);
+        }
+        assert_eq!(cluster.hosts[worker].node.remembering_member(), Some(address(5)));
+    }
+}
