@@ -18,7 +18,7 @@ const DOUBT: &str = "no leader: a member has said that this cluster has ended. I
 
 /// What to do if the members belong to two councils.
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
-Unless they merge, keep the one with the only leader or the greater token; stop midge on all nodes \
+Unless they merge, keep the one with the only leader or the greater token; kill midge on all nodes \
 of the other one, then remove the file `council` from their state directories, then start them";
 
 /// Says what keeps an outsider out, and which options to check. The text follows the word "but".
@@ -454,7 +454,8 @@ impl<const N: usize> Summary<'_, N> {
         write!(
             f,
             "{more}. If the cluster runs at other addresses, join it: midge join HOST. If all its nodes are gone for \
-             good, remove them from the seeds, and the file `peers` from the state directory"
+             good, give each remaining node the others as its seeds instead: nodes that do not know each other found \
+             separate clusters. Only a node that is alone needs no seeds, and then no file `peers` in its state directory"
         )
     }
 
@@ -482,7 +483,7 @@ impl<const N: usize> Summary<'_, N> {
             f.write_str(if member == self.node.council().me().address {
                 " remembers one whose voters are away: start them, or see midge recover --plan there"
             } else {
-                " remembers one that has no leader; midge status there says why"
+                " remembers one that has no leader; see midge status there, or midge recover --plan here"
             })
         } else if let Some(source) = plain_source {
             write!(
@@ -538,7 +539,10 @@ impl<const N: usize> Summary<'_, N> {
                     )
                 }
             }
-        } else if let Some(why) = self.voting.not_founding {
+        } else if let Some(why) = self.voting.not_founding
+            // The council that this node knew then has ended since.
+            && why != FoundError::Known
+        {
             write!(f, "none is founded here: {why}")?;
             if why == FoundError::NotListed {
                 f.write_str(

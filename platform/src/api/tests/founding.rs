@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use midge::council::Constants;
+use midge::council::{Constants, EndedCouncil, Term};
+use midge::node::FoundError;
 use midge::seal::{Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
 
 use super::cluster::{founded, id, started, world};
@@ -37,7 +38,9 @@ fn founder_names_the_seeds_that_it_waits_for() {
     world.run_ms(20_000);
     let why = "no council: it is founded when a seed answers: 10.0.0.6:6434, 10.0.0.7:6434, 10.0.0.8:6434, .... If \
                the cluster runs at other addresses, join it: midge join HOST. If all its nodes are gone for good, \
-               remove them from the seeds, and the file `peers` from the state directory";
+               give each remaining node the others as its seeds instead: nodes that do not know each other found \
+               separate clusters. Only a node that is alone needs no seeds, and then no file `peers` in its state \
+               directory";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], why);
 }
 
@@ -83,6 +86,23 @@ fn status_advises_to_join_the_cluster_of_the_founding_claim() {
     let why = "no council: node-1 holds the founding claim, but has not founded the council yet; midge status there \
                says why";
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], why);
+}
+
+/// The node knew a council when it started, so it founded none. Later, that council has ended.
+#[test]
+fn status_says_that_a_council_has_ended_although_it_has_prevented_a_founding() {
+    let mut cluster = started(1);
+    let ended =
+        EndedCouncil { cluster: 1 << 63 | 7 << 32, term: Term::at_unix_secs(1_800_000_000) };
+    assert!(cluster.nodes[0].note_ended_council(START, ended, 0));
+    let mut world = world(cluster);
+    world.run_ms(20_000);
+    world.app.voting.not_founding = Some(FoundError::Known);
+    let trouble = world.request_json("GET /v1/leader").1["trouble"].take();
+    assert!(
+        trouble.as_str().unwrap().starts_with("no council: the last one has ended"),
+        "{trouble}"
+    );
 }
 
 /// A node with the founding claim does not wait until a seed answers. The node in this test waits only for a clock.
