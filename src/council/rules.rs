@@ -365,6 +365,8 @@ pub enum Rule {
     AwaitSecondMemory,
     /// A member that knows no leader announces the council that it remembers whenever it sends its details.
     TellMemoryWithDetails,
+    /// A node that has transferred its leadership in order to stop follows no transfer to itself.
+    RefuseReturnedLeadership,
 }
 
 impl From<Rule> for u32 {

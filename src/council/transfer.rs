@@ -51,6 +51,14 @@ impl Council {
         Ok(())
     }
 
+    /// Like [`transfer`](Self::transfer) to any voter, as the last step of a stop. The successor may be stopping, too. It
+    /// must not pass the leadership back, term after term.
+    pub(crate) fn make_last_transfer(&mut self, now: &Now) -> Result<(), ChangeError> {
+        self.transfer(now, NOBODY)?;
+        self.participation.has_made_last_transfer = self.follows(Rule::RefuseReturnedLeadership);
+        Ok(())
+    }
+
     /// Returns the successor if a transfer is possible now.
     pub(super) fn check_transfer(&self, now: &Now, to: u64) -> Result<u64, ChangeError> {
         self.check_may_propose(now)?;
@@ -214,7 +222,8 @@ impl Council {
 
     /// Starts an election, because the leader has asked this node to take over.
     pub(super) fn start_transferred_election(&mut self, now: &Now) {
-        if self.record.state.configuration.contains(self.settings.me.id) {
+        let is_voter = self.record.state.configuration.contains(self.settings.me.id);
+        if is_voter && !self.participation.has_made_last_transfer {
             self.start_election(now);
             self.election.mark_transfer();
         }

@@ -308,14 +308,11 @@ fn look_for_successor<const N: usize>(
             || is_leaving && council.has_only_slow_voters(now);
         if has_other_voters && !changes_voters && !leads_first {
             let council = &mut protocols.council;
-            // A node that only stops has already checked the disks of the voters.
-            let to = if is_leaving {
-                council.prepare_transfer(&clocks, NOBODY, false)
-            } else {
-                Ok(Some(NOBODY))
-            };
-            if let Ok(Some(to)) = to {
-                // If the transfer is refused, the next run tries again.
+            // If the transfer is refused, the next run tries again.
+            if !is_leaving {
+                // A node that only stops has already checked the disks of the voters.
+                let _ = council.make_last_transfer(&clocks);
+            } else if let Ok(Some(to)) = council.prepare_transfer(&clocks, NOBODY, false) {
                 let _ = council.transfer(&clocks, to);
             }
         }

@@ -75,6 +75,7 @@ mod shutdown_faults;
 mod slow_disks;
 mod slow_elections;
 mod split_followers;
+mod stops_together;
 mod tokens;
 mod told_claims;
 mod traces;

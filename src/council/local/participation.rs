@@ -22,6 +22,8 @@ pub(crate) struct Participation {
     pub(crate) is_stopping: bool,
     /// Its newest version when it began to stop.
     pub(crate) version_at_stop: Version,
+    /// It has transferred its leadership as the last step of its stop. So it follows no transfer to itself.
+    pub(crate) has_made_last_transfer: bool,
     /// `Council::stop_leading` was called, because the process is about to end. The node still votes, but does not
     /// become a candidate.
     pub(crate) has_stopped_leading: bool,
@@ -76,6 +78,7 @@ impl Participation {
         unsaved_for: Duration::ZERO,
         is_stopping: false,
         version_at_stop: Version::ZERO,
+        has_made_last_transfer: false,
         has_stopped_leading: false,
         checks_end: false,
         has_removed_itself: false,

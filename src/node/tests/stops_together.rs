@@ -1,0 +1,64 @@
+//! Several voters stop or leave at almost the same time. Each election costs a term. The tokens of the next cluster are
+//! greater only if this one has used fewer terms than it has lived seconds.
+
+use super::*;
+
+type End = fn(&mut Node<16>, Instant);
+
+/// Ends the nodes in this order, `gap_ms` apart, and removes each one when it may exit. Other hosts have crashed just
+/// before. Returns how many terms that takes.
+fn terms_of_shutdown(ends: &[(u8, End)], gap_ms: u64) -> u64 {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(40_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.distant = (1..=3).map(|host| (host, Duration::from_micros(500))).collect();
+    cluster.hosts.retain(|host| ends.iter().any(|(it, _)| *it == host.number()));
+    cluster.run(700);
+    let term = |host: &Host| u64::from(host.node.council().record().term.number());
+    let first = term(&cluster.hosts[0]);
+    let mut last = first;
+    let mut due = ends.iter().zip((0..).map(|at| at * gap_ms)).peekable();
+    for ms in 0..40_000 {
+        while let Some(((host, end), _)) = due.next_if(|(_, at_ms)| *at_ms == ms) {
+            let at = cluster.position(*host);
+            end(&mut cluster.hosts[at].node, cluster.now);
+        }
+        cluster.run(1);
+        last = cluster.hosts.iter().map(term).fold(last, u64::max);
+        cluster.hosts.retain(|host| !host.node.may_stop() && !host.node.has_left());
+        if cluster.hosts.is_empty() {
+            break;
+        }
+    }
+    last - first
+}
+
+#[test]
+fn voters_that_stop_together_do_not_pass_the_leadership_back_and_forth() {
+    let (stop, leave): (End, End) = (Node::stop, Node::leave);
+    let orders: [&[(u8, End)]; 9] = [
+        &[(1, stop), (2, stop)],
+        &[(2, stop), (1, stop)],
+        &[(1, stop), (2, leave)],
+        &[(1, leave), (2, stop)],
+        &[(1, leave), (2, leave)],
+        &[(1, stop), (2, stop), (3, stop)],
+        &[(3, stop), (2, stop), (1, stop)],
+        &[(2, stop), (1, leave), (3, stop)],
+        &[(2, leave), (1, stop), (3, stop)],
+    ];
+    for (case, ends) in orders.iter().enumerate() {
+        for gap_ms in [0, 10, 25, 40] {
+            let terms = terms_of_shutdown(ends, gap_ms);
+            assert!(terms <= 2, "{terms} terms in case {case}, {gap_ms} ms apart");
+        }
+    }
+}
+
+#[test]
+fn refusing_a_returned_leadership_is_needed() {
+    assert_needed(
+        Rule::RefuseReturnedLeadership,
+        voters_that_stop_together_do_not_pass_the_leadership_back_and_forth,
+    );
+}
