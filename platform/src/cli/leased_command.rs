@@ -338,8 +338,8 @@ impl LeasedCommand {
         }
         if wrapper.overrun() > Duration::ZERO {
             complain(format_args!(
-                "{command} may have run for {} ms after the lease, because midge was paused or got no processor \
-                 time. To allow for short delays, give all nodes a longer --start-delay",
+                "{command} may have run for {} ms after the lease, because the machine has slept, or midge was \
+                 paused or got no processor time. To allow for short delays, give all nodes a longer --start-delay",
                 wrapper.overrun().as_micros().div_ceil(1_000)
             ));
         }
