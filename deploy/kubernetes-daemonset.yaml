@@ -10,8 +10,11 @@
 # Keep the config map while the cluster lives. If all machines were replaced at the same time, delete it, so that the
 # new machines can start a new cluster: kubectl delete configmap midge-default
 #
-# `kubectl delete -f kubernetes-daemonset.yaml` leaves the config map behind, and /var/lib/midge on each machine. To remove
-# everything, delete these, too.
+# To remove the cluster, first end its pods, which need their service account until then. At last, remove /var/lib/midge
+# on each machine:
+#
+#   kubectl delete daemonset midge --cascade=foreground
+#   kubectl delete -f kubernetes-daemonset.yaml --ignore-not-found && kubectl delete configmap midge-default
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: midge}
@@ -21,6 +24,7 @@ kind: Role
 metadata: {name: midge}
 rules:
 - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+# The map is called midge-CLUSTER. If you set MIDGE_CLUSTER, change this name, too.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [midge-default], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,5 +1,5 @@
 # Three pods that start a cluster together. They keep their votes when they restart, also at other addresses. Other pods
-# of the namespace can join with MIDGE_JOIN=midge.
+# of the namespace can join with MIDGE_JOIN=midge and MIDGE_VOTER=never. Otherwise they may get the votes, and end with them.
 #
 #   kubectl apply -f kubernetes-statefulset.yaml && kubectl exec midge-0 -- midge members
 #

@@ -8,7 +8,10 @@
 # start a new cluster. If all pods were deleted before they could leave, delete it, too:
 # kubectl delete configmap midge-default
 #
-# `kubectl delete -f kubernetes.yaml` leaves the config map behind. Delete it, too, or the next pods will have no leader.
+# To remove the cluster, first end its pods, which need their service account until then:
+#
+#   kubectl delete deployment midge --cascade=foreground
+#   kubectl delete -f kubernetes.yaml --ignore-not-found && kubectl delete configmap midge-default
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: midge}
@@ -18,6 +21,7 @@ kind: Role
 metadata: {name: midge}
 rules:
 - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+# The map is called midge-CLUSTER. If you set MIDGE_CLUSTER, change this name, too.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [midge-default], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
