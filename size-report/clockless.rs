@@ -63,8 +63,8 @@ impl<'p> Clock<'p> {
         black_box(None)
     }
 
-    pub(crate) fn read_markers(&mut self) -> [Option<u64>; 2] {
-        black_box([None; 2])
+    pub(crate) fn read_markers(&mut self) -> disruptions::Markers {
+        black_box(disruptions::Markers { of_device: None, of_segment: None })
     }
 
     pub(crate) fn vm_generation(&self) -> Option<u64> {
