@@ -479,14 +479,16 @@ impl Seeds {
         !self.names.is_empty()
     }
 
-    /// Whether a name leads to a member that answers, or to this node itself.
+    /// Whether a name leads to a member that answers, or to this node itself. A name whose last lookup has found nothing
+    /// keeps its addresses, but does not count: its hosts may be gone, and others may come at any time.
     pub(crate) fn has_live_name<const N: usize>(&self, node: &Node<N>) -> bool {
         let is_live = |address| match node.member(address) {
             Some(member) => member.state == State::Alive,
             // `sync` leaves out only this node's own addresses. So an address that is no seed of the node is its own.
             None => !node.seeds().contains(&address),
         };
-        self.found.iter().any(|found| found.name != 0 && is_live(found.address))
+        let answers = |number| self.names.iter().any(|name| name.number == number && name.answers);
+        self.found.iter().any(|found| answers(found.name) && is_live(found.address))
     }
 
     /// Whether the last lookup of a name has found no address, or there has been none yet.

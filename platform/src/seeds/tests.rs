@@ -430,7 +430,9 @@ fn name_with_an_address_of_this_node_counts_as_live() {
     agent.add(Source::Options, "seeds.example").unwrap();
     // The machine also has the address 10.0.0.3.
     let is_own = |seed, _| [1, 3].map(address).contains(&seed);
-    for (hosts, is_live) in [(&[][..], false), (&[2], false), (&[2, 3], true), (&[1, 2], true)] {
+    for (hosts, is_live) in
+        [(&[][..], false), (&[2], false), (&[2, 3], true), (&[1, 2], true), (&[], false)]
+    {
         look_up(&mut agent, Instant::ZERO, hosts, Outcome::Whole);
         agent.seeds.sync(&mut agent.node, Instant::ZERO, &is_own);
         assert_eq!(agent.seeds.has_live_name(&agent.node), is_live, "{hosts:?}");
