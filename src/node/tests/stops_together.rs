@@ -14,7 +14,7 @@ fn terms_of_shutdown(ends: &[(u8, End)], gap_ms: u64) -> u64 {
     cluster.distant = (1..=3).map(|host| (host, Duration::from_micros(500))).collect();
     cluster.hosts.retain(|host| ends.iter().any(|(it, _)| *it == host.number()));
     cluster.run(700);
-    let term = |host: &Host| u64::from(host.node.council().record().term.number());
+    let term = |host: &Host| host.node.council().record().term.number();
     let first = term(&cluster.hosts[0]);
     let mut last = first;
     let mut due = ends.iter().zip((0..).map(|at| at * gap_ms)).peekable();
