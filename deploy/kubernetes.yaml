@@ -7,6 +7,8 @@
 # Keep the config map while the cluster lives. If you scale to zero, the last pod changes it, so that later pods can
 # start a new cluster. If all pods were deleted before they could leave, delete it, too:
 # kubectl delete configmap midge-default
+# But first make sure that their processes have ended. After `kubectl delete pod --force`, or if you have deleted a Node,
+# a pod that Kubernetes no longer lists may go on leading for 200 s, or for as long as its machine is cut off.
 #
 # To remove the cluster, first end its pods, which need their service account until then:
 #
