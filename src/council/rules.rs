@@ -367,6 +367,8 @@ pub enum Rule {
     TellMemoryWithDetails,
     /// A node that has transferred its leadership in order to stop follows no transfer to itself.
     RefuseReturnedLeadership,
+    /// A leader that is not to vote does not repeat a failed transfer, even while another voter leaves.
+    PauseUrgentTransfers,
 }
 
 impl From<Rule> for u32 {

@@ -195,15 +195,21 @@ pub(super) fn update_voters<const N: usize>(
     // If the council refuses the step, the next call tries again.
     let _ = match step {
         Step::CheckDisks => council.renew_version(&clocks),
-        // If the successor fails, a leader with a disk is elected again.
-        Step::Transfer(to) if is_urgent && council.poll_persist().is_none() => {
-            council.transfer(&clocks, to)
+        Step::Transfer(to) => {
+            let checked = if is_urgent && council.poll_persist().is_none() {
+                Ok(Some(to))
+            } else {
+                council.prepare_transfer(&clocks, to, is_at_stop)
+            };
+            let Ok(Some(to)) = checked else { return };
+            // If the successor fails while a voter leaves, a leader with a disk is elected again.
+            let begun = if is_urgent {
+                council.transfer(&clocks, to)
+            } else {
+                council.give_way(&clocks, to)
+            };
+            begun.map(|()| watch.note_given_way(now))
         }
-        Step::Transfer(to) => match council.prepare_transfer(&clocks, to, is_at_stop) {
-            Ok(Some(to)) if is_urgent => council.transfer(&clocks, to),
-            Ok(Some(to)) => council.give_way(&clocks, to).map(|()| watch.note_given_way(now)),
-            waiting => waiting.map(drop),
-        },
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(_) if raise(council) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),

@@ -91,12 +91,15 @@ impl<const N: usize> Review<'_, N> {
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
     /// usually replaces the other voters that leave first, and then `shutdown.rs` transfers its leadership.
     pub(super) fn next_leader(&self) -> Option<u64> {
-        // If this leader was elected again after it gave way, it does not interrupt the leadership again and again.
-        if self.is_only_voter() || !self.is_urgent && self.watch.has_just_given_way(self.now) {
+        let council = &self.protocols.council;
+        let has_failed_disk = self.watch.is_useless(self.now, self.me());
+        // If this leader was elected again after a transfer, it does not interrupt the leadership again and again. One
+        // that leaves has its own limit, and one with a failed disk could not store the replacement of a voter.
+        let may_repeat = self.is_urgent
+            && (self.is_leaving || has_failed_disk || !council.follows(Rule::PauseUrgentTransfers));
+        if self.is_only_voter() || !may_repeat && self.watch.has_just_given_way(self.now) {
             return None;
         }
-        let has_failed_disk = self.watch.is_useless(self.now, self.me());
-        let council = &self.protocols.council;
         let others = self.voters().iter().filter(|voter| voter.id != self.me());
         if self.is_urgent && has_failed_disk && others.clone().any(|it| self.may_succeed(it)) {
             // Voters that leave still vote. So one of them can lead instead of a leader that could not store their
