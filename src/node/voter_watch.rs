@@ -76,6 +76,9 @@ pub(super) struct VoterWatch {
     has_passed_on: bool,
     /// When this leader last gave way to another voter, in this term or an earlier one.
     given_way_at: Option<Instant>,
+    /// The same for an urgent transfer, which it makes while a voter leaves. Such a transfer fails more easily, so it
+    /// delays no ordinary one.
+    urgent_transfer_at: Option<Instant>,
     /// Until when all members that may stay count as within reach.
     reaches_all_until: Instant,
     pub(super) trials: Trials,
@@ -97,6 +100,7 @@ impl VoterWatch {
         leaving_since: None,
         has_passed_on: false,
         given_way_at: None,
+        urgent_transfer_at: None,
         reaches_all_until: Instant::ZERO,
         trials: Trials::NONE,
         search: Search::NONE,
@@ -114,9 +118,16 @@ impl VoterWatch {
         let now = clocks.mono;
         let Record { term, state, .. } = council.record();
         if *term != self.term {
-            let Self { has_passed_on, given_way_at, .. } = *self;
+            let Self { has_passed_on, given_way_at, urgent_transfer_at, .. } = *self;
             let silences = core::mem::replace(&mut self.silences, Silences::NONE);
-            *self = Self { term: *term, has_passed_on, given_way_at, silences, ..Self::NONE };
+            *self = Self {
+                term: *term,
+                has_passed_on,
+                given_way_at,
+                urgent_transfer_at,
+                silences,
+                ..Self::NONE
+            };
         }
         if state.id != self.newest || state.id != council.committed() {
             self.written_at = now;
@@ -231,12 +242,15 @@ impl VoterWatch {
         self.has_passed_on = true;
     }
 
-    pub(super) fn has_just_given_way(&self, now: Instant) -> bool {
-        self.given_way_at.is_some_and(|at| now.since(at) < GIVE_WAY_INTERVAL)
+    /// Whether this leader has lately made a transfer of this kind.
+    pub(super) fn has_just_given_way(&self, now: Instant, is_urgent: bool) -> bool {
+        let last = if is_urgent { self.urgent_transfer_at } else { self.given_way_at };
+        last.is_some_and(|at| now.since(at) < GIVE_WAY_INTERVAL)
     }
 
-    pub(super) const fn note_given_way(&mut self, now: Instant) {
-        self.given_way_at = Some(now);
+    pub(super) const fn note_given_way(&mut self, now: Instant, is_urgent: bool) {
+        let last = if is_urgent { &mut self.urgent_transfer_at } else { &mut self.given_way_at };
+        *last = Some(now);
     }
 
     /// Notes that the only voter checks its disk. It stores its record again, without a new version.

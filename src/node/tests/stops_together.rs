@@ -96,3 +96,19 @@ fn pausing_urgent_transfers_is_needed() {
         leader_that_must_not_vote_does_not_repeat_its_transfer_while_a_voter_leaves,
     );
 }
+
+#[test]
+fn leader_that_must_not_vote_soon_loses_its_vote_after_a_failed_urgent_transfer() {
+    let mut cluster = Cluster::founded_with(Constants::UNCHOSEN, 3);
+    cluster.run(40_000);
+    let [leaving, successor] = [1, 2].map(|at| cluster.position(cluster.voters(0)[at]));
+    cluster.hosts[successor].disk_hangs = true;
+    cluster.run(500);
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(20);
+    cluster.hosts[leaving].node.leave(cluster.now);
+    cluster.run(2_500);
+    cluster.hosts[successor].disk_hangs = false;
+    cluster.run(30_000);
+    assert!(!cluster.voters(cluster.leader().unwrap()).contains(&1));
+}

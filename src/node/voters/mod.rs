@@ -208,7 +208,7 @@ pub(super) fn update_voters<const N: usize>(
             } else {
                 council.give_way(&clocks, to)
             };
-            begun.map(|()| watch.note_given_way(now))
+            begun.map(|()| watch.note_given_way(now, is_urgent))
         }
         Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
         Step::Change(_) if raise(council) => Ok(()),

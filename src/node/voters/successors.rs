@@ -97,7 +97,8 @@ impl<const N: usize> Review<'_, N> {
         // that leaves has its own limit, and one with a failed disk could not store the replacement of a voter.
         let may_repeat = self.is_urgent
             && (self.is_leaving || has_failed_disk || !council.follows(Rule::PauseUrgentTransfers));
-        if self.is_only_voter() || !may_repeat && self.watch.has_just_given_way(self.now) {
+        let has_to_pause = !may_repeat && self.watch.has_just_given_way(self.now, self.is_urgent);
+        if self.is_only_voter() || has_to_pause {
             return None;
         }
         let others = self.voters().iter().filter(|voter| voter.id != self.me());
