@@ -18,8 +18,8 @@ const DOUBT: &str = "no leader: a member has said that this cluster has ended. I
 
 /// What to do if the members belong to two councils.
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
-Unless they merge, keep the one with the only leader or the greater token; kill midge on all nodes \
-of the other one, and keep it down, then remove the file `council` from their state directories, then start them";
+Unless they merge, keep the one with the only leader or the greater token; kill all agents \
+of the other one, keep them down, remove the file `council` from their state directories, then start them";
 
 /// Says what keeps an outsider out, and which options to check. The text follows the word "but".
 pub(super) const fn barrier_text(barrier: Barrier) -> &'static str {

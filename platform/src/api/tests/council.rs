@@ -24,7 +24,7 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
     let end = "; this node is not a voter: the file `council` is from another address; old voters: \
                3 of 7 answer, 4 needed; new voters: 3 of 7 answer, 4 needed. See: midge recover --plan; \
                is of another council. Unless they merge, keep the one with the only leader or the greater token; \
-               kill midge on all nodes of the other one, and keep it down, then remove the file `council` from their state \
+               kill all agents of the other one, keep them down, remove the file `council` from their state \
                directories, then start them";
     let ids = format!(
         "; {name}, {name} have the same node id, so neither votes: stop midge on the copy, remove the \
@@ -149,7 +149,7 @@ fn status_names_a_member_of_another_council() {
     assert!(
         text.contains(
             "; node-1 is of another council. Unless they merge, keep the one with the only leader or the greater \
-             token; kill midge on all nodes of the other one, and keep it down, then remove"
+             token; kill all agents of the other one, keep them down, remove"
         ),
         "{text}"
     );
