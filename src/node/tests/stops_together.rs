@@ -1,13 +1,10 @@
-//! Several voters stop, leave or give up their votes at almost the same time. Each election costs a term. The tokens of the next cluster are
-//! greater only if this one has used fewer terms than it has lived seconds.
+//! Several voters stop, leave or give up their votes at almost the same time. Each election costs a term. The tokens of
+//! the next cluster are greater only if this one has used fewer terms than it has lived seconds.
 
+use super::old_elections::term;
 use super::*;
 
 type End = fn(&mut Node<16>, Instant);
-
-fn term_of(host: &Host) -> u64 {
-    host.node.council().record().term.number()
-}
 
 /// Ends the nodes in this order, `gap_ms` apart, and removes each one when it may exit. Other hosts have crashed just
 /// before. Returns how many terms that takes.
@@ -18,7 +15,7 @@ fn terms_of_shutdown(ends: &[(u8, End)], gap_ms: u64) -> u64 {
     cluster.distant = (1..=3).map(|host| (host, Duration::from_micros(500))).collect();
     cluster.hosts.retain(|host| ends.iter().any(|(it, _)| *it == host.number()));
     cluster.run(700);
-    let first = term_of(&cluster.hosts[0]);
+    let first = term(&cluster, 0).number();
     let mut last = first;
     let mut due = ends.iter().zip((0..).map(|at| at * gap_ms)).peekable();
     for ms in 0..40_000 {
@@ -27,7 +24,7 @@ fn terms_of_shutdown(ends: &[(u8, End)], gap_ms: u64) -> u64 {
             end(&mut cluster.hosts[at].node, cluster.now);
         }
         cluster.run(1);
-        last = cluster.hosts.iter().map(term_of).fold(last, u64::max);
+        last = (0..cluster.hosts.len()).map(|at| term(&cluster, at).number()).fold(last, u64::max);
         cluster.hosts.retain(|host| !host.node.may_stop() && !host.node.has_left());
         if cluster.hosts.is_empty() {
             break;
@@ -76,7 +73,7 @@ fn leader_that_must_not_vote_does_not_repeat_its_transfer_while_a_voter_leaves()
         for at in (1..4).filter(|at| *at != leaving) {
             cluster.hosts[at].write_time = Duration::from_millis(write_ms);
         }
-        let first = term_of(&cluster.hosts[0]);
+        let first = term(&cluster, 0).number();
         cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
         cluster.run(20);
         cluster.hosts[leaving].node.leave(cluster.now);
@@ -84,7 +81,7 @@ fn leader_that_must_not_vote_does_not_repeat_its_transfer_while_a_voter_leaves()
         let gone = cluster.remove(leaving).number();
         cluster.run_until("a leader", |cluster| cluster.leader().is_some());
         assert!(!cluster.voters(cluster.leader().unwrap()).contains(&gone), "{write_ms} ms");
-        let terms = term_of(&cluster.hosts[0]) - first;
+        let terms = term(&cluster, 0).number() - first;
         assert!(terms <= 3, "{terms} terms at {write_ms} ms");
     }
 }
