@@ -7,7 +7,7 @@
 
 use heapless::Vec;
 
-use super::voters::{Search, Silences, Trials};
+use super::voters::{Search, Silences, Transfers, Trials};
 use crate::council::{Council, DISK_STALL, Now, Record, Term, Version, Voter};
 use crate::limits::COUNCIL_PEERS;
 use crate::time::{Duration, Instant};
@@ -37,9 +37,6 @@ const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The answers of all members count for this long, so that one lost answer does not matter.
 const REACH_TIME: Duration = Duration::from_millis(2_500);
-
-/// A leader that has given way to another voter, and was elected again, tries again after this time.
-const GIVE_WAY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// What the leader has seen of a voter.
 #[derive(Clone, Copy, Debug)]
@@ -72,19 +69,14 @@ pub(super) struct VoterWatch {
     second_chance_at: Option<Instant>,
     /// Since when a voter has been about to give up its vote.
     leaving_since: Option<Instant>,
-    /// In this term or an earlier one, this leader has let another voter look for a successor.
-    has_passed_on: bool,
-    /// When this leader last gave way to another voter, in this term or an earlier one.
-    given_way_at: Option<Instant>,
-    /// The same for an urgent transfer, which it makes while a voter leaves. Such a transfer fails more easily, so it
-    /// delays no ordinary one.
-    urgent_transfer_at: Option<Instant>,
     /// Until when all members that may stay count as within reach.
     reaches_all_until: Instant,
     pub(super) trials: Trials,
     pub(super) search: Search,
     /// This outlasts the term.
     pub(super) silences: Silences,
+    /// So does this.
+    pub(super) transfers: Transfers,
     seen: Vec<Seen, COUNCIL_PEERS>,
 }
 
@@ -98,13 +90,11 @@ impl VoterWatch {
         disk_timeout: Duration::ZERO,
         second_chance_at: None,
         leaving_since: None,
-        has_passed_on: false,
-        given_way_at: None,
-        urgent_transfer_at: None,
         reaches_all_until: Instant::ZERO,
         trials: Trials::NONE,
         search: Search::NONE,
         silences: Silences::NONE,
+        transfers: Transfers::NONE,
         seen: Vec::new(),
     };
 
@@ -118,16 +108,8 @@ impl VoterWatch {
         let now = clocks.mono;
         let Record { term, state, .. } = council.record();
         if *term != self.term {
-            let Self { has_passed_on, given_way_at, urgent_transfer_at, .. } = *self;
             let silences = core::mem::replace(&mut self.silences, Silences::NONE);
-            *self = Self {
-                term: *term,
-                has_passed_on,
-                given_way_at,
-                urgent_transfer_at,
-                silences,
-                ..Self::NONE
-            };
+            *self = Self { term: *term, silences, transfers: self.transfers, ..Self::NONE };
         }
         if state.id != self.newest || state.id != council.committed() {
             self.written_at = now;
@@ -219,8 +201,9 @@ impl VoterWatch {
         self.leaving_since.unwrap_or(now)
     }
 
-    /// Returns whether members that failed to become voters may try again, while the only voter leaves. They may once
-    /// in a term, and again whenever one has declined or taken too long since then: its disk may answer later.
+    /// Returns whether members that failed to become voters may try again, while the only voter gives up its vote.
+    /// They may once in a term, and again whenever one has declined or taken too long since then: its disk may answer
+    /// later.
     pub(super) fn take_second_chance(&mut self, council: &Council, now: Instant) -> bool {
         let is_due = council.has_failed_learners(now)
             && self.second_chance_at.is_none_or(|at| council.may_learners_recover(now, at));
@@ -232,25 +215,6 @@ impl VoterWatch {
 
     pub(super) const fn has_given_second_chance(&self) -> bool {
         self.second_chance_at.is_some()
-    }
-
-    pub(super) const fn has_passed_on(&self) -> bool {
-        self.has_passed_on
-    }
-
-    pub(super) const fn note_passed_on(&mut self) {
-        self.has_passed_on = true;
-    }
-
-    /// Whether this leader has lately made a transfer of this kind.
-    pub(super) fn has_just_given_way(&self, now: Instant, is_urgent: bool) -> bool {
-        let last = if is_urgent { self.urgent_transfer_at } else { self.given_way_at };
-        last.is_some_and(|at| now.since(at) < GIVE_WAY_INTERVAL)
-    }
-
-    pub(super) const fn note_given_way(&mut self, now: Instant, is_urgent: bool) {
-        let last = if is_urgent { &mut self.urgent_transfer_at } else { &mut self.given_way_at };
-        *last = Some(now);
     }
 
     /// Notes that the only voter checks its disk. It stores its record again, without a new version.

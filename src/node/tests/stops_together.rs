@@ -109,3 +109,19 @@ fn leader_that_must_not_vote_soon_loses_its_vote_after_a_failed_urgent_transfer(
     cluster.run(30_000);
     assert!(!cluster.voters(cluster.leader().unwrap()).contains(&1));
 }
+
+#[test]
+fn only_voter_that_must_not_vote_soon_tries_a_slow_successor_again() {
+    let mut cluster = Cluster::founded_with(Constants::UNCHOSEN, 2);
+    cluster.run(40_000);
+    cluster.hosts[1].write_time = Duration::from_secs(6);
+    cluster.run(500);
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(20);
+    cluster.hosts[2].node.leave(cluster.now);
+    cluster.run_until("it has left", |cluster| cluster.hosts[2].node.has_left());
+    cluster.remove(2);
+    cluster.run(25_000);
+    cluster.remove(0);
+    cluster.run_until("the successor leads", |cluster| cluster.leader().is_some());
+}

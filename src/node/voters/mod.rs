@@ -7,6 +7,7 @@ mod search;
 mod silences;
 mod stops;
 mod successors;
+mod transfers;
 mod trials;
 
 use heapless::Vec;
@@ -16,6 +17,7 @@ pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_
 pub(super) use self::search::Search;
 pub(super) use self::silences::Silences;
 pub(super) use self::successors::probe_successors;
+pub(super) use self::transfers::Transfers;
 pub(super) use self::trials::Trials;
 use super::id_conflicts::IdConflicts;
 use super::protocols::{Protocols, is_live, may_be_live};
@@ -208,9 +210,11 @@ pub(super) fn update_voters<const N: usize>(
             } else {
                 council.give_way(&clocks, to)
             };
-            begun.map(|()| watch.note_given_way(now, is_urgent))
+            begun.map(|()| watch.transfers.note_given_way(now, is_urgent))
         }
-        Step::PassOn => council.transfer(&clocks, NOBODY).map(|()| watch.note_passed_on()),
+        Step::PassOn => {
+            council.transfer(&clocks, NOBODY).map(|()| watch.transfers.note_passed_on())
+        }
         Step::Change(_) if raise(council) => Ok(()),
         Step::Change(voters) => council.change_voters(&clocks, &voters),
         Step::Try(voters) => council.try_voters(&clocks, &voters).map(|()| links.end_spare()),
@@ -268,9 +272,9 @@ enum Step {
     SearchSpare(Voter),
     /// It tries another member instead of the learner with this id.
     PassOver(u64),
-    /// It leaves as the only voter, and has found no successor. It passes over members that have lately failed to
-    /// become voters, for example because they are too far away. The distance of an only voter does not matter, so it
-    /// tries these members again.
+    /// It gives up the only vote, and has found no successor. It passes over members that have lately failed to become
+    /// voters, for example because they are too far away. The distance of an only voter does not matter, so it tries
+    /// these members again.
     RetryLearners,
 }
 
@@ -349,7 +353,7 @@ impl<const N: usize> Review<'_, N> {
             return Some(Step::RetryLearners);
         }
         let needs_successor = || {
-            (self.is_leaving && self.is_only_voter() || self.delays_last_choice())
+            (self.gives_up_vote && self.is_only_voter() || self.delays_last_choice())
                 && !self.has_hopeful_learner()
         };
         match self.next_voters() {

@@ -83,7 +83,7 @@ impl<const N: usize> Review<'_, N> {
         };
         let can_lead = |c: PossibleVoter| c.answers && self.voters().contains(&c.voter);
         would_be_alone
-            && !self.watch.has_passed_on()
+            && !self.watch.transfers.has_passed_on()
             && others().any(|(member, _)| may_stay(council, &member) && !is_reached(&member))
             && others().map(|row| self.describe(row)).any(can_lead)
     }
@@ -97,7 +97,8 @@ impl<const N: usize> Review<'_, N> {
         // that leaves has its own limit, and one with a failed disk could not store the replacement of a voter.
         let may_repeat = self.is_urgent
             && (self.is_leaving || has_failed_disk || !council.follows(Rule::PauseUrgentTransfers));
-        let has_to_pause = !may_repeat && self.watch.has_just_given_way(self.now, self.is_urgent);
+        let has_to_pause =
+            !may_repeat && self.watch.transfers.has_just_given_way(self.now, self.is_urgent);
         if self.is_only_voter() || has_to_pause {
             return None;
         }
