@@ -95,6 +95,7 @@
 //! - `job`: a command that runs only while a lease is held
 //! - [`council_file`]: the file with the votes and promises of the node
 //! - [`clock`]: true time, from the ClockBound daemon; [`monotonic`]: monotonic time
+//! - `clock_steps`: notices steps of the monotonic clock
 //! - [`arena`]: the small allocator of the program `midge`
 //! - `group`: looks up user groups in `/etc/group`
 //! - [`locks`], [`messages`]: the locks and the messages of this agent's clients
@@ -118,6 +119,7 @@ pub mod arena;
 mod child;
 mod cli;
 pub mod clock;
+mod clock_steps;
 pub mod council_file;
 pub mod dns;
 mod embedded;

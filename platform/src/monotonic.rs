@@ -12,6 +12,9 @@
 //! The same function adds the sleep to `CLOCK_REALTIME_COARSE`, which is much cheaper to read. So the reader measures
 //! the sleep only if that clock has changed, which it also does at each tick of the kernel.
 //!
+//! If a process is restored from a checkpoint, `CLOCK_MONOTONIC_RAW` may step. Such a step counts as a sleep, and the
+//! time does not go back.
+//!
 //! All these clocks are in the vDSO (`lib/vdso/gettimeofday.c`), so a reading normally makes no system call.
 //! `docs/council.md` says more, under "The clock of the agent".
 
@@ -25,6 +28,8 @@ use nix::sys::signal::{SigEvent, SigevNotify, Signal};
 use nix::sys::time::{TimeSpec, TimeValLike};
 use nix::sys::timer::Timer;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+
+use crate::clock_steps::Steps;
 
 /// If reading the clocks takes longer than this, something has interrupted the reader. Then it reads them again.
 const APART_NS: i64 = 10_000;
@@ -55,8 +60,8 @@ pub fn now() -> Instant {
 }
 
 /// The time of [`now`], and for how long the machine has slept, in nanoseconds. If the second number has grown since an
-/// earlier call, the machine has slept in between. The number alone means nothing, because a time namespace can shift
-/// it.
+/// earlier call, the machine has slept in between, or the clock has stepped. The number alone means nothing, because a
+/// time namespace can shift it.
 ///
 /// Linux may measure a sleep with an error of about a second. So no lease may depend on a span that contains a sleep.
 #[must_use]
@@ -81,36 +86,45 @@ struct Sleep {
     slept_ns: AtomicI64,
     /// `CLOCK_REALTIME_COARSE` before that measurement.
     tick_ns: AtomicI64,
+    steps: Steps,
 }
 
 impl Sleep {
     const fn new() -> Self {
-        Self { slept_ns: AtomicI64::new(UNKNOWN), tick_ns: AtomicI64::new(UNKNOWN) }
+        Self {
+            slept_ns: AtomicI64::new(UNKNOWN),
+            tick_ns: AtomicI64::new(UNKNOWN),
+            steps: Steps::new(),
+        }
     }
 
-    /// Returns for how long the machine has slept, and `CLOCK_MONOTONIC_RAW`.
+    /// Returns for how long the machine has slept, steps included, and `CLOCK_MONOTONIC_RAW`.
     fn read(&self, clock_ns: impl Fn(libc::clockid_t) -> i64) -> (i64, i64) {
         let tick = clock_ns(libc::CLOCK_REALTIME_COARSE);
         // The tick is 0 if the system cannot tell the time.
         if tick != 0 && tick == self.tick_ns.load(Ordering::Acquire) {
-            return (self.slept_ns.load(Ordering::Relaxed), clock_ns(libc::CLOCK_MONOTONIC_RAW));
+            let slept = self.slept_ns.load(Ordering::Relaxed) + self.steps.added_ns();
+            return (slept, clock_ns(libc::CLOCK_MONOTONIC_RAW));
         }
-        let measured = self.measure(&mut || Reading::take(&clock_ns));
+        let last = self.steps.last_check();
+        let (slept, Reading { monotonic, raw, .. }) =
+            self.measure(&mut || Reading::take(&clock_ns));
+        self.steps.check(last, (monotonic, raw), || clock_ns(libc::CLOCK_MONOTONIC));
         self.tick_ns.store(tick, Ordering::Release);
-        measured
+        (slept + self.steps.added_ns(), raw)
     }
 
     /// Two threads may measure the same sleep a little differently. So both use the value that was stored first.
-    fn measure(&self, take: &mut impl FnMut() -> Reading) -> (i64, i64) {
+    fn measure(&self, take: &mut impl FnMut() -> Reading) -> (i64, Reading) {
         let mut noted = self.slept_ns.load(Ordering::Relaxed);
         loop {
-            let (slept, raw) = read(noted, take);
+            let (slept, reading) = read(noted, take);
             if slept == noted {
-                return (slept, raw);
+                return (slept, reading);
             }
             match self.slept_ns.compare_exchange(noted, slept, Ordering::Relaxed, Ordering::Relaxed)
             {
-                Ok(_) => return (slept, raw),
+                Ok(_) => return (slept, reading),
                 Err(other) => noted = other,
             }
         }
@@ -168,15 +182,14 @@ fn long_clock_ns(clock: libc::clockid_t) -> i64 {
     time[0] * 1_000_000_000 + time[1]
 }
 
-/// Returns for how long the machine has slept, and `CLOCK_MONOTONIC_RAW`. `noted` is the sleep that was measured
-/// before. The function returns `noted` again, unless the clocks show clearly more sleep. So reading errors do not
-/// change the time.
+/// Returns for how long the machine has slept, and the last reading. `noted` is the sleep that was measured before. The
+/// function returns `noted` again, unless the clocks show clearly more sleep. So reading errors do not change the time.
 #[inline]
-fn read(noted: i64, take: &mut impl FnMut() -> Reading) -> (i64, i64) {
+fn read(noted: i64, take: &mut impl FnMut() -> Reading) -> (i64, Reading) {
     let reading = take();
     let more = reading.slept().saturating_sub(noted);
     if (-APART_NS..=ERROR_NS).contains(&more) {
-        return (noted, reading.raw);
+        return (noted, reading);
     }
     read_again(noted, reading, take)
 }
@@ -188,7 +201,11 @@ fn read(noted: i64, take: &mut impl FnMut() -> Reading) -> (i64, i64) {
 /// one, because Linux freezes the programs more than [`APART_NS`] before it stops the clocks. The second reading shows
 /// the sleep.
 #[cold]
-fn read_again(noted: i64, mut reading: Reading, take: &mut impl FnMut() -> Reading) -> (i64, i64) {
+fn read_again(
+    noted: i64,
+    mut reading: Reading,
+    take: &mut impl FnMut() -> Reading,
+) -> (i64, Reading) {
     let mut slept = reading.slept();
     for _ in 1..READINGS {
         let before = reading.raw;
@@ -199,7 +216,7 @@ fn read_again(noted: i64, mut reading: Reading, take: &mut impl FnMut() -> Readi
         }
     }
     let slept = if slept.saturating_sub(noted) > ERROR_NS { slept } else { noted };
-    (slept, reading.raw)
+    (slept, reading)
 }
 
 /// Rings before a deadline on the clock of [`now`]. A timeout of epoll(7) or poll(2) may come too late, because its
@@ -322,7 +339,8 @@ mod tests {
         }
 
         fn read(&mut self, noted: i64) -> (i64, i64) {
-            read(noted, &mut || self.take())
+            let (slept, reading) = read(noted, &mut || self.take());
+            (slept, reading.raw)
         }
     }
 
@@ -367,6 +385,20 @@ mod tests {
             assert_eq!(sleep.read(clocks).0, HOUR_NS, "after call {last_awake}");
             let before = calls.get();
             assert_eq!((sleep.read(clocks).0, calls.get()), (HOUR_NS, before + 2));
+        }
+    }
+
+    #[test]
+    fn step_of_the_raw_clock_counts_as_a_sleep_and_the_time_goes_on() {
+        for step in [-HOUR_NS, HOUR_NS] {
+            let sleep = Sleep::new();
+            let read = |passed, step| {
+                sleep.read(|it| passed + if it == libc::CLOCK_MONOTONIC_RAW { step } else { 0 })
+            };
+            let (before, after) = (read(MS_NS, 0), read(2 * MS_NS, step));
+            assert!(after.0 > before.0 && after.0 + after.1 > before.0 + before.1, "{after:?}");
+            assert_eq!(read(2 * MS_NS, step), after, "within the same tick");
+            assert_eq!(read(3 * MS_NS, step), (after.0, after.1 + MS_NS));
         }
     }
 

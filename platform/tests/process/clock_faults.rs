@@ -122,3 +122,17 @@ fn leader_steps_down_after_its_machine_slept() {
     council.leader_after(leader.token);
     council.check_claims();
 }
+
+/// A step back would lengthen the lease of a leader, and a step forward would shorten the promise of a voter.
+#[test]
+fn agent_notices_a_step_of_its_clock() {
+    for step_ms in [-20_000, 20_000] {
+        let council = start_council([("STEP_MS", step_ms); 3]);
+        let leader = council.leader_after(0);
+        let agent = &council.agents[leader.agent];
+        let answer = agent.get("/v1/leader?step").expect("an answer");
+        assert_eq!(answer["valid"], "no", "{step_ms} ms: {answer}");
+        agent.wait_for_log(&["warn disruption=slept"]);
+        council.leader_after(leader.token);
+    }
+}
