@@ -133,12 +133,13 @@ impl<const N: usize> Protocols<N> {
         self.clock.reading.project_to(now, drift_ppm.max(Constants::DEFAULT.drift_ppm))
     }
 
-    /// Unix time in seconds, by the best clock that this node has; 0 without a clock.
+    /// Unix time in seconds; 0 without a clock. A window of true time only corrects the rough Unix time, because it may
+    /// be minutes wide.
     pub(super) fn unix_secs(&self, now: Instant) -> u64 {
-        match self.clocks(now).window {
-            Some(window) => window.earliest_ns().max(0) as u64 / 1_000_000_000,
-            None => self.clock.unix_secs(now),
-        }
+        let rough = self.clock.unix_secs(now);
+        let Some(window) = self.clocks(now).window else { return rough };
+        let secs = |ns: i64| ns.max(0) as u64 / 1_000_000_000;
+        rough.min(secs(window.latest_ns())).max(secs(window.earliest_ns()))
     }
 
     #[inline(never)]

@@ -403,3 +403,19 @@ fn recovery_is_refused_if_tokens_cannot_rise_any_more() {
     assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Err(RecoverError::Unknown));
     assert_eq!(cluster.hosts[0].node.recover(cluster.now), Err(RecoverError::Unknown));
 }
+
+/// A daemon that has just started may give a window of minutes. Its start is before the last token of a recent council.
+#[test]
+fn first_token_is_the_unix_time_within_the_window_of_true_time() {
+    let unix_secs = IN_2027.as_micros() / 1_000_000;
+    for (window, expected) in [([-60, 60], 0), ([30, 90], 30), ([-90, -30], -30)] {
+        let mut cluster = Cluster { now: IN_2027, ..Cluster::new() };
+        let at = cluster.start(1, None);
+        let [earliest, latest] = window.map(|it| (unix_secs as i64 + it) * 1_000_000_000);
+        cluster.hosts[at].node.handle_clock(cluster.now, TimeWindow::new(earliest, latest));
+        cluster.found_at_once(at);
+        cluster.run(3_000);
+        let first = Term::at_unix_secs(unix_secs.saturating_add_signed(expected));
+        assert_eq!(cluster.token(at), first.token(), "{window:?}");
+    }
+}
