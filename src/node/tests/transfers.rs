@@ -565,3 +565,19 @@ fn only_voter_waits_for_a_successor_whose_disk_slows_down_after_the_first_write(
         assert_eq!(cluster.voters(1), [2], "{delay_ms} ms, {cut_ms} ms");
     }
 }
+
+#[test]
+fn leader_gives_way_again_at_once_if_it_has_lost_its_vote_since_the_last_time() {
+    let mut cluster = Cluster::founded(2);
+    for round in 0..3 {
+        cluster.run(40_000);
+        let to = cluster.hosts[0].node.council().me().id;
+        cluster.ask(0, LeaderRequest::Transfer { to });
+        cluster.run(2_000);
+        assert_eq!(cluster.leader(), Some(0));
+        cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run(10_000);
+        assert!(!cluster.voters(cluster.leader().unwrap()).contains(&1), "round {round}");
+        cluster.hosts[0].node.set_tags(cluster.now, "").unwrap();
+    }
+}

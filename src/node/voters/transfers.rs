@@ -40,4 +40,9 @@ impl Transfers {
         let last = if is_urgent { &mut self.urgent_at } else { &mut self.ordinary_at };
         *last = Some(now);
     }
+
+    /// This node has no vote, so its transfers have succeeded. It may get a vote again, and have to give way again.
+    pub(in crate::node) const fn note_lost_vote(&mut self) {
+        (self.ordinary_at, self.urgent_at) = (None, None);
+    }
 }
