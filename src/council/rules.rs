@@ -369,6 +369,8 @@ pub enum Rule {
     RefuseReturnedLeadership,
     /// A leader that is not to vote does not repeat a failed transfer, even while another voter leaves.
     PauseUrgentTransfers,
+    /// An elected node that leaves waits for its lease before its transfer, if that takes only a few seconds.
+    LeadBeforeLeaving,
 }
 
 impl From<Rule> for u32 {

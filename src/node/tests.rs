@@ -69,6 +69,7 @@ mod restored_tokens;
 mod returning_councils;
 mod returning_voters;
 mod returns_after_end;
+mod scale_in;
 mod sealed;
 mod shutdown;
 mod shutdown_faults;
