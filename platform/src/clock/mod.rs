@@ -274,8 +274,8 @@ impl<'p> Clock<'p> {
         }
     }
 
-    /// Opens the files again. Chooses the first usable one, or else the first readable one. If the present copy is
-    /// usable, another file replaces it only if that file is usable, too.
+    /// Opens the files again. Chooses the first usable one, or else the first readable one. An expired file at another
+    /// path comes last. If the present copy is usable, another file replaces it only if that file is usable, too.
     ///
     /// With `keeps_path`, a usable copy is only replaced by a new copy from the same path. A file at another path may
     /// be left over from a daemon that has ended.
@@ -285,7 +285,7 @@ impl<'p> Clock<'p> {
         self.opened_ns = clocks::monotonic_coarse_ns();
         let was_usable = is_usable(self.segment.as_ref(), &mut self.vm_clock);
         self.trouble = (if was_usable && keeps_path { self.at } else { 0 }, MISSING);
-        let mut readable = None;
+        let mut readable: Option<(usize, &str, bool)> = None;
         for (at, path) in self.paths.iter().enumerate() {
             let readable_is_enough = !was_usable || at == self.at;
             if keeps_path && !readable_is_enough {
@@ -298,7 +298,13 @@ impl<'p> Clock<'p> {
                     self.at = at;
                     return;
                 }
-                Ok(()) if readable_is_enough => readable = readable.or(Some((at, path))),
+                Ok(()) if readable_is_enough => {
+                    let is_left_over =
+                        at != self.at && has_expired(segment.as_ref(), &mut self.vm_clock);
+                    if readable.is_none_or(|(.., was_left_over)| was_left_over && !is_left_over) {
+                        readable = Some((at, path, is_left_over));
+                    }
+                }
                 Err(cause) if self.trouble.1 == MISSING && cause != MISSING => {
                     self.trouble = (at, cause);
                 }
@@ -306,7 +312,7 @@ impl<'p> Clock<'p> {
             }
         }
         self.page.close();
-        if let Some((at, path)) = readable {
+        if let Some((at, path, _)) = readable {
             match open(&mut self.page, path, &mut self.segment) {
                 Ok(()) => self.at = at,
                 Err(cause) => self.trouble = (at, cause),
@@ -359,6 +365,10 @@ fn is_usable(segment: Option<&Segment>, vm_clock: &mut Marker<'_>) -> bool {
     segment.is_some_and(|segment| {
         bounded(segment, "", vm_clock).is_ok_and(|bounded| bounded.status.is_usable_for_leases())
     })
+}
+
+fn has_expired(segment: Option<&Segment>, vm_clock: &mut Marker<'_>) -> bool {
+    segment.is_none_or(|it| bounded(it, "", vm_clock).ok().is_none_or(|bounded| bounded.is_void))
 }
 
 /// Whether the segment is usable and fresh.

@@ -311,6 +311,23 @@ fn segment_with_unknown_status_is_replaced_by_a_usable_one() {
     assert_eq!(clock.path(), Some(paths[0]));
 }
 
+/// The marker of such a file is outdated, and would show a disruption.
+#[test]
+fn expired_segment_of_a_former_daemon_does_not_replace_one_with_unknown_status() {
+    let folder = Folder::new("left-over");
+    let files = ["shm1", "shm0"].map(|name| folder.path(name));
+    let paths = files.each_ref().map(|path| name(path));
+    Writer::start(&files[0], Layout::V3).update(&fresh(Layout::V3, Now::read(), -MINUTE_NS));
+    let daemon = Writer::start(&files[1], Layout::V2);
+    let mut clock = Clock::new(&paths, "");
+    for status in [ClockStatus::Synchronized, ClockStatus::Unknown, ClockStatus::Unknown] {
+        daemon.update(&Segment { status, ..fresh(Layout::V2, Now::read(), MINUTE_NS) });
+        clock.opened_ns -= LOOK_AGAIN_NS;
+        assert_eq!(clock.read().map(|read| read.status), Ok(status));
+        assert_eq!(clock.path(), Some(paths[1]));
+    }
+}
+
 /// When a machine is moved or sleeps, the processor's counter can restart from zero. Segments from before this reset
 /// are useless.
 #[test]
