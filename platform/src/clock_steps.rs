@@ -25,6 +25,7 @@ pub(crate) struct Steps {
 pub(crate) struct LastCheck {
     raw_ns: i64,
     lead_ns: i64,
+    added_ns: i64,
 }
 
 impl Steps {
@@ -44,26 +45,29 @@ impl Steps {
     /// Call this before reading the clocks. Otherwise a later reading of another thread would look like a step.
     pub(crate) fn last_check(&self) -> LastCheck {
         let [raw_ns, lead_ns] = [&self.raw_ns, &self.lead_ns].map(|it| it.load(Ordering::Acquire));
-        LastCheck { raw_ns, lead_ns }
+        LastCheck { raw_ns, lead_ns, added_ns: self.added_ns() }
     }
 
     /// Checks a reading of `CLOCK_MONOTONIC`, and a later one of `CLOCK_MONOTONIC_RAW`. An interruption between the two
     /// looks like a step forward. So in that case, the function reads the first clock again with `read_monotonic`.
     ///
-    /// Two threads may both count the same step. That does no harm.
+    /// Returns what the caller adds to this reading. Two threads may both count the same step. That does no harm.
     pub(crate) fn check(
         &self,
         last: LastCheck,
         (monotonic_ns, raw_ns): (i64, i64),
         read_monotonic: impl FnOnce() -> i64,
-    ) {
+    ) -> i64 {
         let back_ns = last.raw_ns.saturating_sub(raw_ns).max(0);
         let is_ahead = |of| lead(of, raw_ns).saturating_sub(last.lead_ns) > LEAST_STEP_NS;
+        let mut added_ns = last.added_ns;
         if back_ns > LEAST_STEP_NS || is_ahead(monotonic_ns) && is_ahead(read_monotonic()) {
-            self.added_ns.fetch_add(back_ns + LEAST_STEP_NS, Ordering::Relaxed);
+            let step_ns = back_ns + LEAST_STEP_NS;
+            added_ns = self.added_ns.fetch_add(step_ns, Ordering::Relaxed) + step_ns;
         }
         self.raw_ns.store(raw_ns, Ordering::Release);
         self.lead_ns.store(lead(monotonic_ns, raw_ns), Ordering::Release);
+        added_ns
     }
 }
 

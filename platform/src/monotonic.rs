@@ -104,14 +104,18 @@ impl Sleep {
         // The tick is 0 if the system cannot tell the time.
         if tick != 0 && tick == self.tick_ns.load(Ordering::Acquire) {
             let slept = self.slept_ns.load(Ordering::Relaxed) + self.steps.added_ns();
-            return (slept, clock_ns(libc::CLOCK_MONOTONIC_RAW));
+            let raw = clock_ns(libc::CLOCK_MONOTONIC_RAW);
+            // The raw clock may have stepped right after the first look at the tick.
+            if tick == clock_ns(libc::CLOCK_REALTIME_COARSE) {
+                return (slept, raw);
+            }
         }
         let last = self.steps.last_check();
         let (slept, Reading { monotonic, raw, .. }) =
             self.measure(&mut || Reading::take(&clock_ns));
-        self.steps.check(last, (monotonic, raw), || clock_ns(libc::CLOCK_MONOTONIC));
+        let added = self.steps.check(last, (monotonic, raw), || clock_ns(libc::CLOCK_MONOTONIC));
         self.tick_ns.store(tick, Ordering::Release);
-        (slept + self.steps.added_ns(), raw)
+        (slept + added, raw)
     }
 
     /// Two threads may measure the same sleep a little differently. So both use the value that was stored first.
@@ -164,7 +168,12 @@ pub(crate) fn clock_ns(clock: libc::clockid_t) -> i64 {
         // From 2038-01-19 on, the seconds do not fit into 32 bits.
         return long_clock_ns(clock);
     }
-    (time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64) as i64
+    nanoseconds(time.tv_sec, time.tv_nsec)
+}
+
+/// The types of the fields of a `timespec` depend on the processor.
+fn nanoseconds(seconds: impl Into<i64>, rest_ns: impl Into<i64>) -> i64 {
+    seconds.into() * 1_000_000_000 + rest_ns.into()
 }
 
 /// Like [`clock_ns`], but with 64-bit seconds on all processors. On a 32-bit processor with Linux before 5.1, it
@@ -179,7 +188,7 @@ fn long_clock_ns(clock: libc::clockid_t) -> i64 {
     let mut time = [0_i64; 2];
     // SAFETY: the system writes the seconds and the nanoseconds, with 64 bits each.
     unsafe { libc::syscall(call, clock, time.as_mut_ptr()) };
-    time[0] * 1_000_000_000 + time[1]
+    nanoseconds(time[0], time[1])
 }
 
 /// Returns for how long the machine has slept, and the last reading. `noted` is the sleep that was measured before. The
@@ -299,7 +308,7 @@ mod tests {
 
     use super::{
         APART_NS, Alarm, ERROR_NS, READINGS, Reading, Sleep, UNKNOWN, clock_ns, instant,
-        long_clock_ns, now, read, time_to_ring, uptime_us,
+        long_clock_ns, nanoseconds, now, read, time_to_ring, uptime_us,
     };
 
     const HOUR_NS: i64 = 3_600_000_000_000;
@@ -384,7 +393,7 @@ mod tests {
             }
             assert_eq!(sleep.read(clocks).0, HOUR_NS, "after call {last_awake}");
             let before = calls.get();
-            assert_eq!((sleep.read(clocks).0, calls.get()), (HOUR_NS, before + 2));
+            assert_eq!((sleep.read(clocks).0, calls.get()), (HOUR_NS, before + 3));
         }
     }
 
@@ -400,6 +409,28 @@ mod tests {
             assert_eq!(read(2 * MS_NS, step), after, "within the same tick");
             assert_eq!(read(3 * MS_NS, step), (after.0, after.1 + MS_NS));
         }
+    }
+
+    #[test]
+    fn step_back_between_any_two_calls_does_not_turn_the_time_back() {
+        for last_before in 0..20 {
+            let (sleep, calls) = (Sleep::new(), Cell::new(0));
+            sleep.read(|_| 1);
+            let clocks = |clock| match (calls.replace(calls.get() + 1) > last_before, clock) {
+                (true, libc::CLOCK_MONOTONIC_RAW) => 1 - HOUR_NS,
+                (true, libc::CLOCK_REALTIME_COARSE) => 1 + HOUR_NS,
+                _ => 1,
+            };
+            for _ in 0..20 {
+                let (slept, raw) = sleep.read(clocks);
+                assert!(slept + raw >= 1, "after call {last_before}: {slept}, {raw}");
+            }
+        }
+    }
+
+    #[test]
+    fn negative_time_of_a_time_namespace_is_converted() {
+        assert_eq!(nanoseconds(-2, 1), -1_999_999_999);
     }
 
     #[test]

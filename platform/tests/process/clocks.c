@@ -3,7 +3,8 @@
  * SLEW_PPM=N    CLOCK_REALTIME, CLOCK_MONOTONIC and CLOCK_BOOTTIME run faster by N parts per million from
  *               the first reading on, as if a time service slewed them. CLOCK_MONOTONIC_RAW does not.
  * PAUSE_AFTER=N after a request that contains "pause", the process stops itself (SIGSTOP) as soon as it has
- *               read the clock with this id.
+ *               read the clock with this id. The next reading of CLOCK_REALTIME_COARSE repeats the last one, as if
+ *               the pause had come after it.
  *
  * SLEEP_MS=N    after a request that contains "sleep", CLOCK_BOOTTIME and CLOCK_REALTIME_COARSE gain N ms, or else
  *               50 ms, as if the machine had slept.
@@ -18,8 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
-static int armed;
-static long long slept, steps;
+static int armed, repeats_tick;
+static long long slept, steps, tick;
 
 static long long number(const char *name) {
     const char *text = getenv(name);
@@ -39,11 +40,15 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     long long ns = slewed(clock, time->tv_sec * 1000000000LL + time->tv_nsec);
     if (clock == CLOCK_BOOTTIME || clock == CLOCK_REALTIME_COARSE) ns += slept;
     if (clock == CLOCK_MONOTONIC_RAW) ns += steps * number("STEP_MS") * 1000000;
-    if (clock == CLOCK_REALTIME_COARSE) ns += steps * 1000000000;
+    if (clock == CLOCK_REALTIME_COARSE) {
+        ns = tick = repeats_tick ? tick : ns + steps * 1000000000;
+        repeats_tick = 0;
+    }
     time->tv_sec = ns / 1000000000;
     time->tv_nsec = ns % 1000000000;
     if (armed && clock == number("PAUSE_AFTER")) {
         armed = 0;
+        repeats_tick = 1;
         kill(getpid(), SIGSTOP);
     }
     return 0;
