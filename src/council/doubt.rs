@@ -94,6 +94,8 @@ pub enum ClaimStep {
     /// The sender follows the receiver, which has no lease yet. The cluster id is that of an unrelated council, and the
     /// age says for how many more milliseconds the receiver has to wait for the leases there.
     Awaited(AwaitedLeader),
+    /// The sender is elected, and does not lead yet. The age says how many milliseconds ago it last knew a leader.
+    LastLeader,
 }
 
 /// The leader of an unrelated council, for which an elected node has to wait.

@@ -6,7 +6,7 @@
 
 use super::configuration::is_majority;
 use super::local::{EndCheck, OpenInquiry};
-use super::{Council, Now, Role, Rule, Term, Voter, Voters};
+use super::{ClaimCheck, ClaimStep, Council, Now, Role, Rule, Term, Voter, Voters};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -124,6 +124,24 @@ impl Council {
     pub(super) fn has_returned(&self, now: Instant) -> bool {
         self.inquiry.is_open()
             || self.attendance.may_have_missed_a_recovery(now, &self.record.state.constants)
+    }
+
+    /// What an elected node adds to its heartbeats until it leads, unless it has needed an inquiry. Voters that it adds
+    /// meanwhile have heard no leader. If one of them is elected next, it needs an inquiry no more than older voters.
+    pub(crate) fn last_leader_news(&self, now: Instant) -> Option<ClaimCheck> {
+        let tells = self.is_before_first_lease()
+            && !self.inquiry.is_open()
+            && self.follows(Rule::TellOfLastLeader);
+        let age_ms = now.millis_since(self.attendance.last_leader_at().filter(|_| tells)?);
+        Some(ClaimCheck { cluster: self.record.cluster, age_ms, step: ClaimStep::LastLeader })
+    }
+
+    /// Handles [`ClaimStep::LastLeader`]: the council had a leader at the instant `at`.
+    pub(crate) fn note_last_leader(&mut self, at: Instant) {
+        // An instant before the start of the clock has been cut off at zero, and is really earlier.
+        if at > Instant::ZERO {
+            self.attendance.note_earlier_leader(at, &self.record.state.constants);
+        }
     }
 
     pub(super) fn join_inquiry(&mut self, now: Instant) {

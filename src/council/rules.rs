@@ -369,8 +369,8 @@ pub enum Rule {
     RefuseReturnedLeadership,
     /// A leader that is not to vote does not repeat a failed transfer, even while another voter leaves.
     PauseUrgentTransfers,
-    /// An elected node that leaves waits for its lease before its transfer, if that takes only a few seconds.
-    LeadBeforeLeaving,
+    /// An elected node that does not lead yet tells new voters when it last knew a leader.
+    TellOfLastLeader,
 }
 
 impl From<Rule> for u32 {

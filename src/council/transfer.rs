@@ -19,10 +19,6 @@ const SLOW_ELECTION: Duration = Duration::from_secs(1);
 /// It waits this long before it tries a voter a second time, because the others may still be storing its first version.
 const SAME_SUCCESSOR_PAUSE: Duration = Duration::from_secs(15);
 
-/// An elected node that leaves waits for its lease only if that begins this soon after the start of its leave. A cloud
-/// may kill the node after 30 s, and its transfer needs the rest of this time if disks are slow.
-const WAIT_BEFORE_LEAVING: Duration = Duration::from_secs(5);
-
 impl Council {
     /// Transfers the leadership to the voter `to`, or to any ready voter if `to` is [`NOBODY`]. From this call on, this
     /// node does not claim to lead in this term, even if no voter takes over. The successor waits until the [client
@@ -200,14 +196,6 @@ impl Council {
         leads_since.since(self.leadership.elected_at()) >= SLOW_ELECTION
             && now.mono.since(leads_since) < NEXT_SUCCESSOR_PAUSE
             && self.claim_starts_at(now).is_none_or(|at| at <= latest)
-    }
-
-    /// Whether this elected node has been leaving for `leaving_for`, and should lead before its transfer. Voters that it
-    /// has added have known no leader, so the next one would open an inquiry. If that one left during its wait, too, a
-    /// fleet that shrinks would have no leader until the end.
-    pub(crate) fn has_to_lead_before_leaving(&self, now: &Now, leaving_for: Duration) -> bool {
-        let is_soon = |at: Instant| leaving_for + at.since(now.mono) < WAIT_BEFORE_LEAVING;
-        self.claim_starts_at(now).is_some_and(is_soon) && self.follows(Rule::LeadBeforeLeaving)
     }
 
     /// Whether a leader that leaves may transfer its leadership to this voter now. It tries each one twice at most.

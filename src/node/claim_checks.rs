@@ -317,6 +317,12 @@ impl<const N: usize> Node<N> {
                 }
                 None
             }
+            ClaimStep::LastLeader => {
+                if let Some(at) = read_at {
+                    council.note_last_leader(at);
+                }
+                None
+            }
             ClaimStep::Majority => {
                 self.claim_checks.majority_until = now + QUESTION_TIME;
                 None

@@ -58,6 +58,10 @@ impl<const N: usize> Node<N> {
         let limits = council.limits_for(&clocks, &message);
         let has_state = matches!(message.body, Body::Append(Append { state: Some(_), .. }));
         let doubt = council.doubt_to_hand_on();
+        // A datagram has room for one claim check, and that of `encode_past_claims` goes first.
+        let has_check = has_state && council.unchecked_news().is_some();
+        let is_append = matches!(message.body, Body::Append(_));
+        let last_leader = council.last_leader_news(now).filter(|_| is_append && !has_check);
         if has_state {
             self.hand_on_refuting_news(now, message.to.address);
         }
@@ -66,6 +70,7 @@ impl<const N: usize> Node<N> {
             && (limits == VoterLimits::NONE
                 || leader::encode_voter_limits(limits, &mut out.builder))
             && (!has_state || encode_past_claims(&self.protocols.council, &mut out.builder))
+            && last_leader.is_none_or(|it| leader::encode_claim_check(&it, &mut out.builder))
             && doubt.is_none_or(|it| leader::encode_ended(&it.told(now, 0), &mut out.builder))
     }
 

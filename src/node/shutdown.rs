@@ -300,11 +300,8 @@ fn look_for_successor<const N: usize>(
         // transfer its leadership yet: `voters` first makes other members voters.
         let has_other_voters = council.record().state.configuration.old_set().len() > 1;
         let clocks = protocols.clocks(now);
-        let leads_first = if is_leaving {
-            council.has_to_lead_before_leaving(&clocks, now.since(begun_at))
-        } else {
-            council.has_to_lead_first(&clocks, begun_at + LONGEST_WAIT_TO_LEAD)
-        };
+        let leads_first =
+            !is_leaving && council.has_to_lead_first(&clocks, begun_at + LONGEST_WAIT_TO_LEAD);
         // Beside slow old voters, `voters` chooses an only voter. A transfer would only cost them more writes.
         let changes_voters = council.is_other_voter_leaving()
             || council.awaits_own_replacement()

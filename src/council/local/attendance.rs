@@ -92,7 +92,19 @@ impl Attendance {
     /// does so only after the successor has stored the version before, so it has still led when that one arrived.
     pub(crate) fn note_version(&mut self, now: Instant, is_handover: bool, constants: &Constants) {
         let led_at = self.version_at.replace(now);
-        if let Some(at) = led_at.filter(|_| is_handover && led_at >= self.present_at) {
+        if let Some(at) = led_at.filter(|_| is_handover) {
+            self.note_earlier_leader(at, constants);
+        }
+    }
+
+    /// When this node last knew a leader of its present council.
+    pub(crate) fn last_leader_at(&self) -> Option<Instant> {
+        self.present_at.filter(|_| self.has_known_leader)
+    }
+
+    /// The council had a leader at the instant `at`. That counts unless this node has restarted or heard one since.
+    pub(crate) fn note_earlier_leader(&mut self, at: Instant, constants: &Constants) {
+        if Some(at) >= self.present_at {
             self.note_leader(at, constants);
         }
     }

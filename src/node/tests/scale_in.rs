@@ -1,23 +1,30 @@
-//! A fleet shrinks while its leader grants client leases. The oldest nodes leave first, so each successor leaves, too.
+//! A fleet shrinks while its leader grants client leases. The oldest nodes leave first, so each successor leaves while
+//! it waits for these leases, and the voters that it adds have heard no leader.
 
 use super::*;
 
-const NODES: u8 = 15;
+/// With this promise, a node that has known no leader waits for a minute.
+const LONG_PROMISE: Constants = Constants { promise_ms: 60_000, ..Constants::of_lease(2_000) };
 
-/// All nodes but the last two leave, `gap_ms` apart. Returns the longest time without a leader, in milliseconds.
-fn longest_outage_ms(constants: Constants, gap_ms: u64) -> u64 {
+fn fleet(constants: Constants, nodes: u8) -> Cluster {
     let mut cluster = Cluster::founded_with(constants, 0);
-    for host in 2..=NODES {
+    for host in 2..=nodes {
         cluster.run(300);
         cluster.start(host, None);
     }
     cluster.run(110_000);
-    cluster.distant = (1..=NODES).map(|host| (host, Duration::from_micros(500))).collect();
+    cluster.distant = (1..=nodes).map(|host| (host, Duration::from_micros(500))).collect();
     cluster.hosts.iter_mut().for_each(|host| host.write_time = Duration::from_millis(5));
+    cluster
+}
+
+/// All but `kept` of the nodes leave, `gap_ms` apart. Returns the longest time without a leader, in milliseconds.
+fn longest_outage_ms(constants: Constants, (nodes, kept): (u8, u8), gap_ms: u64) -> u64 {
+    let mut cluster = fleet(constants, nodes);
     let (mut longest_ms, mut led_at_ms) = (0, 0);
     for ms in (0..20_000).step_by(10) {
         for host in &mut cluster.hosts {
-            if host.number() <= NODES - 2 && ms == 1_000 + u64::from(host.number()) * gap_ms {
+            if host.number() <= nodes - kept && ms == 1_000 + u64::from(host.number()) * gap_ms {
                 host.node.leave(cluster.now);
             }
             if ms % 50 == 0 {
@@ -31,23 +38,47 @@ fn longest_outage_ms(constants: Constants, gap_ms: u64) -> u64 {
         }
         longest_ms = longest_ms.max(ms - led_at_ms);
     }
-    assert_eq!(cluster.hosts.len(), 2);
+    assert_eq!(cluster.hosts.len(), kept.into());
     longest_ms
 }
 
 #[test]
 fn shrinking_fleet_waits_only_for_client_leases() {
-    let with_long_promise = Constants { promise_ms: 60_000, ..Constants::of_lease(2_000) };
-    for constants in [Constants::UNCHOSEN, with_long_promise] {
-        for gap_ms in [50, 200, 300, 500] {
-            let outage_ms = longest_outage_ms(constants, gap_ms);
-            let lease_ms = u64::from(constants.lease_ms);
-            assert!(outage_ms < lease_ms, "{outage_ms} ms at {lease_ms} ms, {gap_ms} ms apart");
+    let with_one_voter = Constants { voters: 1, ..LONG_PROMISE };
+    for constants in
+        [Constants::UNCHOSEN, LONG_PROMISE, with_one_voter, Constants::of_lease(10_000)]
+    {
+        for sizes in [(15, 2), (4, 1)] {
+            for gap_ms in [50, 200, 300, 500] {
+                let outage_ms = longest_outage_ms(constants, sizes, gap_ms);
+                assert!(
+                    outage_ms < constants.lease_ms.into(),
+                    "{outage_ms} ms with {constants:?}, {sizes:?} nodes, {gap_ms} ms apart"
+                );
+            }
         }
     }
 }
 
 #[test]
-fn leading_before_leaving_is_needed() {
-    assert_needed(Rule::LeadBeforeLeaving, shrinking_fleet_waits_only_for_client_leases);
+fn telling_of_the_last_leader_is_needed() {
+    assert_needed(Rule::TellOfLastLeader, shrinking_fleet_waits_only_for_client_leases);
+}
+
+/// The news keeps its age. Otherwise a council could miss a forced recovery while its elected nodes wait.
+#[test]
+fn new_voter_learns_when_the_last_leader_has_led() {
+    let mut cluster = fleet(LONG_PROMISE, 4);
+    let member = cluster.position((1..=4).find(|it| !cluster.voters(0).contains(it)).unwrap());
+    while cluster.hosts[0].node.grant_client_lease(cluster.now, None, 1_900).is_none() {
+        cluster.run(1);
+    }
+    let left_at = cluster.now;
+    cluster.hosts[0].node.leave(left_at);
+    cluster.run(1_500);
+    assert_eq!(cluster.leader(), None);
+    let council = cluster.hosts[member].node.council();
+    assert!(council.has_vote());
+    assert!(council.has_had_leader_since(left_at - Duration::from_secs(1)));
+    assert!(!council.has_had_leader_since(left_at + Duration::from_millis(100)));
 }

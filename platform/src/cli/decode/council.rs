@@ -84,6 +84,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             }
             ClaimStep::Denial => ("denial", None),
             ClaimStep::Majority => ("majority", None),
+            ClaimStep::LastLeader => ("last_leader", None),
             ClaimStep::HeldQuestion => ("held_question", None),
             ClaimStep::Held { is_unchecked, generation } => {
                 output.flag("unchecked", is_unchecked);
