@@ -318,8 +318,9 @@ impl<const N: usize> Node<N> {
                 None
             }
             ClaimStep::LastLeader => {
-                if let Some(at) = read_at {
-                    council.note_last_leader(at);
+                // A node may get a vote right after its start, so only a real pause makes it ignore this news.
+                if !has_waited || !self.protocols.has_ever_paused(now) {
+                    self.protocols.council.note_last_leader(at);
                 }
                 None
             }

@@ -2,6 +2,7 @@
 //! it waits for these leases, and the voters that it adds have heard no leader.
 
 use super::*;
+use crate::council::{ClaimCheck, ClaimStep};
 
 /// With this promise, a node that has known no leader waits for a minute.
 const LONG_PROMISE: Constants = Constants { promise_ms: 60_000, ..Constants::of_lease(2_000) };
@@ -81,4 +82,34 @@ fn new_voter_learns_when_the_last_leader_has_led() {
     assert!(council.has_vote());
     assert!(council.has_had_leader_since(left_at - Duration::from_secs(1)));
     assert!(!council.has_had_leader_since(left_at + Duration::from_millis(100)));
+}
+
+#[test]
+fn node_that_has_just_started_learns_of_the_last_leader() {
+    let mut cluster = fleet(LONG_PROMISE, 2);
+    while cluster.hosts[0].node.grant_client_lease(cluster.now, None, 1_900).is_none() {
+        cluster.run(1);
+    }
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("the second node is elected", |cluster| cluster.hosts[1].is_elected());
+    cluster.remove(0);
+    let new = cluster.start(3, None);
+    cluster.run(100);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), Some(new));
+}
+
+/// The news may have waited in the socket, and the council may have been recovered meanwhile.
+#[test]
+fn paused_node_ignores_news_of_the_last_leader() {
+    for (pause_ms, believes) in [(0, true), (3_000, false)] {
+        let mut cluster = fleet(LONG_PROMISE, 2);
+        let sent_at = cluster.now;
+        let council = cluster.hosts[0].node.council().record().cluster;
+        let news = ClaimCheck { cluster: council, age_ms: 0, step: ClaimStep::LastLeader };
+        let node = &mut cluster.hosts[1].node;
+        node.handle_claim_check(sent_at + Duration::from_millis(1 + pause_ms), address(1), news);
+        assert_eq!(node.council().has_had_leader_since(sent_at), believes, "{pause_ms} ms");
+    }
 }
