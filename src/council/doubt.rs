@@ -94,8 +94,14 @@ pub enum ClaimStep {
     /// The sender follows the receiver, which has no lease yet. The cluster id is that of an unrelated council, and the
     /// age says for how many more milliseconds the receiver has to wait for the leases there.
     Awaited(AwaitedLeader),
-    /// The sender is elected, and does not lead yet. The age says how many milliseconds ago it last knew a leader.
-    LastLeader,
+    /// The sender is elected, and does not lead yet. The receiver has acknowledged a version of its term. The age says
+    /// how many milliseconds ago the sender last knew a leader.
+    LastLeader {
+        /// The term of the sender.
+        term: Term,
+        /// See [`Held`](Self::Held).
+        is_unchecked: bool,
+    },
 }
 
 /// The leader of an unrelated council, for which an elected node has to wait.

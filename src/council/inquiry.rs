@@ -6,7 +6,7 @@
 
 use super::configuration::is_majority;
 use super::local::{EndCheck, OpenInquiry};
-use super::{ClaimCheck, ClaimStep, Council, Now, Role, Rule, Term, Voter, Voters};
+use super::{Append, ClaimCheck, ClaimStep, Council, Now, Role, Rule, Term, Voter, Voters};
 use crate::time::{Duration, Instant};
 
 /// What a node tells others of the inquiry in which it takes part. `docs/wire.md` has the bytes (1.9).
@@ -126,21 +126,43 @@ impl Council {
             || self.attendance.may_have_missed_a_recovery(now, &self.record.state.constants)
     }
 
-    /// What an elected node adds to its heartbeats until it leads, unless it has needed an inquiry. Voters that it adds
-    /// meanwhile have heard no leader. If one of them is elected next, it needs an inquiry no more than older voters.
-    pub(crate) fn last_leader_news(&self, now: Instant) -> Option<ClaimCheck> {
-        let tells = self.is_before_first_lease()
-            && !self.inquiry.is_open()
-            && self.follows(Rule::TellOfLastLeader);
-        let age_ms = now.millis_since(self.attendance.last_leader_at().filter(|_| tells)?);
-        Some(ClaimCheck { cluster: self.record.cluster, age_ms, step: ClaimStep::LastLeader })
+    /// What this node adds to a heartbeat for the peer `to`. A datagram has room for one claim check.
+    pub(crate) fn check_beside_append(
+        &self,
+        now: Instant,
+        to: u64,
+        append: &Append,
+    ) -> Option<ClaimCheck> {
+        let unchecked = self.unchecked_news().filter(|_| append.state.is_some());
+        let Some(at) = self.last_leader_to_tell(to) else { return unchecked };
+        let step =
+            ClaimStep::LastLeader { term: self.record.term, is_unchecked: unchecked.is_some() };
+        Some(ClaimCheck { cluster: self.record.cluster, age_ms: now.millis_since(at), step })
     }
 
-    /// Handles [`ClaimStep::LastLeader`]: the council had a leader at the instant `at`.
-    pub(crate) fn note_last_leader(&mut self, at: Instant) {
-        // An instant before the start of the clock has been cut off at zero, and is really earlier.
-        if at > Instant::ZERO {
-            self.attendance.note_earlier_leader(at, &self.record.state.constants);
+    /// When this elected node last knew a leader, if it tells the peer `to` of that. Voters that it adds before it leads
+    /// have heard no leader. If one of them is elected next, it needs an inquiry no more than older voters do.
+    fn last_leader_to_tell(&self, to: u64) -> Option<Instant> {
+        let tells = self.is_before_first_lease()
+            && !self.inquiry.is_open()
+            && self.peers.get(to).is_some_and(|peer| peer.accepted.term == self.record.term)
+            && self.follows(Rule::TellOfLastLeader);
+        self.attendance.last_leader_at().filter(|_| tells)
+    }
+
+    /// Handles [`ClaimStep::LastLeader`].
+    pub(crate) fn handle_last_leader(
+        &mut self,
+        now: Instant,
+        term: Term,
+        age: Duration,
+        is_unchecked: bool,
+    ) {
+        if term == self.record.state.id.term {
+            self.attendance.note_last_leader(age, &self.record.state.constants);
+        }
+        if is_unchecked {
+            self.inquiry.note_unchecked(now);
         }
     }
 

@@ -84,6 +84,9 @@ impl Council {
             self.let_successor_go_first(now);
         }
         if is_new {
+            if before.term != self.record.state.id.term {
+                self.attendance.note_first_version(now.mono);
+            }
             let is_handover = append.stand
                 && self.has_release_of(message)
                 && self.has_stopped_waiting(message, append)

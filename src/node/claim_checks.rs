@@ -273,7 +273,8 @@ impl<const N: usize> Node<N> {
     }
 
     pub(super) fn handle_claim_check(&mut self, now: Instant, from: Address, check: ClaimCheck) {
-        let at = now - Duration::from_millis(check.age_ms.into());
+        let age = Duration::from_millis(check.age_ms.into());
+        let at = now - age;
         // A datagram that has waited in the socket during a pause makes its reading seem later than it was.
         let has_waited = self.protocols.may_have_waited_since(now).is_some();
         let read_at = (check.age_ms != u32::MAX && !has_waited).then_some(at);
@@ -317,11 +318,8 @@ impl<const N: usize> Node<N> {
                 }
                 None
             }
-            ClaimStep::LastLeader => {
-                // A node may get a vote right after its start, so only a real pause makes it ignore this news.
-                if !has_waited || !self.protocols.has_ever_paused(now) {
-                    self.protocols.council.note_last_leader(at);
-                }
+            ClaimStep::LastLeader { term, is_unchecked } => {
+                council.handle_last_leader(now, term, age, is_unchecked);
                 None
             }
             ClaimStep::Majority => {

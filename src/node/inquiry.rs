@@ -214,7 +214,7 @@ pub(super) fn encode_inquiry<const N: usize>(
 }
 
 /// Appends what this node knows of the predecessor, and whether it leads an unchecked council.
-pub(super) fn encode_past_claims(council: &Council, builder: &mut Builder<'_>) -> bool {
+fn encode_past_claims(council: &Council, builder: &mut Builder<'_>) -> bool {
     council.predecessor_to_tell().is_none_or(|it| leader::encode_predecessor(&it, builder))
         && council.unchecked_news().is_none_or(|it| leader::encode_claim_check(&it, builder))
 }

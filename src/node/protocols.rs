@@ -105,11 +105,6 @@ impl<const N: usize> Protocols<N> {
         (now.since(self.clock.awake_since) < PAUSE).then_some(self.clock.paused_at)
     }
 
-    /// Whether this node has been paused at any time since its start.
-    pub(super) fn has_ever_paused(&self, now: Instant) -> bool {
-        self.was_paused(now) || self.clock.paused_at < self.clock.awake_since
-    }
-
     pub(super) fn notice_pause(&mut self, now: Instant) {
         if self.was_paused(now) {
             self.clock.paused_at = self.may_have_waited_since(now).unwrap_or(now);

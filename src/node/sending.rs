@@ -1,7 +1,6 @@
 //! Encodes the datagrams of the council, in the order of their urgency.
 
 use super::Node;
-use super::inquiry::encode_past_claims;
 use crate::council::{Append, Body, Outcome, VoterLimits};
 use crate::time::Instant;
 use crate::wire::{Outgoing, council as codec, leader};
@@ -58,10 +57,11 @@ impl<const N: usize> Node<N> {
         let limits = council.limits_for(&clocks, &message);
         let has_state = matches!(message.body, Body::Append(Append { state: Some(_), .. }));
         let doubt = council.doubt_to_hand_on();
-        // A datagram has room for one claim check, and that of `encode_past_claims` goes first.
-        let has_check = has_state && council.unchecked_news().is_some();
-        let is_append = matches!(message.body, Body::Append(_));
-        let last_leader = council.last_leader_news(now).filter(|_| is_append && !has_check);
+        let check = match &message.body {
+            Body::Append(append) => council.check_beside_append(now, message.to.id, append),
+            _ => None,
+        };
+        let predecessor = council.predecessor_to_tell().filter(|_| has_state);
         if has_state {
             self.hand_on_refuting_news(now, message.to.address);
         }
@@ -69,8 +69,8 @@ impl<const N: usize> Node<N> {
             && codec::encode(&message, &mut out.builder)
             && (limits == VoterLimits::NONE
                 || leader::encode_voter_limits(limits, &mut out.builder))
-            && (!has_state || encode_past_claims(&self.protocols.council, &mut out.builder))
-            && last_leader.is_none_or(|it| leader::encode_claim_check(&it, &mut out.builder))
+            && predecessor.is_none_or(|it| leader::encode_predecessor(&it, &mut out.builder))
+            && check.is_none_or(|it| leader::encode_claim_check(&it, &mut out.builder))
             && doubt.is_none_or(|it| leader::encode_ended(&it.told(now, 0), &mut out.builder))
     }
 

@@ -50,6 +50,8 @@ pub(crate) struct Attendance {
     news_until: Instant,
     /// When this node has received its newest version; `None` = before the last restart or disruption.
     version_at: Option<Instant>,
+    /// The same for the first version of that term.
+    first_version_at: Option<Instant>,
     /// When the disk last finished a write.
     written_at: Instant,
     /// When a voter of the first release has first asked for a pre-vote, after this node has last known a leader.
@@ -63,6 +65,7 @@ impl Attendance {
         disrupted_at: None,
         news_until: Instant::ZERO,
         version_at: None,
+        first_version_at: None,
         written_at: Instant::ZERO,
         asked_at: None,
     };
@@ -102,8 +105,21 @@ impl Attendance {
         self.present_at.filter(|_| self.has_known_leader)
     }
 
+    /// This node receives its first version of a term.
+    pub(crate) const fn note_first_version(&mut self, now: Instant) {
+        self.first_version_at = Some(now);
+    }
+
+    /// The elected node of that term has known a leader `age` before it sent the news. The news may have travelled for
+    /// any time, but it was sent after the first version had arrived.
+    pub(crate) fn note_last_leader(&mut self, age: Duration, constants: &Constants) {
+        if let Some(at) = self.first_version_at.filter(|at| at.since(Instant::ZERO) >= age) {
+            self.note_earlier_leader(at - age, constants);
+        }
+    }
+
     /// The council had a leader at the instant `at`. That counts unless this node has restarted or heard one since.
-    pub(crate) fn note_earlier_leader(&mut self, at: Instant, constants: &Constants) {
+    fn note_earlier_leader(&mut self, at: Instant, constants: &Constants) {
         if Some(at) >= self.present_at {
             self.note_leader(at, constants);
         }

@@ -2,7 +2,6 @@
 //! it waits for these leases, and the voters that it adds have heard no leader.
 
 use super::*;
-use crate::council::{ClaimCheck, ClaimStep};
 
 /// With this promise, a node that has known no leader waits for a minute.
 const LONG_PROMISE: Constants = Constants { promise_ms: 60_000, ..Constants::of_lease(2_000) };
@@ -19,9 +18,17 @@ fn fleet(constants: Constants, nodes: u8) -> Cluster {
     cluster
 }
 
+/// The first node grants this client lease right after its next heartbeat.
+fn grant_client_lease(cluster: &mut Cluster, for_ms: u32) {
+    while cluster.hosts[0].node.grant_client_lease(cluster.now, None, for_ms).is_none() {
+        cluster.run(1);
+    }
+}
+
 /// All but `kept` of the nodes leave, `gap_ms` apart. Returns the longest time without a leader, in milliseconds.
-fn longest_outage_ms(constants: Constants, (nodes, kept): (u8, u8), gap_ms: u64) -> u64 {
-    let mut cluster = fleet(constants, nodes);
+fn longest_outage_ms(cluster: &mut Cluster, kept: u8, gap_ms: u64) -> u64 {
+    let nodes = cluster.hosts.len() as u8;
+    let constants = cluster.hosts[0].node.council().record().state.constants;
     let (mut longest_ms, mut led_at_ms) = (0, 0);
     for ms in (0..20_000).step_by(10) {
         for host in &mut cluster.hosts {
@@ -49,12 +56,12 @@ fn shrinking_fleet_waits_only_for_client_leases() {
     for constants in
         [Constants::UNCHOSEN, LONG_PROMISE, with_one_voter, Constants::of_lease(10_000)]
     {
-        for sizes in [(15, 2), (4, 1)] {
+        for (nodes, kept) in [(15, 2), (4, 1)] {
             for gap_ms in [50, 200, 300, 500] {
-                let outage_ms = longest_outage_ms(constants, sizes, gap_ms);
+                let outage_ms = longest_outage_ms(&mut fleet(constants, nodes), kept, gap_ms);
                 assert!(
                     outage_ms < constants.lease_ms.into(),
-                    "{outage_ms} ms with {constants:?}, {sizes:?} nodes, {gap_ms} ms apart"
+                    "{outage_ms} ms with {constants:?}, {nodes} nodes, {gap_ms} ms apart"
                 );
             }
         }
@@ -71,9 +78,7 @@ fn telling_of_the_last_leader_is_needed() {
 fn new_voter_learns_when_the_last_leader_has_led() {
     let mut cluster = fleet(LONG_PROMISE, 4);
     let member = cluster.position((1..=4).find(|it| !cluster.voters(0).contains(it)).unwrap());
-    while cluster.hosts[0].node.grant_client_lease(cluster.now, None, 1_900).is_none() {
-        cluster.run(1);
-    }
+    grant_client_lease(&mut cluster, 1_900);
     let left_at = cluster.now;
     cluster.hosts[0].node.leave(left_at);
     cluster.run(1_500);
@@ -87,9 +92,7 @@ fn new_voter_learns_when_the_last_leader_has_led() {
 #[test]
 fn node_that_has_just_started_learns_of_the_last_leader() {
     let mut cluster = fleet(LONG_PROMISE, 2);
-    while cluster.hosts[0].node.grant_client_lease(cluster.now, None, 1_900).is_none() {
-        cluster.run(1);
-    }
+    grant_client_lease(&mut cluster, 1_900);
     cluster.hosts[0].node.leave(cluster.now);
     cluster.run_until("the second node is elected", |cluster| cluster.hosts[1].is_elected());
     cluster.remove(0);
@@ -100,16 +103,37 @@ fn node_that_has_just_started_learns_of_the_last_leader() {
     assert_eq!(cluster.leader(), Some(new));
 }
 
-/// The news may have waited in the socket, and the council may have been recovered meanwhile.
+/// The council may have been recovered while the news travelled, so the voters need an inquiry.
 #[test]
-fn paused_node_ignores_news_of_the_last_leader() {
-    for (pause_ms, believes) in [(0, true), (3_000, false)] {
-        let mut cluster = fleet(LONG_PROMISE, 2);
-        let sent_at = cluster.now;
-        let council = cluster.hosts[0].node.council().record().cluster;
-        let news = ClaimCheck { cluster: council, age_ms: 0, step: ClaimStep::LastLeader };
-        let node = &mut cluster.hosts[1].node;
-        node.handle_claim_check(sent_at + Duration::from_millis(1 + pause_ms), address(1), news);
-        assert_eq!(node.council().has_had_leader_since(sent_at), believes, "{pause_ms} ms");
+fn delayed_news_of_the_last_leader_hides_no_absence() {
+    let mut cluster = fleet(Constants::UNCHOSEN, 3);
+    grant_client_lease(&mut cluster, 900);
+    cluster.transfer_at_once(cluster.hosts[1].node.council().me().id);
+    cluster.run(100);
+    assert!(cluster.hosts[1].is_elected());
+    cluster.distant = [(2, Duration::from_secs(20))].into();
+    cluster.run(300);
+    cluster.remove(1);
+    cluster.walls.push([1, 3]);
+    cluster.run(20_000);
+    assert!(cluster.hosts.iter().all(|it| !it.node.council().has_had_leader_lately(cluster.now)));
+    cluster.walls.clear();
+    cluster.run_until("an inquiry", |cluster| cluster.hosts[0].node.inquires_since().is_some());
+}
+
+/// The council is unchecked afterwards, which the leader tells in the same section as the last leader.
+#[test]
+fn fleet_that_has_lost_its_power_once_waits_only_for_client_leases() {
+    for gap_ms in [50, 200, 300, 500] {
+        let mut cluster = fleet(LONG_PROMISE, 15);
+        for host in core::mem::take(&mut cluster.hosts) {
+            let at = cluster.start(host.number(), host.disk.as_ref());
+            cluster.hosts[at].write_time = host.write_time;
+        }
+        cluster.run(130_000);
+        let outage_ms = longest_outage_ms(&mut cluster, 2, gap_ms);
+        assert!(outage_ms < 2_000, "{outage_ms} ms, {gap_ms} ms apart");
+        let leader = cluster.leader().unwrap();
+        assert!(cluster.hosts[leader].node.council().unchecked_news().is_some());
     }
 }

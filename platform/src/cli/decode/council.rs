@@ -84,7 +84,11 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             }
             ClaimStep::Denial => ("denial", None),
             ClaimStep::Majority => ("majority", None),
-            ClaimStep::LastLeader => ("last_leader", None),
+            ClaimStep::LastLeader { term, is_unchecked } => {
+                output.number("term", term.token());
+                output.flag("unchecked", is_unchecked);
+                ("last_leader", None)
+            }
             ClaimStep::HeldQuestion => ("held_question", None),
             ClaimStep::Held { is_unchecked, generation } => {
                 output.flag("unchecked", is_unchecked);
