@@ -118,7 +118,7 @@ pub struct Clock<'p> {
     /// The last error: the index of the path in `paths`, and the cause.
     trouble: (usize, Cause),
     vm_clock: Marker<'p>,
-    /// When the files were last opened, on the coarse monotonic clock.
+    /// When the files were last opened, on the coarse monotonic clock; 0 = never.
     opened_ns: i64,
     /// True time cannot be earlier than this (Unix nanoseconds). It is the latest start of all usable windows so far.
     /// If a window ends before this time, the time has stepped back. After a step of more than 5 s, this value is
@@ -127,7 +127,7 @@ pub struct Clock<'p> {
 }
 
 impl<'p> Clock<'p> {
-    /// A reader of the first segment in `paths` that is usable for leases, or else of the first readable one. `paths`
+    /// A reader of the first segment in `paths` that is usable for leases, or else of a readable one. `paths`
     /// is [`SEGMENT_PATHS`] or one path, and `vm_clock_path` is [`VM_CLOCK_PATH`].
     ///
     /// [`read`](Self::read) installs a handler for SIGBUS, because the daemon may truncate its file. Threads that call
@@ -274,18 +274,19 @@ impl<'p> Clock<'p> {
         }
     }
 
-    /// Opens the files again. Chooses the first usable one, or else the first readable one. An expired file at another
-    /// path comes last. If the present copy is usable, another file replaces it only if that file is usable, too.
+    /// Opens the files again. Chooses the first usable one, or else a readable one: if possible one that has not
+    /// expired, and then the present one. Only the first call takes an expired file at another path, whose marker would
+    /// show a false disruption. If the present copy is usable, only another usable file replaces it.
     ///
     /// With `keeps_path`, a usable copy is only replaced by a new copy from the same path. A file at another path may
     /// be left over from a daemon that has ended.
     #[inline(never)]
     fn choose(&mut self, keeps_path: bool) {
         self.vm_clock.forget_trouble();
-        self.opened_ns = clocks::monotonic_coarse_ns();
+        let is_first = core::mem::replace(&mut self.opened_ns, clocks::monotonic_coarse_ns()) == 0;
         let was_usable = is_usable(self.segment.as_ref(), &mut self.vm_clock);
         self.trouble = (if was_usable && keeps_path { self.at } else { 0 }, MISSING);
-        let mut readable: Option<(usize, &str, bool)> = None;
+        let mut readable: Option<(usize, &str, (bool, bool))> = None;
         for (at, path) in self.paths.iter().enumerate() {
             let readable_is_enough = !was_usable || at == self.at;
             if keeps_path && !readable_is_enough {
@@ -299,10 +300,10 @@ impl<'p> Clock<'p> {
                     return;
                 }
                 Ok(()) if readable_is_enough => {
-                    let is_left_over =
-                        at != self.at && has_expired(segment.as_ref(), &mut self.vm_clock);
-                    if readable.is_none_or(|(.., was_left_over)| was_left_over && !is_left_over) {
-                        readable = Some((at, path, is_left_over));
+                    let rank = (has_expired(segment.as_ref()), at != self.at);
+                    let is_left_over = rank == (true, true) && !is_first;
+                    if !is_left_over && readable.is_none_or(|(.., best)| rank < best) {
+                        readable = Some((at, path, rank));
                     }
                 }
                 Err(cause) if self.trouble.1 == MISSING && cause != MISSING => {
@@ -367,8 +368,10 @@ fn is_usable(segment: Option<&Segment>, vm_clock: &mut Marker<'_>) -> bool {
     })
 }
 
-fn has_expired(segment: Option<&Segment>, vm_clock: &mut Marker<'_>) -> bool {
-    segment.is_none_or(|it| bounded(it, "", vm_clock).ok().is_none_or(|bounded| bounded.is_void))
+/// This needs no `VMClock`: without one, the marker of a live segment is the only sign of a pause.
+fn has_expired(segment: Option<&Segment>) -> bool {
+    let read = |it: &Segment| it.at(clocks::reading(it.layout)?, Some(it.disruption_marker)).ok();
+    segment.and_then(read).is_none_or(|bounded| bounded.is_void)
 }
 
 /// Whether the segment is usable and fresh.

@@ -326,6 +326,33 @@ fn expired_segment_of_a_former_daemon_does_not_replace_one_with_unknown_status()
         assert_eq!(clock.read().map(|read| read.status), Ok(status));
         assert_eq!(clock.path(), Some(paths[1]));
     }
+    // The daemon restarts.
+    fs::remove_file(&files[1]).expect("the file exists");
+    clock.opened_ns -= LOOK_AGAIN_NS;
+    let _ = clock.read();
+    assert_ne!(clock.path(), Some(paths[0]));
+}
+
+/// Without the `VMClock`, the segment gives no time, but its marker is the only sign of a pause.
+#[test]
+fn live_segment_that_needs_a_missing_vm_clock_is_preferred_to_an_expired_one() {
+    for (expired, live) in [(0, 1), (1, 0), (2, 1)] {
+        let folder = Folder::new("no-device");
+        let files = ["shm1", "shm0", "shm"].map(|name| folder.path(name));
+        let paths = files.each_ref().map(|path| name(path));
+        let write = |at: usize, lasts_ns, disruption_support| {
+            let segment =
+                Segment { disruption_support, ..fresh(Layout::V2, Now::read(), lasts_ns) };
+            Writer::start(&files[at], Layout::V2).update(&segment);
+        };
+        let mut clock = Clock::new(&paths, "");
+        write(expired, -MINUTE_NS, false);
+        clock.read().expect("the expired segment is readable");
+        write(live, MINUTE_NS, true);
+        clock.opened_ns -= LOOK_AGAIN_NS;
+        assert!(clock.read().is_err_and(|trouble| trouble.is_vm_clock));
+        assert_eq!(clock.path(), Some(paths[live]), "beside {expired}");
+    }
 }
 
 /// When a machine is moved or sleeps, the processor's counter can restart from zero. Segments from before this reset
