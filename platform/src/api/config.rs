@@ -31,6 +31,17 @@ const RANGES: &str = "out of range: lease_ms is 200 to promise_ms; promise_ms is
                       100000; heartbeat_ms is lease_ms / 32 to lease_ms / 4, and 20 at least; voters is 0, \
                       1, 3, 5 or 7";
 
+/// The error for constants that do not fit each other. The request may name only one of them, so it shows them all.
+struct OutOfRange(Constants);
+
+impl fmt::Display for OutOfRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{RANGES}; the change would give")?;
+        let mut constants = CONSTANTS.iter().zip(numbers(&self.0));
+        constants.try_for_each(|(name, value)| write!(f, " {name}={value}"))
+    }
+}
+
 /// The error for a lease that is too short, although all constants are in their ranges.
 struct TooShort {
     /// The shortest lease that the leader accepts. Only the agent of the leader knows it.
@@ -129,11 +140,11 @@ impl<const N: usize> Api<'_, N> {
                 Outcome::Done => write_constants(&constants, content, reply),
                 Outcome::Constants => {
                     // If the constants are in their ranges, the leader has refused them because the lease is too short.
-                    let are_in_range =
-                        read_changes(request).is_ok_and(|c| c.apply_to(&constants).are_valid());
+                    let changed = read_changes(request).unwrap_or_default().apply_to(&constants);
                     let too_short =
                         TooShort { shortest: self.node.council().shortest_lease(&self.clocks()) };
-                    let why: &dyn fmt::Display = if are_in_range { &too_short } else { &RANGES };
+                    let why: &dyn fmt::Display =
+                        if changed.are_valid() { &too_short } else { &OutOfRange(changed) };
                     reply.error(StatusCode::BadRequest, content, why);
                 }
                 _ => reply.error(status_of(outcome), content, &outcome),
@@ -144,9 +155,14 @@ impl<const N: usize> Api<'_, N> {
     }
 }
 
-fn write_constants(constants: &Constants, content: ContentType, reply: &mut Reply<'_>) {
+/// The values of the [`CONSTANTS`].
+fn numbers(constants: &Constants) -> [u64; CONSTANTS.len()] {
     let Constants { lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters } = *constants;
-    let numbers = &[lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters.into()].map(u64::from);
+    [lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters.into()].map(u64::from)
+}
+
+fn write_constants(constants: &Constants, content: ContentType, reply: &mut Reply<'_>) {
+    let numbers = &numbers(constants);
     reply.answer(StatusCode::Ok, content, CONFIG, &Values { numbers, ..Values::NONE });
 }
 

@@ -202,6 +202,9 @@ fn every_node_can_show_and_change_the_constants() {
             assert_eq!(given, status, "{query}: {answer}");
             assert!(answer["error"].as_str().unwrap().starts_with(part), "{query}: {answer}");
         }
+        let (_, answer) = world.request_json("POST /v1/config?lease_ms=1000");
+        let misfit = "give lease_ms=1000 promise_ms=3000 drift_ppm=500 heartbeat_ms=500 voters=0";
+        assert!(answer["error"].as_str().unwrap().ends_with(misfit), "{answer}");
         let (status, answer) = world.request_json("POST /v1/config?lease_ms=2500&voters=3");
         let mut changed = constants;
         (changed["lease_ms"], changed["voters"]) = (2_500.into(), 3.into());
