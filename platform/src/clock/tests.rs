@@ -328,31 +328,57 @@ fn expired_segment_of_a_former_daemon_does_not_replace_one_with_unknown_status()
     }
     // The daemon restarts.
     fs::remove_file(&files[1]).expect("the file exists");
-    clock.opened_ns -= LOOK_AGAIN_NS;
-    let _ = clock.read();
-    assert_ne!(clock.path(), Some(paths[0]));
+    for _ in 0..3 {
+        clock.opened_ns -= LOOK_AGAIN_NS;
+        let _ = clock.read();
+        assert_ne!(clock.path(), Some(paths[0]));
+    }
 }
 
-/// Without the `VMClock`, the segment gives no time, but its marker is the only sign of a pause.
+/// Without the `VMClock`, the segment gives no time, but its marker is the only sign of a pause. The file of a daemon
+/// that has ended may not have expired yet, and that of a daemon which has never known the time looks expired.
 #[test]
-fn live_segment_that_needs_a_missing_vm_clock_is_preferred_to_an_expired_one() {
-    for (expired, live) in [(0, 1), (1, 0), (2, 1)] {
-        let folder = Folder::new("no-device");
-        let files = ["shm1", "shm0", "shm"].map(|name| folder.path(name));
-        let paths = files.each_ref().map(|path| name(path));
-        let write = |at: usize, lasts_ns, disruption_support| {
-            let segment =
-                Segment { disruption_support, ..fresh(Layout::V2, Now::read(), lasts_ns) };
-            Writer::start(&files[at], Layout::V2).update(&segment);
-        };
-        let mut clock = Clock::new(&paths, "");
-        write(expired, -MINUTE_NS, false);
-        clock.read().expect("the expired segment is readable");
-        write(live, MINUTE_NS, true);
-        clock.opened_ns -= LOOK_AGAIN_NS;
-        assert!(clock.read().is_err_and(|trouble| trouble.is_vm_clock));
-        assert_eq!(clock.path(), Some(paths[live]), "beside {expired}");
+fn reader_without_a_usable_segment_follows_the_daemon_that_writes() {
+    let lifetimes = [-MINUTE_NS, MINUTE_NS].map(|it| [(it, -MINUTE_NS), (it, MINUTE_NS)]);
+    for (dead, live) in [(0, 1), (1, 0), (2, 1)] {
+        for &(dead_ns, live_ns) in lifetimes.as_flattened() {
+            let folder = Folder::new("no-device");
+            let files = ["shm1", "shm0", "shm"].map(|name| folder.path(name));
+            let paths = files.each_ref().map(|path| name(path));
+            let segment = |lasts_ns, disruption_marker| Segment {
+                disruption_support: true,
+                disruption_marker,
+                ..fresh(Layout::V2, Now::read(), lasts_ns)
+            };
+            let mut clock = Clock::new(&paths, "");
+            let mut marker = || {
+                assert!(clock.read().is_err_and(|trouble| trouble.is_vm_clock));
+                clock.read_markers().of_segment
+            };
+            Writer::start(&files[dead], Layout::V2).update(&segment(dead_ns, 5));
+            assert_eq!(marker(), Some(5));
+            let daemon = Writer::start(&files[live], Layout::V2);
+            daemon.update(&segment(live_ns, 5));
+            assert_eq!(marker(), Some(5));
+            daemon.update(&segment(live_ns, 6));
+            for _ in 0..3 {
+                assert_eq!(marker(), Some(6), "{dead}: {dead_ns} ns, {live}: {live_ns} ns");
+            }
+        }
     }
+}
+
+/// The segment of a daemon that has never known the time looks expired.
+#[test]
+fn first_segment_is_taken_although_it_looks_expired() {
+    let folder = Folder::new("late-daemon");
+    let files = ["shm1", "shm0"].map(|name| folder.path(name));
+    let paths = files.each_ref().map(|path| name(path));
+    let mut clock = Clock::new(&paths, "");
+    assert_eq!(clock.read(), Err(Trouble::of_segment(paths[0], MISSING)));
+    Writer::start(&files[1], Layout::V2).update(&fresh(Layout::V2, Now::read(), -MINUTE_NS));
+    assert_eq!(clock.read().map(|read| read.status), Ok(ClockStatus::Unknown));
+    assert_eq!(clock.path(), Some(paths[1]));
 }
 
 /// When a machine is moved or sleeps, the processor's counter can restart from zero. Segments from before this reset
