@@ -144,7 +144,6 @@ impl Council {
     /// have heard no leader. If one of them is elected next, it needs an inquiry no more than older voters do.
     fn last_leader_to_tell(&self, to: u64) -> Option<Instant> {
         let tells = self.is_before_first_lease()
-            && !self.inquiry.is_open()
             && self.peers.get(to).is_some_and(|peer| peer.accepted.term == self.record.term)
             && self.follows(Rule::TellOfLastLeader);
         self.attendance.last_leader_at().filter(|_| tells)

@@ -452,6 +452,8 @@ impl<const N: usize> Node<N> {
             announcements.follow_successor(protocols, now);
             announcements.yielding.apply_waits(protocols, now);
             announcements.follow_council(protocols, now);
+        } else if !protocols.council.has_vote() {
+            tasks.watch.transfers.note_lost_vote();
         }
         if leads || announcements.has_taken_over_address(protocols) {
             tasks.start(now);

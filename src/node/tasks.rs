@@ -110,8 +110,6 @@ impl Tasks {
                 }
                 next_run = next_run.min(now + NEWS_INTERVAL);
             }
-        } else if !protocols.council.has_vote() {
-            self.watch.transfers.note_lost_vote();
         }
         // If this node has taken over the address of a lost voter, it tells the other voters that it is not that voter.
         if announcements.has_taken_over_address(protocols) {

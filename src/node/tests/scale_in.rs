@@ -68,6 +68,25 @@ fn shrinking_fleet_waits_only_for_client_leases() {
     }
 }
 
+/// With a long lease, the election after a kill takes so long that the voters open an inquiry.
+#[test]
+fn fleet_that_shrinks_after_a_kill_does_not_wait_for_the_longest_promise() {
+    let constants = Constants { promise_ms: 60_000, ..Constants::of_lease(10_000) };
+    for gap_ms in [100, 300, 1_000] {
+        let mut cluster = fleet(constants, 5);
+        let voters = cluster.voters(0);
+        cluster.remove(0);
+        for &number in voters.iter().filter(|number| **number != 1) {
+            cluster.run(gap_ms);
+            let at = cluster.position(number);
+            cluster.hosts[at].node.leave(cluster.now);
+        }
+        cluster.run(20_000);
+        assert_eq!(cluster.hosts.iter().filter(|host| host.node.has_left()).count(), 2);
+        assert!(cluster.leader().is_some(), "{gap_ms} ms apart");
+    }
+}
+
 #[test]
 fn telling_of_the_last_leader_is_needed() {
     assert_needed(Rule::TellOfLastLeader, shrinking_fleet_waits_only_for_client_leases);
