@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, voter};
 use crate::harness::{Agent, Directory, Options, eventually, replace_file, wait_for_one_view};
+use crate::scaled_to_zero::leave;
 
 fn with_join_cmd(command: String) -> Options {
     Options { more: vec!["--join-cmd".into(), command], ..Options::default() }
@@ -174,6 +175,30 @@ fn voters_without_a_leader_run_the_command_again_soon() {
         let is_new = answer["valid"] == "yes" && answer["token"].as_u64() > Some(first.token);
         if is_new { Ok(()) } else { Err(answer.to_string()) }
     });
+}
+
+/// The node cannot know that its removal was committed, and the members that it remembers are gone.
+#[test]
+fn former_voter_that_leaves_after_its_restart_runs_the_command() {
+    let directory = Directory::new();
+    let list = directory.path("list");
+    fs::write(&list, "").unwrap();
+    let join = format!("--join-cmd=cat {}", list.display());
+    let more = ["--state-dir=STATE", "--on-term=leave", &join];
+    let mut council = Council::found(1, &more);
+    for leader in [0, 1] {
+        let token = council.leader_after(0).token;
+        replace_file(&list, council.agents[leader].addr());
+        council.join(vec![voter(&more)]);
+        council.agents[leader + 1].wait_for_log(&["event=leader "]);
+        leave(&mut council, &[leader]);
+        council.leader_after(token);
+    }
+    council.restart_apart(1);
+    council.agents[0].signal(Signal::SIGTERM);
+    replace_file(&list, council.agents[2].addr());
+    assert_eq!(council.agents[0].wait_for_end().code(), Some(0));
+    assert!(!council.agents[0].log().contains("vote=kept"), "{}", council.agents[0].log());
 }
 
 /// After a restart of all voters, the first lists are out of date. The voters find each other without them.
