@@ -3,8 +3,8 @@
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
-//!   leader, more often at first if there is no council, once when this node has learned of a council with a leader,
-//!   and when `founding_claim` needs the claim for another reason, such as before this node leads or leaves.
+//!   leader, and more often at first. It also runs once when this node has learned of a council with a leader, and when
+//!   `founding_claim` needs the claim for another reason, such as before this node leads or leaves.
 //! - `--on-leader` and `--on-event`, the hooks, run for events.
 //! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
 //!
@@ -19,7 +19,9 @@ use super::command_log::{CommandLog, Failure};
 use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
 use super::hooks::{self, HookQueue};
 use super::join_command::JoinCommand;
-use super::pauses::{ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, with_jitter};
+use super::pauses::{
+    ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, leaderless_pause, with_jitter,
+};
 use super::publish::Published;
 use super::voting::Voting;
 use super::{PROGRAM, Settings};
@@ -489,7 +491,10 @@ impl<'m> Children<'m> {
                             {
                                 UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {
-                                ASK_PAUSE
+                                voting
+                                    .claim
+                                    .time_without_leader(now)
+                                    .map_or(ASK_PAUSE, leaderless_pause)
                             } else {
                                 doubling_pause(self.runs_without_council)
                             };

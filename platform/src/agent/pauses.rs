@@ -20,6 +20,15 @@ pub(super) const MEMBER_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1),
 /// claim. Other programs can run in it.
 pub(super) const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
 
+/// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.
+const FIRST_LEADERLESS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 22);
+
+/// The pause of `--bootstrap-cmd` when the council has had no leader for this `time`. The council may end meanwhile, or
+/// a run may fail. All members read the claim then, so the pause grows to [`ASK_PAUSE`].
+pub(super) fn leaderless_pause(time: Duration) -> (Duration, JitterBits) {
+    (time.scale(1, 2), FIRST_LEADERLESS_PAUSE.1).clamp(FIRST_LEADERLESS_PAUSE, ASK_PAUSE)
+}
+
 /// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
 /// last node of a cluster may be about to give the founding claim back. The first pause is about 2 s, and doubles until
 /// it would exceed [`ASK_PAUSE`].
@@ -35,4 +44,16 @@ pub(super) fn with_jitter(time: Instant, bits: JitterBits) -> Instant {
     // Without random bytes there is no delay.
     let _ = os::fill_random(&mut random);
     time + Duration::from_micros(u64::from(u32::from_ne_bytes(random)) & ((1 << bits) - 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_without_a_leader_grows_to_the_usual_one() {
+        for (secs, pause) in [(0, 10), (12, 10), (50, 25), (120, 60), (86_400, 60)] {
+            assert_eq!(leaderless_pause(Duration::from_secs(secs)).0, Duration::from_secs(pause));
+        }
+    }
 }

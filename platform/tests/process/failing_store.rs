@@ -8,7 +8,7 @@ use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
 use crate::harness::{Agent, Directory, children, eventually, run};
-use crate::scaled_to_zero::{leave, leave_all};
+use crate::scaled_to_zero::{leave, leave_all, voter_and_member};
 
 /// A skip of the clock would use up the time of a program that still runs.
 fn wait_until_programs_have_ended(agent: &Agent) {
@@ -45,6 +45,21 @@ esac"#;
     let council = Council::start(store.options(&hosts(1)));
     council.leader_after(0);
     council.agents[0].wait_for_log(&["event=command_failed option=bootstrap-cmd"]);
+}
+
+/// The member still knows the cluster, which has ended without it.
+#[test]
+fn returning_member_soon_reads_the_claim_again_after_a_failure() {
+    let fails = r#"if [ -e "$0.down" ]; then rm "$0.down"; exit 1; fi"#;
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    let mut council = voter_and_member(&store);
+    let token = council.leader_after(0).token;
+    leave(&mut council, &[1]);
+    leave(&mut council, &[0]);
+    fs::write(store.program().with_extension("down"), "").unwrap();
+    council.restart(&[1]);
+    council.agents[1].wait_for_log(&["event=command_failed option=bootstrap-cmd"]);
+    council.leader_after(token);
 }
 
 /// The claim names another node for so long that the pauses exceed the time of this test. Then the node writes the claim,

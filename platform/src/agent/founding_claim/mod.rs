@@ -507,9 +507,14 @@ impl FoundingClaim {
             && node.may_have_leader(now)
     }
 
+    /// For how long this node has known or heard of a council without a leader.
+    pub(super) fn time_without_leader(&self, now: Instant) -> Option<Duration> {
+        self.leaderless_since.map(|since| now.since(since))
+    }
+
     /// Whether there has been a council without a leader for so long that this node has to read the claim.
     fn lacks_leader<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        self.leaderless_since.is_some_and(|since| now.since(since) >= patience(node))
+        self.time_without_leader(now).is_some_and(|time| time >= patience(node))
     }
 }
 
