@@ -101,6 +101,7 @@ impl Council {
         self.take_doubted_end();
         self.participation.is_replaced = false;
         self.participation.has_new_recovery = true;
+        self.attendance.note_recovery();
         self.election.set_earliest(Instant::ZERO);
         self.step_down(now);
         self.assume_longest_promise(now);

@@ -44,6 +44,8 @@ pub(crate) struct Attendance {
     present_at: Option<Instant>,
     /// This node has led or heard such a leader of its present council since it started, and since the last disruption.
     has_known_leader: bool,
+    /// That leader was one of the lost council: this node has recovered it by force since.
+    has_recovered: bool,
     /// When the last disruption was. `None` = a leader has committed a version since then.
     disrupted_at: Option<Instant>,
     /// This node does not lead before this instant, because news of a recovery may be on its way.
@@ -62,6 +64,7 @@ impl Attendance {
     pub(crate) const NONE: Self = Self {
         present_at: None,
         has_known_leader: false,
+        has_recovered: false,
         disrupted_at: None,
         news_until: Instant::ZERO,
         version_at: None,
@@ -88,6 +91,7 @@ impl Attendance {
         self.disrupted_at = self.disrupted_at.filter(|at| now.since(*at) < constants.promise());
         if self.disrupted_at.is_none() {
             (self.present_at, self.has_known_leader, self.asked_at) = (Some(now), true, None);
+            self.has_recovered = false;
         }
     }
 
@@ -102,7 +106,11 @@ impl Attendance {
 
     /// When this node last knew a leader of its present council.
     pub(crate) fn last_leader_at(&self) -> Option<Instant> {
-        self.present_at.filter(|_| self.has_known_leader)
+        self.present_at.filter(|_| self.has_known_leader && !self.has_recovered)
+    }
+
+    pub(crate) const fn note_recovery(&mut self) {
+        self.has_recovered = true;
     }
 
     /// This node receives its first version of a term.

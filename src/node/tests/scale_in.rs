@@ -109,6 +109,25 @@ fn new_voter_learns_when_the_last_leader_has_led() {
 }
 
 #[test]
+fn recovered_node_does_not_tell_of_the_leader_of_the_lost_council() {
+    let mut cluster = fleet(LONG_PROMISE, 6);
+    let before = cluster.now - Duration::from_secs(10);
+    let voters = cluster.voters(0);
+    for &number in &voters[..2] {
+        cluster.remove(cluster.position(number));
+    }
+    cluster.run(20_000);
+    let survivor = cluster.position(voters[2]);
+    cluster.hosts[survivor].node.recover(cluster.now).unwrap();
+    cluster.run_until("three voters", |cluster| cluster.voters(survivor).len() == 3);
+    cluster.run(2_000);
+    assert_eq!(cluster.leader(), None);
+    for host in cluster.hosts.iter().filter(|host| host.number() != voters[2]) {
+        assert!(!host.node.council().has_had_leader_since(before), "{}", host.number());
+    }
+}
+
+#[test]
 fn node_that_has_just_started_learns_of_the_last_leader() {
     let mut cluster = fleet(LONG_PROMISE, 2);
     grant_client_lease(&mut cluster, 1_900);
