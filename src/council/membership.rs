@@ -38,6 +38,12 @@ impl Council {
         self.participation.has_removed_itself && !is_committed
     }
 
+    /// Whether this node [has a vote](Self::has_vote), or [may still have one](Self::may_still_have_vote).
+    #[must_use]
+    pub fn may_be_voter(&self) -> bool {
+        self.has_vote() || self.may_still_have_vote()
+    }
+
     /// Whether this node has learned that it was replaced as a voter.
     #[must_use]
     pub const fn is_replaced(&self) -> bool {

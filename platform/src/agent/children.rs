@@ -295,7 +295,8 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Passes the answer of `--bootstrap-cmd` on. After a failure, it also sets the pause before the next run.
+    /// Passes the answer of `--bootstrap-cmd` on. After a failure, or without a leader, it also sets the pause before
+    /// the next run.
     fn finish_claim_run(&mut self, now: Instant, answer: Result<Answer, ()>, voting: &mut Voting) {
         let Place { kind, started_at, .. } = self.places[OTHERS];
         voting.claim.set_result(RunResult { kind, started_at, answer });
@@ -312,6 +313,10 @@ impl<'m> Children<'m> {
             let (pause, jitter) = doubling_pause(self.founding_failures);
             *next_run = with_jitter(now + pause, jitter).min(*next_run);
             self.founding_failures = self.founding_failures.saturating_add(1);
+        }
+        if let Some(time) = voting.claim.time_without_leader(now).filter(|_| !Run::founds(kind)) {
+            let (pause, jitter) = leaderless_pause(time, now.since(started_at));
+            *next_run = with_jitter(now + pause, jitter).min(*next_run);
         }
     }
 
@@ -347,6 +352,9 @@ impl<'m> Children<'m> {
         let is_other = place.job != Job::FoundingClaim || claim.is_delayed_by(place.kind, node);
         if claim.is_urgent() && is_other {
             place.task.limit(now + DELAY_LIMIT);
+        } else if claim.needs_later_run(place.kind, place.started_at, node) {
+            // The run may hang, because it began while the network was away.
+            place.task.limit(now + RETRY_PAUSE);
         }
     }
 
@@ -491,10 +499,7 @@ impl<'m> Children<'m> {
                             {
                                 UNREAD_CLAIM_PAUSE
                             } else if node.knows_council() {
-                                voting
-                                    .claim
-                                    .time_without_leader(now)
-                                    .map_or(ASK_PAUSE, leaderless_pause)
+                                ASK_PAUSE
                             } else {
                                 doubling_pause(self.runs_without_council)
                             };

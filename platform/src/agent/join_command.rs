@@ -71,8 +71,7 @@ impl JoinCommand {
             if is_pressing { pause.min(SHORT_PAUSE) } else { pause }
         };
         // A voter that leaves has to find a successor, or to hear that it has one.
-        let may_vote = node.council().has_vote() || node.council().may_still_have_vote();
-        let lacks_successor = may_vote && (!self.has_list() || is_alone);
+        let lacks_successor = node.council().may_be_voter() && (!self.has_list() || is_alone);
         let inquires = node.inquires_since().is_some();
         (is_needed && (!node.is_shutting_down() || lacks_successor || inquires), pause)
     }

@@ -23,10 +23,12 @@ pub(super) const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_se
 /// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.
 const FIRST_LEADERLESS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 22);
 
-/// The pause of `--bootstrap-cmd` when the council has had no leader for this `time`. The council may end meanwhile, or
-/// a run may fail. All members read the claim then, so the pause grows to [`ASK_PAUSE`].
-pub(super) fn leaderless_pause(time: Duration) -> (Duration, JitterBits) {
-    (time.scale(1, 2), FIRST_LEADERLESS_PAUSE.1).clamp(FIRST_LEADERLESS_PAUSE, ASK_PAUSE)
+/// The pause after a run of `--bootstrap-cmd` when the council has had no leader for this `time`. The council may end
+/// meanwhile, or the run may have failed. All members read the claim then, so the pause grows. Hooks run only in the
+/// pauses, so it is no shorter than the `run_time`.
+pub(super) fn leaderless_pause(time: Duration, run_time: Duration) -> (Duration, JitterBits) {
+    let (least, jitter) = FIRST_LEADERLESS_PAUSE;
+    (time.scale(1, 2).max(run_time).max(least), jitter)
 }
 
 /// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
@@ -51,9 +53,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pause_without_a_leader_grows_to_the_usual_one() {
-        for (secs, pause) in [(0, 10), (12, 10), (50, 25), (120, 60), (86_400, 60)] {
-            assert_eq!(leaderless_pause(Duration::from_secs(secs)).0, Duration::from_secs(pause));
+    fn pause_without_a_leader_grows_and_leaves_time_for_hooks() {
+        for row in [[12, 0, 10], [50, 0, 25], [42, 30, 30], [200, 30, 100]] {
+            let [time, run_time, pause] = row.map(Duration::from_secs);
+            assert_eq!(leaderless_pause(time, run_time).0, pause, "{row:?}");
         }
     }
 }

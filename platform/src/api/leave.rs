@@ -28,9 +28,7 @@ pub(crate) struct KeptVote {
 impl KeptVote {
     /// `None` if the node has no vote. Even a node that knows no other member warns, because members may return.
     pub(crate) fn of<const N: usize>(node: &Node<N>) -> Option<Self> {
-        let council = node.council();
-        let is_kept = council.has_vote() || council.may_still_have_vote();
-        is_kept.then(|| Self { doubts_end: node.past().doubts_end })
+        node.council().may_be_voter().then(|| Self { doubts_end: node.past().doubts_end })
     }
 }
 

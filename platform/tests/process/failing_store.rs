@@ -62,6 +62,24 @@ fn returning_member_soon_reads_the_claim_again_after_a_failure() {
     council.leader_after(token);
 }
 
+/// A run that has begun during an outage hangs. The inquiry needs a new one before a node leads again.
+#[test]
+fn reading_that_hangs_since_an_outage_is_ended_for_the_inquiry() {
+    let hangs =
+        r#"if [ -e "$0.down" ]; then rm "$0.down"; : >"$0.hangs"; sleep 25; : >"$0.late"; fi"#;
+    let store = Store::new(&format!("{hangs}{REPLACING_COMMAND}"));
+    let council = store.found();
+    let [waiting, paused @ ..] = &council.agents[..] else { unreachable!() };
+    paused.iter().for_each(|agent| agent.signal(Signal::SIGSTOP));
+    fs::write(store.program().with_extension("down"), "").unwrap();
+    eventually("a run hangs", || fs::metadata(store.hanging_marker()).map_err(|_| waiting.log()));
+    let token = council.claims().iter().map(|claim| claim.token).max().unwrap_or(0);
+    paused[0].signal(Signal::SIGCONT);
+    council.leader_after(token);
+    wait_until_programs_have_ended(waiting);
+    assert!(!store.program().with_extension("late").exists(), "{}", waiting.log());
+}
+
 /// The claim names another node for so long that the pauses exceed the time of this test. Then the node writes the claim,
 /// but the answer is lost.
 #[test]

@@ -416,6 +416,19 @@ fn last_node_gives_the_claim_back_although_no_seed_has_answered_since_its_restar
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
 }
 
+/// The first node cannot know that its removal was committed, and no member is left that could tell it.
+#[test]
+fn former_voter_that_leaves_after_its_restart_reads_that_its_cluster_has_ended() {
+    let store = Store::new(REPLACING_COMMAND);
+    let mut council = voter_and_member(&store);
+    leave(&mut council, &[0]);
+    leave(&mut council, &[1]);
+    council.restart(&[0]);
+    leave(&mut council, &[0]);
+    let log = council.agents[0].log();
+    assert!(log.contains("former_cluster=ended") && !log.contains("vote=kept"), "{log}");
+}
+
 /// A founder leaves right after its command has written the claim, while the command still runs, or after a restart.
 /// The others would wait for it.
 #[test]

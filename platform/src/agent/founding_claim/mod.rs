@@ -163,6 +163,19 @@ impl FoundingClaim {
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
     }
 
+    /// Whether an inquiry needs a later run than the one of this `kind` that has `started_at` this instant.
+    pub(super) fn needs_later_run<const N: usize>(
+        &self,
+        kind: &str,
+        started_at: Instant,
+        node: &Node<N>,
+    ) -> bool {
+        self.is_awaited
+            && self.step == Step::None
+            && !Run::founds(kind)
+            && node.end_check_since().is_some_and(|since| started_at < since)
+    }
+
     /// Whether this node still has to read the claim, although no elected node waits for that.
     pub(super) const fn is_outstanding(&self) -> bool {
         (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
@@ -230,6 +243,10 @@ impl FoundingClaim {
             Step::None
                 if self.leaves_as_founder && (self.has_begun || needs_founder && is_named) =>
             {
+                Due::Now(Run::CHECK)
+            }
+            // A voter that leaves waits for its council, which may have ended.
+            Step::None if self.doubts.lacks_leader && node.council().may_be_voter() => {
                 Due::Now(Run::CHECK)
             }
             Step::None if node.is_shutting_down() => Due::No,
