@@ -352,9 +352,6 @@ impl<'m> Children<'m> {
         let is_other = place.job != Job::FoundingClaim || claim.is_delayed_by(place.kind, node);
         if claim.is_urgent() && is_other {
             place.task.limit(now + DELAY_LIMIT);
-        } else if claim.needs_later_run(place.kind, place.started_at, node) {
-            // The run may hang, because it began while the network was away.
-            place.task.limit(now + RETRY_PAUSE);
         }
     }
 
@@ -388,6 +385,12 @@ impl<'m> Children<'m> {
     ) {
         if node.knows_council() {
             self.runs_without_council = 0;
+        }
+        let Place { job, kind, started_at, task, .. } = &mut self.places[OTHERS];
+        if *job == Job::FoundingClaim
+            && let Some(end) = voting.claim.end_of_earlier_run(now, (kind, *started_at), node)
+        {
+            task.limit(end);
         }
         for at in 0..PLACES {
             let place = &mut self.places[at];
@@ -489,7 +492,8 @@ impl<'m> Children<'m> {
                         Due::Now(run) => {
                             claim = Some(run);
                             // These nodes have no time for the longer pause.
-                            let is_urgent = node.is_shutting_down() || voting.claim.is_urgent();
+                            let is_urgent = voting.claim.is_urgent()
+                                || node.is_shutting_down() && !voting.claim.waits_as_voter(node);
                             let pause = if is_urgent {
                                 (RETRY_PAUSE, 0)
                             } else if voting.claim.is_outstanding()

@@ -62,13 +62,15 @@ fn returning_member_soon_reads_the_claim_again_after_a_failure() {
     council.leader_after(token);
 }
 
-/// A run that has begun during an outage hangs. The inquiry needs a new one before a node leads again.
-#[test]
-fn reading_that_hangs_since_an_outage_is_ended_for_the_inquiry() {
-    let hangs =
-        r#"if [ -e "$0.down" ]; then rm "$0.down"; : >"$0.hangs"; sleep 25; : >"$0.late"; fi"#;
-    let store = Store::new(&format!("{hangs}{REPLACING_COMMAND}"));
+/// A run begins during an outage, and takes this many `seconds`. Then the outage ends. Returns whether the agent has let
+/// that run finish. Each run begins with the script `first`.
+fn finishes_run_from_before_the_inquiry(first: &str, seconds: u32) -> bool {
+    let delay = format!(
+        r#"if [ -e "$0.down" ]; then rm "$0.down"; : >"$0.hangs"; sleep {seconds}; : >"$0.late"; fi"#
+    );
+    let store = Store::new(&format!("{first}\n{delay}{REPLACING_COMMAND}"));
     let council = store.found();
+    council.agents.iter().for_each(wait_until_programs_have_ended);
     let [waiting, paused @ ..] = &council.agents[..] else { unreachable!() };
     paused.iter().for_each(|agent| agent.signal(Signal::SIGSTOP));
     fs::write(store.program().with_extension("down"), "").unwrap();
@@ -77,7 +79,19 @@ fn reading_that_hangs_since_an_outage_is_ended_for_the_inquiry() {
     paused[0].signal(Signal::SIGCONT);
     council.leader_after(token);
     wait_until_programs_have_ended(waiting);
-    assert!(!store.program().with_extension("late").exists(), "{}", waiting.log());
+    store.program().with_extension("late").exists()
+}
+
+#[test]
+fn reading_that_hangs_since_an_outage_is_ended_for_the_inquiry() {
+    assert!(!finishes_run_from_before_the_inquiry("", 25));
+}
+
+/// A new reading would be too late, and the earlier one may show a forced recovery.
+#[test]
+fn reading_of_a_slow_store_goes_on_in_the_inquiry() {
+    let slow = r#"[ "$MIDGE_EVENT_KIND" = bootstrap ] || sleep 9"#;
+    assert!(finishes_run_from_before_the_inquiry(slow, 5));
 }
 
 /// The claim names another node for so long that the pauses exceed the time of this test. Then the node writes the claim,

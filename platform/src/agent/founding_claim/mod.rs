@@ -6,7 +6,7 @@ mod giving_back;
 mod run;
 
 use log::Level;
-use midge::council::{ClaimMark, Constants, Role};
+use midge::council::{CLAIM_TIME, ClaimMark, Constants, Role};
 use midge::{Duration, Instant, Node};
 
 use self::giving_back::{Step, may_give_back};
@@ -18,6 +18,9 @@ use crate::logger::say;
 
 /// A voter that has no reading by this time forgets its council. Nodes that go on asking for the claim can wait.
 const DOUBT_TIME: Duration = Duration::from_secs(10);
+
+/// A run from before an inquiry has this long to end.
+const EARLIER_RUN_TIME: Duration = Duration::from_secs(1);
 
 /// The log tells of a forgotten council when the disk has stored that, or after this time.
 const STORING_TIME: Duration = Duration::from_secs(10);
@@ -163,17 +166,24 @@ impl FoundingClaim {
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
     }
 
-    /// Whether an inquiry needs a later run than the one of this `kind` that has `started_at` this instant.
-    pub(super) fn needs_later_run<const N: usize>(
+    /// When the running program has to end, if an inquiry needs a later run. It may hang, because it began while the
+    /// network was away. But it may also show that the council has ended, so it goes on if a new run would be too late.
+    pub(super) fn end_of_earlier_run<const N: usize>(
         &self,
-        kind: &str,
-        started_at: Instant,
+        now: Instant,
+        (kind, started_at): (&str, Instant),
         node: &Node<N>,
-    ) -> bool {
-        self.is_awaited
-            && self.step == Step::None
-            && !Run::founds(kind)
-            && node.end_check_since().is_some_and(|since| started_at < since)
+    ) -> Option<Instant> {
+        let is_earlier = node.inquires_since().is_some_and(|since| started_at < since);
+        let is_in_the_way = self.is_awaited && self.step == Step::None && !Run::founds(kind);
+        (is_earlier && is_in_the_way && EARLIER_RUN_TIME + self.run_time < CLAIM_TIME)
+            .then(|| now + EARLIER_RUN_TIME)
+    }
+
+    /// Whether this node may have a vote in a council that has had no leader for long. That council may have ended, so
+    /// the node reads the claim even while it leaves.
+    pub(super) fn waits_as_voter<const N: usize>(&self, node: &Node<N>) -> bool {
+        self.doubts.lacks_leader && node.council().may_be_voter()
     }
 
     /// Whether this node still has to read the claim, although no elected node waits for that.
@@ -245,10 +255,7 @@ impl FoundingClaim {
             {
                 Due::Now(Run::CHECK)
             }
-            // A voter that leaves waits for its council, which may have ended.
-            Step::None if self.doubts.lacks_leader && node.council().may_be_voter() => {
-                Due::Now(Run::CHECK)
-            }
+            Step::None if self.waits_as_voter(node) => Due::Now(Run::CHECK),
             Step::None if node.is_shutting_down() => Due::No,
             Step::None if needs_founder && !is_ready => Due::Soon,
             Step::None if needs_founder && !may_write => Due::Now(Run::CHECK),
@@ -438,8 +445,9 @@ impl FoundingClaim {
         if had_council && node.council().ended().is_some() && self.step == Step::None {
             self.logs_end_by = Some(now + STORING_TIME);
         }
-        // Until the disk has the end, a power cut would bring the council back.
-        if self.logs_end_by.take_if(|by| now >= *by || node.poll_persist().is_none()).is_some() {
+        // Until the disk has the end, a power cut would bring the council back. A node that has left has no later round.
+        let is_due = node.poll_persist().is_none() || node.has_left();
+        if self.logs_end_by.take_if(|by| is_due || now >= *by).is_some() {
             let note = "the founding claim, or a member that has read it, says that the cluster of this node has ended or was replaced, so the node forgets it";
             say(Level::Info, format_args!("former_cluster=ended note=\"{note}\""));
         }
