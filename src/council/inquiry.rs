@@ -140,8 +140,8 @@ impl Council {
         Some(ClaimCheck { cluster: self.record.cluster, age_ms: now.millis_since(at), step })
     }
 
-    /// When this elected node last knew a leader, if it tells the peer `to` of that. Voters that it adds before it leads
-    /// have heard no leader. If one of them is elected next, it needs an inquiry no more than older voters do.
+    /// When this elected node last knew a leader, if it tells the peer `to` of that. Voters that it adds before it
+    /// leads have heard no leader. If one of them is elected next, it needs an inquiry no more than older voters do.
     fn last_leader_to_tell(&self, to: u64) -> Option<Instant> {
         let tells = self.is_before_first_lease()
             && self.peers.get(to).is_some_and(|peer| peer.accepted.term == self.record.term)

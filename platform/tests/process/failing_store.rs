@@ -62,8 +62,8 @@ fn returning_member_soon_reads_the_claim_again_after_a_failure() {
     council.leader_after(token);
 }
 
-/// A run begins during an outage, and takes this many `seconds`. Then the outage ends. Returns whether the agent has let
-/// that run finish. Each run begins with the script `first`.
+/// A run begins during an outage, and takes this many `seconds`. Then the outage ends. Returns whether the agent has
+/// let that run finish. Each run begins with the script `first`.
 fn finishes_run_from_before_the_inquiry(first: &str, seconds: u32) -> bool {
     let delay = format!(
         r#"if [ -e "$0.down" ]; then rm "$0.down"; : >"$0.hangs"; sleep {seconds}; : >"$0.late"; fi"#

@@ -445,7 +445,7 @@ impl FoundingClaim {
         if had_council && node.council().ended().is_some() && self.step == Step::None {
             self.logs_end_by = Some(now + STORING_TIME);
         }
-        // Until the disk has the end, a power cut would bring the council back. A node that has left has no later round.
+        // Until the disk has the end, a power cut would bring the council back. A node that has left cannot wait.
         let is_due = node.poll_persist().is_none() || node.has_left();
         if self.logs_end_by.take_if(|by| is_due || now >= *by).is_some() {
             let note = "the founding claim, or a member that has read it, says that the cluster of this node has ended or was replaced, so the node forgets it";
