@@ -20,7 +20,8 @@ use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
 use super::hooks::{self, HookQueue};
 use super::join_command::JoinCommand;
 use super::pauses::{
-    ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, leaderless_pause, with_jitter,
+    ASK_PAUSE, EARLIER_RUN_TIME, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, leaderless_pause,
+    with_jitter,
 };
 use super::publish::Published;
 use super::voting::Voting;
@@ -325,7 +326,7 @@ impl<'m> Children<'m> {
     pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
         self.not_before[Job::Seeds as usize] = now;
         self.join_command.ask_again(now);
-        self.places[SEEDS].task.limit(now + RETRY_PAUSE);
+        self.places[SEEDS].task.limit(now + EARLIER_RUN_TIME);
     }
 
     /// Whether there is a `--join-cmd`, and it still has to print a present list.

@@ -281,10 +281,11 @@ impl<'p> Clock<'p> {
         }
     }
 
-    /// Opens the files again. Chooses the first usable one. If the present copy is usable, no other file replaces it.
+    /// Opens the files again. Chooses the first usable one. A usable copy is never replaced by a file at another path
+    /// that is not usable.
     ///
-    /// Otherwise, a readable file still has a marker. The reader then changes its path only for a file that a daemon
-    /// has written since the last call. The time at which a file expires does not show whether its daemon runs.
+    /// If none is usable, a readable file still has a marker. The reader then changes its path only for a file that a
+    /// daemon has written since the last call. The time at which a file expires does not show whether its daemon runs.
     ///
     /// With `keeps_path`, a usable copy is only replaced by a new copy from the same path. A file at another path may
     /// be left over from a daemon that has ended.

@@ -14,13 +14,11 @@ use self::run::{END, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
 use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
+use super::pauses::EARLIER_RUN_TIME;
 use crate::logger::say;
 
 /// A voter that has no reading by this time forgets its council. Nodes that go on asking for the claim can wait.
 const DOUBT_TIME: Duration = Duration::from_secs(10);
-
-/// A run from before an inquiry has this long to end.
-const EARLIER_RUN_TIME: Duration = Duration::from_secs(1);
 
 /// The log tells of a forgotten council when the disk has stored that, or after this time.
 const STORING_TIME: Duration = Duration::from_secs(10);
