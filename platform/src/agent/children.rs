@@ -1,5 +1,5 @@
-//! Runs the programs of the options below, while the agent's loop goes on. At most three run at the same time: the
-//! programs of `--on-leader` and `--join-cmd`, and one of the others.
+//! Runs the programs of the options below, while the agent's loop goes on. At most four run at the same time: the
+//! programs of `--on-leader`, `--join-cmd` and `--bootstrap-cmd`, and one of the others.
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
@@ -40,8 +40,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(30);
 /// How long all programs of `--on-leader` together may run after the node has left or stopped.
 const FINAL_WAIT: Duration = Duration::from_secs(10);
 
-/// How long another program may delay `--bootstrap-cmd` when that is urgent. For example, the last node of a cluster
-/// needs two runs of `--bootstrap-cmd` to give the founding claim back, and a cloud may kill it after 30 s.
+/// How long a needless run of `--bootstrap-cmd` may delay the last node of a cluster. That node needs two runs to give
+/// the founding claim back, and a cloud may kill it after 30 s.
 const DELAY_LIMIT: Duration = Duration::from_secs(5);
 
 /// A hook or a `--join-cmd` that writes more than this gets SIGTERM. The output of a hook is ignored.
@@ -54,19 +54,19 @@ const OUTPUT_BYTES: usize = 4_096;
 #[derive(Debug)]
 pub(super) struct Outputs {
     seeds: [u8; LONG_OUTPUT_BYTES],
-    others: [u8; OUTPUT_BYTES],
-    /// The output of `--on-leader` goes here, and overwrites itself.
+    claim: [u8; OUTPUT_BYTES],
+    /// The output of the other programs goes here, and overwrites itself.
     ignored: [u8; 512],
 }
 
 impl Outputs {
-    pub(super) const EMPTY: Self = Self { seeds: [0; _], others: [0; _], ignored: [0; _] };
+    pub(super) const EMPTY: Self = Self { seeds: [0; _], claim: [0; _], ignored: [0; _] };
 
     const fn of(&mut self, place: usize) -> &mut [u8] {
         match place {
-            LEADERSHIP => &mut self.ignored,
             SEEDS => &mut self.seeds,
-            _ => &mut self.others,
+            CLAIM => &mut self.claim,
+            _ => &mut self.ignored,
         }
     }
 }
@@ -118,7 +118,8 @@ impl Job {
         match self {
             Self::Leader => LEADERSHIP,
             Self::Seeds => SEEDS,
-            Self::FoundingClaim | Self::Publish | Self::Event => OTHERS,
+            Self::FoundingClaim => CLAIM,
+            Self::Publish | Self::Event => OTHERS,
         }
     }
 }
@@ -167,8 +168,10 @@ impl Place {
 const LEADERSHIP: usize = 0;
 /// The place of `--join-cmd`. An elected node waits only a few seconds for this program.
 const SEEDS: usize = 1;
-const OTHERS: usize = 2;
-const PLACES: usize = 3;
+/// The place of `--bootstrap-cmd`, for the same reason.
+const CLAIM: usize = 2;
+const OTHERS: usize = 3;
+const PLACES: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Children<'m> {
@@ -202,7 +205,7 @@ impl<'m> Children<'m> {
             not_before: [soon, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
-            places: [Job::Leader, Job::Seeds, Job::Event].map(Place::new),
+            places: [Job::Leader, Job::Seeds, Job::FoundingClaim, Job::Event].map(Place::new),
             outputs,
             hooks: HookQueue::new(false),
             leader_hooks: HookQueue::new(true),
@@ -282,11 +285,11 @@ impl<'m> Children<'m> {
     /// there is none. If it had to write the claim, empty output is a failure.
     fn read_founding_claim(&mut self, now: Instant, written: usize, voting: &mut Voting) {
         let mut first = None;
-        each_line(&self.outputs.others[..written], &mut |_, line| {
+        each_line(&self.outputs.claim[..written], &mut |_, line| {
             first.get_or_insert_with(|| Answer::read(line));
         });
         let answer = first.unwrap_or_default();
-        let kind = self.places[OTHERS].kind;
+        let kind = self.places[CLAIM].kind;
         let is_failure = answer == Answer::default() && !(first.is_none() && Run::only_reads(kind));
         let answer = if is_failure { Err(()) } else { Ok(answer) };
         self.finish_claim_run(now, answer, voting);
@@ -299,7 +302,7 @@ impl<'m> Children<'m> {
     /// Passes the answer of `--bootstrap-cmd` on. After a failure, or without a leader, it also sets the pause before
     /// the next run.
     fn finish_claim_run(&mut self, now: Instant, answer: Result<Answer, ()>, voting: &mut Voting) {
-        let Place { kind, started_at, .. } = self.places[OTHERS];
+        let Place { kind, started_at, .. } = self.places[CLAIM];
         voting.claim.set_result(RunResult { kind, started_at, answer });
         let next_run = &mut self.not_before[Job::FoundingClaim as usize];
         if answer.is_ok() {
@@ -316,7 +319,7 @@ impl<'m> Children<'m> {
             self.founding_failures = self.founding_failures.saturating_add(1);
         }
         if let Some(time) = voting.claim.time_without_leader(now).filter(|_| !Run::founds(kind)) {
-            let (pause, jitter) = leaderless_pause(time, now.since(started_at));
+            let (pause, jitter) = leaderless_pause(time);
             *next_run = with_jitter(now + pause, jitter).min(*next_run);
         }
     }
@@ -340,8 +343,8 @@ impl<'m> Children<'m> {
         place.task.is_busy() && place.started_at < latest
     }
 
-    /// Lets `--bootstrap-cmd` run as soon as its place is free. If this is urgent, another program that has this place
-    /// has to end within [`DELAY_LIMIT`]. So does a run of `--bootstrap-cmd` that the `claim` no longer needs.
+    /// Lets `--bootstrap-cmd` run as soon as its place is free. A run that the `claim` no longer needs has to end within
+    /// [`DELAY_LIMIT`].
     pub(super) fn run_claim_soon<const N: usize>(
         &mut self,
         now: Instant,
@@ -349,9 +352,8 @@ impl<'m> Children<'m> {
         node: &Node<N>,
     ) {
         self.not_before[Job::FoundingClaim as usize] = Instant::ZERO;
-        let place = &mut self.places[OTHERS];
-        let is_other = place.job != Job::FoundingClaim || claim.is_delayed_by(place.kind, node);
-        if claim.is_urgent() && is_other {
+        let place = &mut self.places[CLAIM];
+        if claim.is_delayed_by(place.kind, node) {
             place.task.limit(now + DELAY_LIMIT);
         }
     }
@@ -387,10 +389,8 @@ impl<'m> Children<'m> {
         if node.knows_council() {
             self.runs_without_council = 0;
         }
-        let Place { job, kind, started_at, task, .. } = &mut self.places[OTHERS];
-        if *job == Job::FoundingClaim
-            && let Some(end) = voting.claim.end_of_earlier_run(now, (kind, *started_at), node)
-        {
+        let Place { kind, started_at, task, .. } = &mut self.places[CLAIM];
+        if let Some(end) = voting.claim.end_of_earlier_run(now, (kind, *started_at), node) {
             task.limit(end);
         }
         for at in 0..PLACES {
@@ -418,10 +418,7 @@ impl<'m> Children<'m> {
         let (mut variables, mut input) = ([0; VARIABLES_BYTES], [0; INPUT_BYTES]);
         let (mut variables, mut input) =
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
-        let awaits_claim = at == OTHERS && voting.claim.is_urgent();
-        let may_run =
-            |job: &Job| job.place() == at && (*job == Job::FoundingClaim || !awaits_claim);
-        let prepared = JOBS.into_iter().filter(may_run).find_map(|job| {
+        let prepared = JOBS.into_iter().filter(|job| job.place() == at).find_map(|job| {
             let command = self.commands[job as usize]?;
             if now < self.not_before[job as usize] {
                 return None;
@@ -556,7 +553,7 @@ impl<'m> Children<'m> {
                 if may_run { self.not_before[job as usize] } else { Instant::FAR_FUTURE };
             self.places[job.place()].poll_timeout(next_run)
         };
-        due(Job::Leader).min(due(Job::Seeds)).min(due(Job::FoundingClaim))
+        due(Job::Leader).min(due(Job::Seeds)).min(due(Job::FoundingClaim)).min(due(Job::Event))
     }
 
     /// Ends all programs except that of `--on-leader`, which may still have to report the end of the leadership.

@@ -20,18 +20,17 @@ pub(super) const SHORTEST_PAUSE: (Duration, JitterBits) = (Duration::from_millis
 pub(super) const MEMBER_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1), 20);
 
 /// The pause after a failed run of `--bootstrap-cmd` if the council has a leader, and this node has not read the
-/// claim. Other programs can run in it.
+/// claim.
 pub(super) const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
 
 /// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.
 const FIRST_LEADERLESS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 22);
 
 /// The pause after a run of `--bootstrap-cmd` when the council has had no leader for this `time`. The council may end
-/// meanwhile, or the run may have failed. All members read the claim then, so the pause grows. Hooks run only in the
-/// pauses, so it is no shorter than the `run_time`.
-pub(super) fn leaderless_pause(time: Duration, run_time: Duration) -> (Duration, JitterBits) {
+/// meanwhile, or the run may have failed. All members read the claim then, so the pause grows.
+pub(super) fn leaderless_pause(time: Duration) -> (Duration, JitterBits) {
     let (least, jitter) = FIRST_LEADERLESS_PAUSE;
-    (time.scale(1, 2).max(run_time).max(least), jitter)
+    (time.scale(1, 2).max(least), jitter)
 }
 
 /// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
@@ -56,10 +55,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pause_without_a_leader_grows_and_leaves_time_for_hooks() {
-        for row in [[12, 0, 10], [50, 0, 25], [42, 30, 30], [200, 30, 100]] {
-            let [time, run_time, pause] = row.map(Duration::from_secs);
-            assert_eq!(leaderless_pause(time, run_time).0, pause, "{row:?}");
+    fn pause_without_a_leader_grows() {
+        for row in [[12, 10], [50, 25], [200, 100]] {
+            let [time, pause] = row.map(Duration::from_secs);
+            assert_eq!(leaderless_pause(time).0, pause, "{row:?}");
         }
     }
 }

@@ -131,8 +131,6 @@ fn last_node_gives_the_claim_back_through_a_slow_command() {
     assert!(store.claim().starts_with("ended-"), "{}", store.claim());
 }
 
-/// The claim command cannot run while a hook (the program of `--on-event`) runs. Here, the agent has to end a hook that
-/// would run for 1,000 s.
 #[test]
 fn last_node_gives_the_claim_back_although_a_hook_hangs() {
     let store = Store::new(REPLACING_COMMAND);
@@ -142,6 +140,24 @@ fn last_node_gives_the_claim_back_although_a_hook_hangs() {
     council.leader_after(0);
     leave(&mut council, &[0]);
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+}
+
+/// An elected node waits only 10 s for the claim, and the last node of a cluster may have only 30 s.
+#[test]
+fn claim_command_and_hooks_do_not_wait_for_each_other() {
+    let waits = r#"while [ ! -e "$0.hook" ]; do sleep 0.1; done; : >"$0.command""#;
+    let store = Store::new(&format!("{waits}{REPLACING_COMMAND}"));
+    let path = store.program().display().to_string();
+    let hook = format!(
+        r#"--on-event=sh -c ': >"$0.hook"; while [ ! -e "$0.command" ]; do sleep 0.1; done' {path}"#
+    );
+    let mut options = store.options(&hosts(1));
+    options[0].more.push(hook);
+    let council = Council::start(options);
+    run(&council.agents[0], &["tag", "set", "an=event"]);
+    council.leader_after(0);
+    let log = council.agents[0].log();
+    assert!(!log.contains("event=command_failed"), "{log}");
 }
 
 #[test]

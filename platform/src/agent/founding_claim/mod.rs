@@ -32,7 +32,7 @@ const PATIENCE_JITTER_MS: u64 = 5_000;
 /// A node reads a claim that shows a removal again for this long. The leader may be unable to clear it.
 const REMOVAL_TIME: Duration = Duration::from_secs(300);
 
-/// While members join, a voter reads the claim at most this often. Hooks cannot run beside the program.
+/// While members join, a voter reads the claim at most this often.
 const JOIN_PAUSE: Duration = Duration::from_secs(5);
 
 /// A node founds a council only right after a run of the program that has taken this long at most, or twice as long as
@@ -154,8 +154,7 @@ impl FoundingClaim {
         }
     }
 
-    /// Whether this node is giving the claim back, or has to read it before it leads or leaves. Meanwhile, the agent
-    /// starts no program that could delay `--bootstrap-cmd`.
+    /// Whether this node is giving the claim back, or has to read it before it leads or leaves.
     pub(super) const fn is_urgent(&self) -> bool {
         self.is_awaited
             || self.is_doubted
