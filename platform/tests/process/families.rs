@@ -2,8 +2,8 @@
 //! IPv6.
 
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::process::CommandExt;
+use std::{io, thread};
 
 use nix::errno::Errno;
 use nix::libc;
@@ -35,9 +35,11 @@ fn members_of_both_address_families_stay_alive() {
     });
     // If a member does not answer an agent, the agent declares the member failed within 20 probes. Each round of 6
     // probes includes every other member once, and a suspicion lasts 6 periods at most, unless the agent is slow.
-    for agent in &agents {
-        wait_for_probes(agent, 20);
-    }
+    thread::scope(|scope| {
+        for agent in &agents {
+            scope.spawn(|| wait_for_probes(agent, 20));
+        }
+    });
     wait_for_one_view(&agents.iter().collect::<Vec<_>>());
     for agent in &agents {
         assert!(!agent.log().contains("member_failed"), "{}", agent.log());

@@ -187,14 +187,16 @@ pub(crate) fn run(agent: &Agent, arguments: &[&str]) -> String {
     stdout(&output)
 }
 
-/// Repeats `ask` until it succeeds. Panics with its last error after [`DEADLINE`].
+/// Repeats `ask` until it succeeds. Panics with its last error after [`DEADLINE`]. The pauses grow with the time that has
+/// passed, so that many waiting tests leave the processors to their agents.
 pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Result<T, String>) -> T {
+    let (shortest, longest) = (Duration::from_millis(10), Duration::from_millis(80));
     let start = Instant::now();
     loop {
         match ask() {
             Ok(answer) => return answer,
             Err(error) if start.elapsed() > DEADLINE => panic!("{what}: {error}"),
-            Err(_) => thread::sleep(Duration::from_millis(10)),
+            Err(_) => thread::sleep((start.elapsed() / 4).clamp(shortest, longest)),
         }
     }
 }
