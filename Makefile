@@ -19,8 +19,6 @@ FIRMWARE := $(TARGET_DIR)/$(THUMB)/release/firmware
 # With this flag, symbols say which crate a function belongs to, for the size report. The code stays the same.
 SYMBOLS := -Csymbol-mangling-version=v0
 
-STATIC_FLAGS := $(SYMBOLS) -Clink-arg=-Wl,-Map=$(STATIC).map
-
 # Chooses the portable code for encryption, instead of that for vector instructions.
 PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft\"
 
@@ -78,7 +76,7 @@ test-workspace:
 	@.ci/setup base tests
 	@# Tests with real processes mostly wait, so more of them run than there are cores.
 	@# Without `--tests`, cargo would also compile the examples, which no test runs.
-	RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$(($$(nproc) * 6))} cargo test --workspace --tests
+	RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$$(($$(nproc) * 10))} cargo test --workspace --tests
 	cargo test --workspace --doc
 
 test-sim:
@@ -118,15 +116,15 @@ bench: ## measure agents, API, decoders and clock reader
 	PATH="$$PATH:$(PEERS)/usr/sbin" cargo bench --package midge-agent --bench requests
 	CARGO_TARGET_DIR=$(TARGET_DIR)/benches benches/times.sh
 	CARGO_TARGET_DIR=$(TARGET_DIR)/benches benches/instructions.sh
-	cargo bench --manifest-path tests/official_clock/Cargo.toml \
+	cargo bench --manifest-path tests/official_clock/Cargo.toml --features midge-agent \
 		--target-dir $(TARGET_DIR) --bench reading
 
 ##@ To install
 
 static: ## one static binary, with the stable toolchain
 	@.ci/setup base musl
-	RUSTFLAGS="$(STATIC_FLAGS)" .ci/cargo target $(MUSL) build --release --package midge-agent \
-		--bin midge
+	RUSTFLAGS="$(SYMBOLS)" .ci/cargo target $(MUSL) rustc --release --package midge-agent \
+		--bin midge -- -Clink-arg=-Wl,-Map=$(STATIC).map
 	@ls -l $(STATIC)
 
 tiny: PROGRAM := $(TINY)
@@ -229,7 +227,10 @@ nightly: sim model miri test-32 fuzz test-clockbound test-api size-embedded stat
 ##@ Sizes and figures
 
 size: tiny static mini clockless firmware ## check bytes, memory and stacks against their budgets (BASELINE=write)
-	cargo run --quiet --release --package size-report -- $(if $(filter write,$(BASELINE)),--write) \
+	@# With the flags and the features of `static`, cargo finds the compiled core.
+	RUSTFLAGS="$(SYMBOLS)" .ci/cargo target $(MUSL) build --release --package midge-agent --package size-report \
+		--bin size-report
+	$(dir $(STATIC))size-report $(if $(filter write,$(BASELINE)),--write) \
 		size-report/budget.toml size-report/baseline.toml $(TINY) \
 		static=$(STATIC) tiny=$(TINY) mini=$(MINI) firmware=$(FIRMWARE) \
 		clock=$(TINY),$(dir $(TINY))clockless
@@ -245,11 +246,12 @@ firmware: ## a Cortex-M4 image with membership only, for make size
 
 clockless: tiny ## the smallest binary without the ClockBound reader, for make size
 	@rm -rf $(CLOCKLESS) && mkdir -p $(CLOCKLESS)
-	@cp -R Cargo.toml Cargo.lock src platform size-report tests examples $(CLOCKLESS)
+	@# The files keep their times, so cargo finds the compiled core.
+	@cp -Rp Cargo.toml Cargo.lock src platform size-report tests examples $(CLOCKLESS)
 	@cp size-report/clockless.rs $(CLOCKLESS)/platform/src/clock/mod.rs
 	@sed -i '1i #![allow(dead_code, missing_docs)]' $(CLOCKLESS)/platform/src/lib.rs
 	@# With another version, cargo can tell the two packages apart.
-	@sed -i 's/^version = "\(.*\)"$$/version = "\1+0"/' $(CLOCKLESS)/Cargo.toml
+	@sed -i 's/^version.workspace = true$$/version = "0.0.0"/' $(CLOCKLESS)/platform/Cargo.toml
 	@sed -i 's/^\(name\|default-run\) = "midge"$$/\1 = "clockless"/' $(CLOCKLESS)/platform/Cargo.toml
 	RUSTFLAGS="$(TINY_FLAGS)" .ci/cargo nightly rustc --profile tiny $(BUILD_STD) --target $(MUSL) \
 		--manifest-path $(CLOCKLESS)/Cargo.toml --target-dir $(TARGET_DIR) --package midge-agent --bin clockless

@@ -5,7 +5,7 @@
 //! Also measures one reading of the agent's monotonic clock.
 //!
 //! ```text
-//! cargo bench --manifest-path tests/official_clock/Cargo.toml
+//! cargo bench --manifest-path tests/official_clock/Cargo.toml --features midge-agent
 //! ```
 //!
 //! The benchmark fails if midge takes more than 80% of the official client's time to read a segment, or if one
