@@ -329,7 +329,7 @@ impl<'m> Children<'m> {
     pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
         self.not_before[Job::Seeds as usize] = now;
         self.join_command.ask_again(now);
-        self.places[SEEDS].task.limit(now + EARLIER_RUN_TIME);
+        self.places[SEEDS].task.limit_for_next_run(now + EARLIER_RUN_TIME);
     }
 
     /// Whether there is a `--join-cmd`, and it still has to print a present list.
@@ -354,7 +354,7 @@ impl<'m> Children<'m> {
         self.not_before[Job::FoundingClaim as usize] = Instant::ZERO;
         let place = &mut self.places[CLAIM];
         if claim.is_delayed_by(place.kind, node) {
-            place.task.limit(now + DELAY_LIMIT);
+            place.task.limit_for_next_run(now + DELAY_LIMIT);
         }
     }
 
@@ -391,7 +391,7 @@ impl<'m> Children<'m> {
         }
         let Place { kind, started_at, task, .. } = &mut self.places[CLAIM];
         if let Some(end) = voting.claim.end_of_earlier_run(now, (kind, *started_at), node) {
-            task.limit(end);
+            task.limit_for_next_run(end);
         }
         for at in 0..PLACES {
             let place = &mut self.places[at];

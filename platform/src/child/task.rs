@@ -16,6 +16,8 @@ use crate::poll::{Interest, Poll, Token};
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(1);
 
+const TOO_LONG: &str = "it took too long";
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) time: Duration,
@@ -50,6 +52,8 @@ struct Running {
     cause: Option<&'static str>,
     /// When the program gets the next signal.
     due: Instant,
+    /// The [`cause`](Self::cause) if the program still runs then.
+    overdue: &'static str,
 }
 
 /// At most one running program.
@@ -78,7 +82,8 @@ impl Task {
         // If this fails, the output is read when the program ends.
         let _ = poll.add(&output, token, Interest::Read);
         let due = now + limits.time;
-        self.0 = Some(Running { pid, output, limits, watcher, written: 0, cause: None, due });
+        let (cause, overdue) = (None, TOO_LONG);
+        self.0 = Some(Running { pid, output, limits, watcher, written: 0, cause, due, overdue });
         Ok(())
     }
 
@@ -116,16 +121,27 @@ impl Task {
             running.due = Instant::FAR_FUTURE;
             signal(running.pid, Signal::SIGKILL);
         } else {
-            self.end(now, "it took too long");
+            let cause = running.overdue;
+            self.end(now, cause);
         }
     }
 
     /// Lets the program run until this instant at most. Then it gets SIGTERM.
     pub(crate) fn limit(&mut self, until: Instant) {
+        self.end_at(until, TOO_LONG);
+    }
+
+    /// Does the same for a program that is in the way of its next run.
+    pub(crate) fn limit_for_next_run(&mut self, until: Instant) {
+        self.end_at(until, "the agent has ended it, because it needs a new run");
+    }
+
+    fn end_at(&mut self, until: Instant, cause: &'static str) {
         if let Some(running) = &mut self.0
             && running.cause.is_none()
+            && until < running.due
         {
-            running.due = running.due.min(until);
+            (running.due, running.overdue) = (until, cause);
         }
     }
 

@@ -79,7 +79,11 @@ fn finishes_run_from_before_the_inquiry(first: &str, seconds: u32) -> bool {
     paused[0].signal(Signal::SIGCONT);
     council.leader_after(token);
     wait_until_programs_have_ended(waiting);
-    store.program().with_extension("late").exists()
+    let has_finished = store.program().with_extension("late").exists();
+    if !has_finished {
+        waiting.wait_for_log(&["option=bootstrap-cmd", "because it needs a new run"]);
+    }
+    has_finished
 }
 
 #[test]

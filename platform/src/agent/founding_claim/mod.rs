@@ -468,7 +468,7 @@ impl FoundingClaim {
         let was_awaited = core::mem::replace(&mut self.is_awaited, is_awaited);
         let leads = || node.leader(now, None).leader == Some(node.status().own.address);
         if was_awaited && !is_awaited && leads() {
-            let note = "--bootstrap-cmd has not read the claim in time, or the claim is that of another cluster. This node leads now, even if its cluster has ended, and asks again until it has an answer";
+            let note = "--bootstrap-cmd has not read the claim in time, or the claim is that of another cluster. This node no longer waits, so it may lead although its cluster has ended. It asks again until it has an answer";
             say(Level::Warn, format_args!("bootstrap_claim=unknown note=\"{note}\""));
         }
         let doubts = Doubts {
