@@ -33,12 +33,11 @@ const PLAN_TAIL: &str = "Accepted here: !v\n$a!t\n|]}\n";
 
 const CAN_RECOVER: &str = "\
 This node finds too few voters to elect a leader. If the cluster runs at other
-addresses, join it: midge join HOST. If the other voters are lost for good, or
-have no vote: midge recover --force, on one node only: the one with the greatest
-version at \"Accepted here\". That node is then the only voter. It leads as soon
-as earlier leases expire, and makes other members voters again.
-With --bootstrap-cmd, look at the founding claim first. If it begins with
-ended-, do not recover this cluster: start a node with that option instead.";
+addresses, join it: midge join HOST. If its founding claim begins with ended-,
+start a new node with --bootstrap-cmd. Otherwise, if the other voters are lost
+for good, or have no vote: midge recover --force, on one node only: the one with
+the greatest version at \"Accepted here\". That node is then the only voter. It
+leads as soon as earlier leases expire, and makes other members voters again.";
 
 const CAN_RESTORE: &str = "\
 This node is the only voter, but its disk seems to be from a backup: other nodes

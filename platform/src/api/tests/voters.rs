@@ -275,12 +275,11 @@ fn last_voter_recovers_the_council_by_force() {
     let text = world.text("/v1/recover");
     let advice = "
 This node finds too few voters to elect a leader. If the cluster runs at other
-addresses, join it: midge join HOST. If the other voters are lost for good, or
-have no vote: midge recover --force, on one node only: the one with the greatest
-version at \"Accepted here\". That node is then the only voter. It leads as soon
-as earlier leases expire, and makes other members voters again.
-With --bootstrap-cmd, look at the founding claim first. If it begins with
-ended-, do not recover this cluster: start a node with that option instead.
+addresses, join it: midge join HOST. If its founding claim begins with ended-,
+start a new node with --bootstrap-cmd. Otherwise, if the other voters are lost
+for good, or have no vote: midge recover --force, on one node only: the one with
+the greatest version at \"Accepted here\". That node is then the only voter. It
+leads as soon as earlier leases expire, and makes other members voters again.
 It would take lease_ms=2000, promise_ms=3000 and drift_ppm=500. It may have
 missed a change, so check all settings afterwards: midge config get
 ";
