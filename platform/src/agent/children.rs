@@ -1,5 +1,5 @@
-//! Runs the programs of the options below, while the agent's loop goes on. At most four run at the same time: the
-//! programs of `--on-leader`, `--join-cmd` and `--bootstrap-cmd`, and one of the others.
+//! Runs the programs of the options below, while the agent's loop goes on. At most five run at the same time: the
+//! programs of `--on-leader` and `--join-cmd`, two of `--bootstrap-cmd`, and one of the others.
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
 //! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
@@ -20,8 +20,7 @@ use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
 use super::hooks::{self, HookQueue};
 use super::join_command::JoinCommand;
 use super::pauses::{
-    ASK_PAUSE, EARLIER_RUN_TIME, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, leaderless_pause,
-    with_jitter,
+    ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, leaderless_pause, with_jitter,
 };
 use super::publish::Published;
 use super::voting::Voting;
@@ -44,6 +43,12 @@ const FINAL_WAIT: Duration = Duration::from_secs(10);
 /// the founding claim back, and a cloud may kill it after 30 s.
 const DELAY_LIMIT: Duration = Duration::from_secs(5);
 
+/// When an inquiry needs a new run of `--join-cmd`, a run from before has this long to end.
+const EARLIER_RUN_TIME: Duration = Duration::from_secs(1);
+
+/// What the log says of a run that had to make way for a later one.
+const OUTDATED: &str = "the agent has ended this run in favour of a later one";
+
 /// A hook or a `--join-cmd` that writes more than this gets SIGTERM. The output of a hook is ignored.
 const LONG_OUTPUT_BYTES: usize = 64 * 1024;
 
@@ -55,17 +60,20 @@ const OUTPUT_BYTES: usize = 4_096;
 pub(super) struct Outputs {
     seeds: [u8; LONG_OUTPUT_BYTES],
     claim: [u8; OUTPUT_BYTES],
+    earlier_claim: [u8; OUTPUT_BYTES],
     /// The output of the other programs goes here, and overwrites itself.
     ignored: [u8; 512],
 }
 
 impl Outputs {
-    pub(super) const EMPTY: Self = Self { seeds: [0; _], claim: [0; _], ignored: [0; _] };
+    pub(super) const EMPTY: Self =
+        Self { seeds: [0; _], claim: [0; _], earlier_claim: [0; _], ignored: [0; _] };
 
     const fn of(&mut self, place: usize) -> &mut [u8] {
         match place {
             SEEDS => &mut self.seeds,
             CLAIM => &mut self.claim,
+            EARLIER_CLAIM => &mut self.earlier_claim,
             _ => &mut self.ignored,
         }
     }
@@ -170,8 +178,10 @@ const LEADERSHIP: usize = 0;
 const SEEDS: usize = 1;
 /// The place of `--bootstrap-cmd`, for the same reason.
 const CLAIM: usize = 2;
-const OTHERS: usize = 3;
-const PLACES: usize = 4;
+/// Where a run of `--bootstrap-cmd` goes on when an inquiry needs a later one. No program starts here.
+const EARLIER_CLAIM: usize = 3;
+const OTHERS: usize = 4;
+const PLACES: usize = 5;
 
 #[derive(Debug)]
 pub(super) struct Children<'m> {
@@ -205,7 +215,8 @@ impl<'m> Children<'m> {
             not_before: [soon, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
-            places: [Job::Leader, Job::Seeds, Job::FoundingClaim, Job::Event].map(Place::new),
+            places: [Job::Leader, Job::Seeds, Job::FoundingClaim, Job::FoundingClaim, Job::Event]
+                .map(Place::new),
             outputs,
             hooks: HookQueue::new(false),
             leader_hooks: HookQueue::new(true),
@@ -259,7 +270,7 @@ impl<'m> Children<'m> {
                 self.hooks.stats.failed += u64::from(job == Job::Event);
                 self.republish_after_failure(job);
                 if job == Job::FoundingClaim {
-                    self.finish_claim_run(now, Err(()), voting);
+                    self.finish_claim_run(at, now, Err(()), voting);
                 }
                 self.log_failure(now, (job, kind), (outcome.what, outcome.number), &outcome);
             } else if self.ends_at.is_some() {
@@ -270,7 +281,7 @@ impl<'m> Children<'m> {
                     self.join_command.note_list(started_at);
                 }
             } else if job == Job::FoundingClaim {
-                self.read_founding_claim(now, outcome.written, voting);
+                self.read_founding_claim(at, now, outcome.written, voting);
             }
         }
     }
@@ -283,16 +294,22 @@ impl<'m> Children<'m> {
 
     /// Handles the output of `--bootstrap-cmd`. If the program only had to read the claim, empty output means that
     /// there is none. If it had to write the claim, empty output is a failure.
-    fn read_founding_claim(&mut self, now: Instant, written: usize, voting: &mut Voting) {
+    fn read_founding_claim(
+        &mut self,
+        at: usize,
+        now: Instant,
+        written: usize,
+        voting: &mut Voting,
+    ) {
         let mut first = None;
-        each_line(&self.outputs.claim[..written], &mut |_, line| {
+        each_line(&self.outputs.of(at)[..written], &mut |_, line| {
             first.get_or_insert_with(|| Answer::read(line));
         });
         let answer = first.unwrap_or_default();
-        let kind = self.places[CLAIM].kind;
+        let kind = self.places[at].kind;
         let is_failure = answer == Answer::default() && !(first.is_none() && Run::only_reads(kind));
         let answer = if is_failure { Err(()) } else { Ok(answer) };
-        self.finish_claim_run(now, answer, voting);
+        self.finish_claim_run(at, now, answer, voting);
         if is_failure {
             let what = "it printed no node id of 16 hexadecimal digits";
             self.log_failure(now, (Job::FoundingClaim, kind), (what, -1), &what);
@@ -301,9 +318,23 @@ impl<'m> Children<'m> {
 
     /// Passes the answer of `--bootstrap-cmd` on. After a failure, or without a leader, it also sets the pause before
     /// the next run.
-    fn finish_claim_run(&mut self, now: Instant, answer: Result<Answer, ()>, voting: &mut Voting) {
-        let Place { kind, started_at, .. } = self.places[CLAIM];
-        voting.claim.set_result(RunResult { kind, started_at, answer });
+    fn finish_claim_run(
+        &mut self,
+        at: usize,
+        now: Instant,
+        answer: Result<Answer, ()>,
+        voting: &mut Voting,
+    ) {
+        let Place { kind, started_at, .. } = self.places[at];
+        let result = RunResult { kind, started_at, answer };
+        if at == EARLIER_CLAIM {
+            // Only the later run shows whether the store fails now.
+            if answer.is_ok() && voting.claim.can_use_earlier_run(started_at) {
+                voting.claim.set_result(result);
+            }
+            return;
+        }
+        voting.claim.set_result(result);
         let next_run = &mut self.not_before[Job::FoundingClaim as usize];
         if answer.is_ok() {
             self.founding_failures = 0;
@@ -329,7 +360,7 @@ impl<'m> Children<'m> {
     pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
         self.not_before[Job::Seeds as usize] = now;
         self.join_command.ask_again(now);
-        self.places[SEEDS].task.limit_for_next_run(now + EARLIER_RUN_TIME);
+        self.places[SEEDS].task.end_at(now + EARLIER_RUN_TIME, OUTDATED);
     }
 
     /// Whether there is a `--join-cmd`, and it still has to print a present list.
@@ -354,7 +385,7 @@ impl<'m> Children<'m> {
         self.not_before[Job::FoundingClaim as usize] = Instant::ZERO;
         let place = &mut self.places[CLAIM];
         if claim.is_delayed_by(place.kind, node) {
-            place.task.limit_for_next_run(now + DELAY_LIMIT);
+            place.task.end_at(now + DELAY_LIMIT, OUTDATED);
         }
     }
 
@@ -389,10 +420,7 @@ impl<'m> Children<'m> {
         if node.knows_council() {
             self.runs_without_council = 0;
         }
-        let Place { kind, started_at, task, .. } = &mut self.places[CLAIM];
-        if let Some(end) = voting.claim.end_of_earlier_run(now, (kind, *started_at), node) {
-            task.limit_for_next_run(end);
-        }
+        self.make_room_for_claim(now, &voting.claim, node);
         for at in 0..PLACES {
             let place = &mut self.places[at];
             place.task.handle_timeout(now);
@@ -403,6 +431,25 @@ impl<'m> Children<'m> {
                 place.retry_at = Instant::ZERO;
                 self.start_next(at, now, (node, seeds), voting, events, poll);
             }
+        }
+    }
+
+    /// Lets `--bootstrap-cmd` start beside a run that has begun too early. That run may hang, because it began while
+    /// the network was away. But a slow store may also answer it first, so it goes on for as long as it is of use.
+    fn make_room_for_claim<const N: usize>(
+        &mut self,
+        now: Instant,
+        claim: &FoundingClaim,
+        node: &Node<N>,
+    ) {
+        let Place { ref task, kind, started_at, .. } = self.places[CLAIM];
+        let needs_room = task.is_busy() && claim.needs_later_run(kind, started_at, node);
+        if needs_room && !self.places[EARLIER_CLAIM].task.is_busy() {
+            self.places.swap(CLAIM, EARLIER_CLAIM);
+            self.outputs.earlier_claim = self.outputs.claim;
+            self.not_before[Job::FoundingClaim as usize] = now;
+        } else if needs_room || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at) {
+            self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
         }
     }
 
@@ -553,7 +600,11 @@ impl<'m> Children<'m> {
                 if may_run { self.not_before[job as usize] } else { Instant::FAR_FUTURE };
             self.places[job.place()].poll_timeout(next_run)
         };
-        due(Job::Leader).min(due(Job::Seeds)).min(due(Job::FoundingClaim)).min(due(Job::Event))
+        let earlier_claim = self.places[EARLIER_CLAIM].task.poll_timeout();
+        [Job::Leader, Job::Seeds, Job::FoundingClaim, Job::Event]
+            .map(due)
+            .into_iter()
+            .fold(earlier_claim, Instant::min)
     }
 
     /// Ends all programs except that of `--on-leader`, which may still have to report the end of the leadership.

@@ -10,9 +10,6 @@ pub(super) type JitterBits = u32;
 /// The usual pause between two runs of `--join-cmd` or `--bootstrap-cmd`, and its jitter of up to 16.8 s.
 pub(super) const ASK_PAUSE: (Duration, JitterBits) = (Duration::from_secs(60), 24);
 
-/// When an inquiry needs a new run of one of these programs, a run from before has this long to end.
-pub(super) const EARLIER_RUN_TIME: Duration = Duration::from_secs(1);
-
 /// The pause on a voter during an inquiry, while an elected node waits for its list of seeds.
 pub(super) const SHORTEST_PAUSE: (Duration, JitterBits) = (Duration::from_millis(500), 0);
 

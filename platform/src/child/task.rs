@@ -131,12 +131,8 @@ impl Task {
         self.end_at(until, TOO_LONG);
     }
 
-    /// Does the same for a program that is in the way of its next run.
-    pub(crate) fn limit_for_next_run(&mut self, until: Instant) {
-        self.end_at(until, "the agent has ended it, because it needs a new run");
-    }
-
-    fn end_at(&mut self, until: Instant, cause: &'static str) {
+    /// Does the same as [`limit`](Self::limit), with `cause` as the error in the [`Outcome`].
+    pub(crate) fn end_at(&mut self, until: Instant, cause: &'static str) {
         if let Some(running) = &mut self.0
             && running.cause.is_none()
             && until < running.due

@@ -62,40 +62,49 @@ fn returning_member_soon_reads_the_claim_again_after_a_failure() {
     council.leader_after(token);
 }
 
-/// A run begins during an outage, and takes this many `seconds`. Then the outage ends. Returns whether the agent has
-/// let that run finish. Each run begins with the script `first`.
-fn finishes_run_from_before_the_inquiry(first: &str, seconds: u32) -> bool {
-    let delay = format!(
-        r#"if [ -e "$0.down" ]; then rm "$0.down"; : >"$0.hangs"; sleep {seconds}; : >"$0.late"; fi"#
+/// One voter begins a run of the command during an outage. That run goes on with the script `earlier`, and its later
+/// runs begin with `later`. Then the outage ends, but the store fails for the other voters. `check` gets that voter.
+fn run_from_before_the_inquiry(earlier: &str, later: &str, check: impl FnOnce(&Agent)) {
+    let scripts = format!(
+        r#"
+if [ -e "$0.down" ]; then
+    rm "$0.down"
+    echo "$MIDGE_EVENT_ADDR" >"$0.hangs"
+    {earlier}
+elif grep -qsxF "$MIDGE_EVENT_ADDR" "$0.hangs"; then
+    {later}
+elif [ -e "$0.hangs" ]; then
+    exit 1
+fi"#
     );
-    let store = Store::new(&format!("{first}\n{delay}{REPLACING_COMMAND}"));
+    let store = Store::new(&format!("{scripts}{REPLACING_COMMAND}"));
     let council = store.found();
     council.agents.iter().for_each(wait_until_programs_have_ended);
     let [waiting, paused @ ..] = &council.agents[..] else { unreachable!() };
     paused.iter().for_each(|agent| agent.signal(Signal::SIGSTOP));
     fs::write(store.program().with_extension("down"), "").unwrap();
     eventually("a run hangs", || fs::metadata(store.hanging_marker()).map_err(|_| waiting.log()));
-    let token = council.claims().iter().map(|claim| claim.token).max().unwrap_or(0);
     paused[0].signal(Signal::SIGCONT);
-    council.leader_after(token);
-    wait_until_programs_have_ended(waiting);
-    let has_finished = store.program().with_extension("late").exists();
-    if !has_finished {
-        waiting.wait_for_log(&["option=bootstrap-cmd", "because it needs a new run"]);
-    }
-    has_finished
+    check(waiting);
 }
 
 #[test]
-fn reading_that_hangs_since_an_outage_is_ended_for_the_inquiry() {
-    assert!(!finishes_run_from_before_the_inquiry("", 25));
+fn inquiry_does_not_wait_for_a_reading_that_hangs_since_an_outage() {
+    run_from_before_the_inquiry("sleep 1000", ":", |voter| {
+        voter.wait_for_log(&["option=bootstrap-cmd", "in favour of a later one"]);
+    });
 }
 
-/// A new reading would be too late, and the earlier one may show a forced recovery.
+/// The new reading may be too late, and the earlier one may show a forced recovery. Here, the earlier run prints its
+/// answer in two parts: before the later run begins, and after that.
 #[test]
 fn reading_of_a_slow_store_goes_on_in_the_inquiry() {
-    let slow = r#"[ "$MIDGE_EVENT_KIND" = bootstrap ] || sleep 9"#;
-    assert!(finishes_run_from_before_the_inquiry(slow, 5));
+    let earlier =
+        r#"printf 01234567; until [ -e "$0.later" ]; do sleep 0.1; done; exec echo 89abcdef"#;
+    let later = r#"printf junk; : >"$0.later"; sleep 1000"#;
+    run_from_before_the_inquiry(earlier, later, |voter| {
+        voter.wait_for_log(&["bootstrap_claim=0123456789abcdef"]);
+    });
 }
 
 /// The claim names another node for so long that the pauses exceed the time of this test. Then the node writes the claim,

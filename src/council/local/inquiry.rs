@@ -9,7 +9,7 @@ use crate::time::{Duration, Instant};
 const LONGEST_WAIT: Duration = Duration::from_secs(15);
 
 /// An elected node waits at most this long for one reading of the founding claim. The store may hang.
-pub const CLAIM_TIME: Duration = Duration::from_secs(10);
+pub(crate) const CLAIM_TIME: Duration = Duration::from_secs(10);
 
 /// If a node has not read the founding claim in this time, it asks the other members to read it, too.
 const PROMPT_CLAIM: Duration = Duration::from_secs(3);

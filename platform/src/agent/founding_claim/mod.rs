@@ -4,9 +4,11 @@
 
 mod giving_back;
 mod run;
+#[cfg(test)]
+mod tests;
 
 use log::Level;
-use midge::council::{CLAIM_TIME, ClaimMark, Constants, Role};
+use midge::council::{ClaimMark, Constants, Role};
 use midge::{Duration, Instant, Node};
 
 use self::giving_back::{Step, may_give_back};
@@ -14,7 +16,6 @@ use self::run::{END, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
 use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
-use super::pauses::EARLIER_RUN_TIME;
 use crate::logger::say;
 
 /// A voter that has no reading by this time forgets its council. Nodes that go on asking for the claim can wait.
@@ -163,18 +164,23 @@ impl FoundingClaim {
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
     }
 
-    /// When the running program has to end, if an inquiry needs a later run. It may hang, because it began while the
-    /// network was away. But it may also show that the council has ended, so it goes on if a new run would be too late.
-    pub(super) fn end_of_earlier_run<const N: usize>(
+    /// Whether an inquiry needs a later reading than the run of this `kind` that has `started_at` this instant.
+    pub(super) fn needs_later_run<const N: usize>(
         &self,
-        now: Instant,
-        (kind, started_at): (&str, Instant),
+        kind: &str,
+        started_at: Instant,
         node: &Node<N>,
-    ) -> Option<Instant> {
-        let is_earlier = node.inquires_since().is_some_and(|since| started_at < since);
-        let is_in_the_way = self.is_awaited && self.step == Step::None && !Run::founds(kind);
-        (is_earlier && is_in_the_way && EARLIER_RUN_TIME + self.run_time < CLAIM_TIME)
-            .then(|| now + EARLIER_RUN_TIME)
+    ) -> bool {
+        let is_too_early = node.inquires_since().is_some_and(|since| started_at < since);
+        is_too_early && self.is_awaited && self.step == Step::None && !Run::founds(kind)
+    }
+
+    /// Whether the answer of a run that has `started_at` this instant would be news, although a later run has begun. It
+    /// must not count as the answer of a later write.
+    pub(super) fn can_use_earlier_run(&self, started_at: Instant) -> bool {
+        let has_later_answer =
+            self.read_at >= started_at || self.result.is_some_and(|it| it.answer.is_ok());
+        !has_later_answer && self.step == Step::None && !self.has_begun
     }
 
     /// Whether this node may have a vote in a council that has had no leader for long. That council may have ended, so
@@ -305,7 +311,7 @@ impl FoundingClaim {
             None => {}
             Some(RunResult { answer: Ok(answer), started_at, kind }) => {
                 (self.has_failed, self.has_begun) = (false, false);
-                let occasion = self.occasion(kind, council_since);
+                let occasion = self.occasion(kind, *started_at, council_since);
                 self.note_run(now, *started_at);
                 // A program that started before this node learned of its council may have read an older claim.
                 let occasion = (self.read_at >= council_since).then_some(occasion);
@@ -376,12 +382,14 @@ impl FoundingClaim {
         is_giving && (!was_giving || has_succeeded == Some(true))
     }
 
-    /// Why the program has just run with this kind.
-    fn occasion(&self, kind: &str, council_since: Instant) -> Occasion {
+    /// Why the run of this `kind` has `started_at` this instant.
+    fn occasion(&self, kind: &str, started_at: Instant, council_since: Instant) -> Occasion {
+        // A run that has begun beside the last one has not tried to replace the entry which that one has read.
+        let knew_entry = started_at >= self.read_at + self.run_time;
         let has_doubts =
             self.read_at < council_since || self.is_unread || self.doubts != Doubts::default();
         match kind {
-            RESTORE if self.known.standing == Standing::Outdated => Occasion::Repair,
+            RESTORE if self.known.standing == Standing::Outdated && knew_entry => Occasion::Repair,
             RESTORE if !has_doubts => Occasion::Precaution,
             _ => Occasion::Doubt,
         }
