@@ -497,6 +497,10 @@ impl<'m> Children<'m> {
             place.retry_at = now + RETRY_PAUSE;
             self.not_before[job as usize] = place.retry_at;
             self.republish_after_failure(job);
+            if job == Job::FoundingClaim {
+                // The earlier run may have the last free process or file descriptor.
+                self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
+            }
             let reason = Reason(error);
             let note = format_args!("cannot start it: {reason}; trying again");
             self.log_failure(now, (job, kind), ("start", error as i32), &note);

@@ -37,6 +37,13 @@ impl Entry {
         ClaimMark::in_claim(self.founder)
     }
 
+    /// Whether both entries have marks of the same origin, and this one has the later generation.
+    pub(super) fn follows(&self, other: Self) -> bool {
+        let marks = self.mark().zip(other.mark());
+        self.founder >> 32 == other.founder >> 32
+            && marks.is_some_and(|(own, other)| own.generation() > other.generation())
+    }
+
     /// Whether the entry has a mark that replaces the council with the mark `own`.
     pub(super) fn replaces(&self, own: ClaimMark) -> bool {
         self.mark().is_some_and(|mark| mark.replaces(own))

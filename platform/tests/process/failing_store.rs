@@ -95,6 +95,15 @@ fn inquiry_does_not_wait_for_a_reading_that_hangs_since_an_outage() {
     });
 }
 
+/// The agent cannot open the pipes for the later run.
+#[test]
+fn reading_that_hangs_is_ended_if_no_other_can_begin_beside_it() {
+    run_from_before_the_inquiry("prlimit --pid $PPID --nofile=8:; sleep 1000", ":", |voter| {
+        voter.wait_for_log(&["option=bootstrap-cmd", "cannot start it"]);
+        voter.wait_for_log(&["option=bootstrap-cmd", "in favour of a later one"]);
+    });
+}
+
 /// The new reading may be too late, and the earlier one may show a forced recovery. Here, the earlier run prints its
 /// answer in two parts: before the later run begins, and after that.
 #[test]

@@ -204,8 +204,24 @@ impl FoundingClaim {
         self.known.entry.founder == id && now < self.may_found_until
     }
 
-    pub(super) const fn set_result(&mut self, result: RunResult) {
-        self.result = Some(result);
+    /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store last.
+    /// So if their answers differ, the second one counts only if it shows a later generation. Otherwise a new run decides.
+    pub(super) fn set_result(&mut self, result: RunResult) {
+        let waiting = self.result.and_then(|it| it.answer.ok()).map(|it| it.entry);
+        let other =
+            waiting.or(self.overlaps_last_run(result.started_at).then_some(self.known.entry));
+        let counts = match result.answer {
+            Ok(answer) => other.is_none_or(|it| answer.entry == it || answer.entry.follows(it)),
+            Err(()) => waiting.is_none(),
+        };
+        if counts {
+            self.result = Some(result);
+        }
+    }
+
+    /// Whether the last successful run was still going on when a run has `started_at` this instant.
+    fn overlaps_last_run(&self, started_at: Instant) -> bool {
+        started_at < self.read_at + self.run_time
     }
 
     /// Returns whether the program has to run, and what it has to do. `constants` are those of the council that this
@@ -385,7 +401,7 @@ impl FoundingClaim {
     /// Why the run of this `kind` has `started_at` this instant.
     fn occasion(&self, kind: &str, started_at: Instant, council_since: Instant) -> Occasion {
         // A run that has begun beside the last one has not tried to replace the entry which that one has read.
-        let knew_entry = started_at >= self.read_at + self.run_time;
+        let knew_entry = !self.overlaps_last_run(started_at);
         let has_doubts =
             self.read_at < council_since || self.is_unread || self.doubts != Doubts::default();
         match kind {

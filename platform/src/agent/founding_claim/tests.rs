@@ -4,7 +4,7 @@ use midge::{Duration, Instant};
 
 use super::run::{RESTORE, RunResult};
 use super::{FoundingClaim, Occasion, Standing, Step};
-use crate::agent::claim_entry::Answer;
+use crate::agent::claim_entry::{Answer, Entry};
 
 fn at(seconds: u64) -> Instant {
     Instant::ZERO + Duration::from_secs(seconds)
@@ -38,4 +38,49 @@ fn earlier_run_does_not_answer_for_a_write() {
     let giving_back = FoundingClaim { step: Step::Replace, ..FoundingClaim::new(true) };
     assert!(!founding.can_use_earlier_run(at(1)));
     assert!(!giving_back.can_use_earlier_run(at(1)));
+}
+
+/// The marks of a council, and of its recovery.
+const LOST: u64 = 0x1234_5678_ff00_0d67;
+const RECOVERED: u64 = 0x1234_5678_ff00_2d68;
+
+fn reading(started_at: u64, founder: u64) -> RunResult {
+    let answer = Answer { entry: Entry { founder, ended: None }, ..Answer::default() };
+    RunResult { kind: RESTORE, started_at: at(started_at), answer: Ok(answer) }
+}
+
+/// An earlier mark would look as if an operator had removed the later one.
+#[test]
+fn overlapping_answer_counts_only_if_it_agrees_or_shows_a_later_generation() {
+    for (first, second, counts) in [
+        (LOST, LOST, true),
+        (LOST, RECOVERED, true),
+        (RECOVERED, LOST, false),
+        (RECOVERED, 0x1234_5678_ff00_4d68, false),
+        (LOST, 0x8765_4321_ff00_2d68, false),
+        (RECOVERED, 0, false),
+        (0, LOST, false),
+    ] {
+        let mut handled = FoundingClaim::new(true);
+        handled.note_run(at(10), at(1));
+        handled.known.entry.founder = first;
+        handled.set_result(reading(9, second));
+        assert_eq!(handled.result.take().is_some(), counts, "{first:x} {second:x}");
+        handled.set_result(reading(10, second));
+        assert!(handled.result.is_some(), "a run that begins afterwards always counts");
+
+        let mut waiting = FoundingClaim::new(true);
+        waiting.set_result(reading(1, first));
+        waiting.set_result(reading(9, second));
+        let kept = if counts { reading(9, second) } else { reading(1, first) };
+        assert_eq!(waiting.result, Some(kept));
+    }
+}
+
+#[test]
+fn failure_does_not_replace_an_answer_of_the_same_round() {
+    let mut claim = FoundingClaim::new(true);
+    claim.set_result(reading(1, RECOVERED));
+    claim.set_result(RunResult { kind: RESTORE, started_at: at(9), answer: Err(()) });
+    assert_eq!(claim.result, Some(reading(1, RECOVERED)));
 }
