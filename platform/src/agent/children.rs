@@ -497,9 +497,10 @@ impl<'m> Children<'m> {
             place.retry_at = now + RETRY_PAUSE;
             self.not_before[job as usize] = place.retry_at;
             self.republish_after_failure(job);
-            if job == Job::FoundingClaim {
-                // The earlier run may have the last free process or file descriptor.
-                self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
+            let earlier = &mut self.places[EARLIER_CLAIM];
+            if job == Job::FoundingClaim && voting.claim.is_overdue(now, earlier.started_at) {
+                // That run may hang, and have the last free process or file descriptor.
+                earlier.task.end(now, OUTDATED);
             }
             let reason = Reason(error);
             let note = format_args!("cannot start it: {reason}; trying again");

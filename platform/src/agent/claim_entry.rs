@@ -40,7 +40,7 @@ impl Entry {
     /// Whether both entries have marks of the same origin, and this one has the later generation.
     pub(super) fn follows(&self, other: Self) -> bool {
         let marks = self.mark().zip(other.mark());
-        self.founder >> 32 == other.founder >> 32
+        self.founder_id() == other.founder_id()
             && marks.is_some_and(|(own, other)| own.generation() > other.generation())
     }
 

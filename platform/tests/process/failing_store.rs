@@ -95,6 +95,19 @@ fn inquiry_does_not_wait_for_a_reading_that_hangs_since_an_outage() {
     });
 }
 
+/// The earlier run repeats the known claim. The later one then shows another founder, and a third run would hang.
+#[test]
+fn later_reading_counts_if_the_earlier_one_has_brought_no_news() {
+    let earlier = r#"until [ -e "$0.later" ]; do sleep 0.1; done
+        cat "$0.claim"; : >"$0.answered"; exit"#;
+    let later = r#"[ ! -e "$0.later" ] || sleep 1000
+        : >"$0.later"; until [ -e "$0.answered" ]; do sleep 0.1; done
+        sleep 1; exec echo 0123456789abcdef"#;
+    run_from_before_the_inquiry(earlier, later, |voter| {
+        voter.wait_for_log(&["bootstrap_claim=0123456789abcdef"]);
+    });
+}
+
 /// The agent cannot open the pipes for the later run.
 #[test]
 fn reading_that_hangs_is_ended_if_no_other_can_begin_beside_it() {

@@ -81,6 +81,8 @@ pub(super) struct FoundingClaim {
     read_at: Instant,
     /// How long that run has taken.
     run_time: Duration,
+    /// It has found another entry than the run before it.
+    has_changed: bool,
     /// Until when this node may found a council because of that run.
     may_found_until: Instant,
     /// This node is leaving, and first gives its unused claim to its council.
@@ -138,6 +140,7 @@ impl FoundingClaim {
             is_awaited: false,
             read_at: Instant::ZERO,
             run_time: Duration::ZERO,
+            has_changed: false,
             may_found_until: Instant::ZERO,
             is_giving: false,
             failures_at_shutdown: 0,
@@ -204,12 +207,14 @@ impl FoundingClaim {
         self.known.entry.founder == id && now < self.may_found_until
     }
 
-    /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store last.
-    /// So if their answers differ, the second one counts only if it shows a later generation. Otherwise a new run decides.
+    /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store
+    /// last. So if the first answer was news, a different second one counts only if it shows a later generation.
+    /// Otherwise a new run decides.
     pub(super) fn set_result(&mut self, result: RunResult) {
         let waiting = self.result.and_then(|it| it.answer.ok()).map(|it| it.entry);
+        let has_news = self.has_changed && self.overlaps_last_run(result.started_at);
         let other =
-            waiting.or(self.overlaps_last_run(result.started_at).then_some(self.known.entry));
+            waiting.filter(|it| *it != self.known.entry).or(has_news.then_some(self.known.entry));
         let counts = match result.answer {
             Ok(answer) => other.is_none_or(|it| answer.entry == it || answer.entry.follows(it)),
             Err(()) => waiting.is_none(),
@@ -217,6 +222,11 @@ impl FoundingClaim {
         if counts {
             self.result = Some(result);
         }
+    }
+
+    /// Whether a run has lasted for over a second more than the last successful one.
+    pub(super) fn is_overdue(&self, now: Instant, started_at: Instant) -> bool {
+        now.since(started_at) > self.run_time + Duration::from_secs(1)
     }
 
     /// Whether the last successful run was still going on when a run has `started_at` this instant.
@@ -329,6 +339,7 @@ impl FoundingClaim {
                 (self.has_failed, self.has_begun) = (false, false);
                 let occasion = self.occasion(kind, *started_at, council_since);
                 self.note_run(now, *started_at);
+                self.has_changed = answer.entry != self.known.entry;
                 // A program that started before this node learned of its council may have read an older claim.
                 let occasion = (self.read_at >= council_since).then_some(occasion);
                 self.note_claim(now, node, answer.entry, kind, occasion);

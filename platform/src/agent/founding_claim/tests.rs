@@ -51,7 +51,7 @@ fn reading(started_at: u64, founder: u64) -> RunResult {
 
 /// An earlier mark would look as if an operator had removed the later one.
 #[test]
-fn overlapping_answer_counts_only_if_it_agrees_or_shows_a_later_generation() {
+fn answer_beside_news_counts_only_if_it_agrees_or_shows_a_later_generation() {
     for (first, second, counts) in [
         (LOST, LOST, true),
         (LOST, RECOVERED, true),
@@ -63,13 +63,14 @@ fn overlapping_answer_counts_only_if_it_agrees_or_shows_a_later_generation() {
     ] {
         let mut handled = FoundingClaim::new(true);
         handled.note_run(at(10), at(1));
-        handled.known.entry.founder = first;
+        (handled.known.entry.founder, handled.has_changed) = (first, true);
         handled.set_result(reading(9, second));
         assert_eq!(handled.result.take().is_some(), counts, "{first:x} {second:x}");
         handled.set_result(reading(10, second));
         assert!(handled.result.is_some(), "a run that begins afterwards always counts");
 
         let mut waiting = FoundingClaim::new(true);
+        waiting.known.entry.founder = 1;
         waiting.set_result(reading(1, first));
         waiting.set_result(reading(9, second));
         let kept = if counts { reading(9, second) } else { reading(1, first) };
