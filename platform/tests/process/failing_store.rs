@@ -64,7 +64,12 @@ fn returning_member_soon_reads_the_claim_again_after_a_failure() {
 
 /// One voter begins a run of the command during an outage. That run goes on with the script `earlier`, and its later
 /// runs begin with `later`. Then the outage ends, but the store fails for the other voters. `check` gets that voter.
-fn run_from_before_the_inquiry(earlier: &str, later: &str, check: impl FnOnce(&Agent)) {
+/// Returns the greatest token from before the end of the outage, too.
+fn run_from_before_the_inquiry(
+    earlier: &str,
+    later: &str,
+    check: impl FnOnce(&Agent),
+) -> (Store, Council, u64) {
     let scripts = format!(
         r#"
 if [ -e "$0.down" ]; then
@@ -84,15 +89,18 @@ fi"#
     paused.iter().for_each(|agent| agent.signal(Signal::SIGSTOP));
     fs::write(store.program().with_extension("down"), "").unwrap();
     eventually("a run hangs", || fs::metadata(store.hanging_marker()).map_err(|_| waiting.log()));
+    let token = council.claims().iter().map(|claim| claim.token).max().unwrap_or(0);
     paused[0].signal(Signal::SIGCONT);
     check(waiting);
+    (store, council, token)
 }
 
 #[test]
 fn inquiry_does_not_wait_for_a_reading_that_hangs_since_an_outage() {
-    run_from_before_the_inquiry("sleep 1000", ":", |voter| {
+    let (_store, council, token) = run_from_before_the_inquiry("sleep 1000", ":", |voter| {
         voter.wait_for_log(&["option=bootstrap-cmd", "in favour of a later one"]);
     });
+    council.leader_after(token);
 }
 
 /// The earlier run repeats the known claim. The later one then shows another founder, and a third run would hang.
