@@ -1,6 +1,6 @@
 //! Methods that read the membership, for the application and for the other parts of the core.
 
-use super::incarnation::State;
+use super::incarnation::{Incarnation, State};
 use super::row::{Arrival, Flags, Row, Slot};
 use super::swim::{Phase, Swim};
 use super::view::{Member, Stats, Status};
@@ -65,6 +65,17 @@ impl<const N: usize> Swim<N> {
     /// See [`Node::members`](crate::Node::members).
     pub fn members(&self, first: usize) -> impl Iterator<Item = (usize, Member<'_>)> {
         self.table.rows_from(first).map(|(slot, row)| (slot.index(), self.view(slot, row)))
+    }
+
+    /// See [`Node::member_states`](crate::Node::member_states).
+    pub(crate) fn member_states(&self) -> impl Iterator<Item = (Address, State, Incarnation)> {
+        self.table.rows_from(0).map(|(_, row)| (row.address, row.state, row.incarnation))
+    }
+
+    /// The live members with this node id. It reads the names and tags of no other members.
+    pub(crate) fn live_members_with_id(&self, id: u64) -> impl Iterator<Item = Member<'_>> {
+        let rows = self.table.rows_from(0).filter(move |(_, row)| row.id == id && row.is_live());
+        rows.map(|(slot, row)| self.view(slot, row))
     }
 
     /// The slot of the member at this address, as [`members`](Self::members) counts slots.

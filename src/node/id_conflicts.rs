@@ -134,7 +134,5 @@ impl IdConflicts {
 
 /// The address of a live member with this id. The member at `not_at` does not count.
 fn find_id<const N: usize>(swim: &Swim<N>, id: u64, not_at: Address) -> Option<Address> {
-    let mut members = swim.members(0).map(|(_, member)| member);
-    let other = members.find(|m| m.is_live() && m.id == id && m.address != not_at);
-    other.map(|member| member.address)
+    swim.live_members_with_id(id).map(|member| member.address).find(|address| *address != not_at)
 }

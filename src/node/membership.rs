@@ -3,7 +3,7 @@
 use super::Node;
 use crate::address::Address;
 use crate::config::ConfigError;
-use crate::member::{ForgetError, JoinError, Member, Stats, Status};
+use crate::member::{ForgetError, Incarnation, JoinError, Member, State, Stats, Status};
 use crate::time::Instant;
 
 impl<const N: usize> Node<N> {
@@ -93,6 +93,12 @@ impl<const N: usize> Node<N> {
     /// may stop, and go on later at the next slot.
     pub fn members(&self, first: usize) -> impl Iterator<Item = (usize, Member<'_>)> {
         self.protocols.swim.members(first)
+    }
+
+    /// The address, the state and the incarnation of each member; the node itself is the first one. This is faster than
+    /// [`members`](Self::members), because it reads no names and tags.
+    pub fn member_states(&self) -> impl Iterator<Item = (Address, State, Incarnation)> {
+        self.protocols.swim.member_states()
     }
 
     /// The member at this address.

@@ -66,8 +66,7 @@ pub(super) fn find_moved<const N: usize>(
     if is_live(swim, voter) {
         return None;
     }
-    let members = swim.members(0).map(|(_, member)| member);
-    let mut same_id = members.filter(|member| member.is_live() && member.id == voter.id);
+    let mut same_id = swim.live_members_with_id(voter.id);
     let moved = same_id
         .next()
         .filter(|member| has_keep_tag(member.tags) || leader == Some(member.address))?;
