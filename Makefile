@@ -82,8 +82,9 @@ test-workspace:
 test-sim:
 	@.ci/setup base
 	@# The simulator seals many short datagrams. For these, the portable code is faster.
-	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --features mutants --test council --test lock --test message
-	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --test sim
+	@# The simulator turns no rule off. With the same features as for the walks, cargo compiles the core only once.
+	RUSTFLAGS="$(PORTABLE_CIPHER)" cargo test --profile sim --features mutants \
+		--test council --test lock --test message --test sim
 
 build: ## build the agent and the library, for development
 	@.ci/setup base
@@ -290,7 +291,7 @@ page: ## compress the status page, after a change of page.html
 	sed -E 's/^ +//; /^\/\/ /d' platform/src/api/page.html | gzip -9nc > platform/src/api/page.html.gz
 
 setup: ## install what most targets need
-	@.ci/setup base tests clients lint musl thumb board i686 aarch64 nightly fuzz
+	@.ci/setup base tests clients lint musl thumb board aarch64 nightly fuzz
 
 clean: ## remove what was built
 	cargo clean

@@ -66,7 +66,9 @@ impl Chronicle {
         if id == Version::ZERO {
             return Ok(());
         }
-        let known = self.versions.entry(id).or_insert_with(|| record.state.clone()).clone();
+        let known = self.versions.entry(id).or_insert_with(|| record.state.clone());
+        let State { id: _, configuration, constants: _, release } = &record.state;
+        let is_known = known.configuration == *configuration && known.release == *release;
         // A replaced voter gets no new version. But it learns a longer promise, or the constants of a later version
         // with a shorter one, and stores that in the version that it has.
         let own = record.state.constants;
@@ -74,9 +76,7 @@ impl Chronicle {
             let promise_ms = it.constants.promise_ms;
             it.constants == Constants { promise_ms, ..own } && own.promise_ms >= promise_ms
         };
-        if known != (State { constants: known.constants, ..record.state.clone() })
-            || !self.versions.range(id..).any(has_constants)
-        {
+        if !is_known || !self.versions.range(id..).any(has_constants) {
             return Err(format!("two contents of {id:?}"));
         }
         // After a forced recovery, the last version that the node knows to be committed is still one of the earlier

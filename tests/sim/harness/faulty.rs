@@ -1,11 +1,9 @@
 //! Nodes that break a rule on purpose, to test the checks of the simulator.
 
 use midge::limits::MTU_BYTES;
-use midge::{
-    Address, Config, ConfigError, Event, Incarnation, Instant, Member, State, Status, Transmit,
-};
+use midge::{Address, Config, ConfigError, Event, Instant, State, Status, Transmit};
 
-use super::machine::AnyNode;
+use super::machine::{AnyNode, Row};
 
 /// What a faulty node does wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,13 +96,11 @@ impl AnyNode for Faulty {
         if self.fault == Fault::Busy { Some(Instant::ZERO) } else { self.node.poll_timeout() }
     }
 
-    fn visit_members(&self, visit: &mut dyn FnMut(Member<'_>)) {
-        self.node.visit_members(&mut |member| {
-            let Incarnation { epoch, refutation } = member.incarnation;
-            let more = u32::from(self.fault == Fault::Inflating);
-            let incarnation = Incarnation { epoch, refutation: refutation + more };
-            visit(Member { incarnation, ..member });
-        });
+    fn copy_rows(&self, rows: &mut Vec<Row>) {
+        self.node.copy_rows(rows);
+        if self.fault == Fault::Inflating {
+            rows.iter_mut().for_each(|row| row.incarnation.refutation += 1);
+        }
     }
 
     fn status(&self) -> Status<'_> {

@@ -6,15 +6,18 @@ use std::cell::RefCell;
 use midge::limits::MTU_BYTES;
 use midge::seal::{Keyring, SESSION_BYTES, Sealing};
 use midge::{
-    Address, Config, ConfigError, Event, Instant, JoinError, Member, Node, Reject, Stats, Status,
-    Transmit,
+    Address, Config, ConfigError, Event, Incarnation, Instant, JoinError, Member, Node, Reject,
+    State, Stats, Status, Transmit,
 };
 
 use super::locking::{FewLocks, Locking};
 use super::messaging::{Messaging, Program};
 use super::seat::CouncilNode;
 
-/// The simulated table sizes.
+/// The rows of the member table in the released agent.
+pub(super) const SHIPPED_ROWS: usize = 8_192;
+
+/// The simulated table sizes. The compiler needs several seconds for each different size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Capacity {
     /// 3 rows, so that tables are often full.
@@ -25,7 +28,7 @@ pub(crate) enum Capacity {
     Shipped,
     /// 16 rows, and locks.
     Locking,
-    /// 64 rows, locks and messages.
+    /// 8,192 rows, locks and messages.
     Messaging,
 }
 
@@ -37,10 +40,17 @@ impl Capacity {
         match self {
             Self::Three => 3,
             Self::Sixteen | Self::Locking => 16,
-            Self::Messaging => 64,
-            Self::Shipped => 8_192,
+            Self::Shipped | Self::Messaging => SHIPPED_ROWS,
         }
     }
+}
+
+/// A copy of a row in a member table.
+#[derive(Clone, Copy)]
+pub(crate) struct Row {
+    pub(crate) address: Address,
+    pub(crate) state: State,
+    pub(crate) incarnation: Incarnation,
 }
 
 /// The functions of [`Node`], for any table size. A type that wraps a node defines only the functions that it changes.
@@ -117,6 +127,11 @@ pub(crate) trait AnyNode {
 
     fn visit_members(&self, visit: &mut dyn FnMut(Member<'_>)) {
         self.inner().visit_members(visit);
+    }
+
+    /// Appends the rows of the member table to `rows`.
+    fn copy_rows(&self, rows: &mut Vec<Row>) {
+        self.inner().copy_rows(rows);
     }
 
     fn status(&self) -> Status<'_> {
@@ -228,6 +243,11 @@ impl<const N: usize> AnyNode for Node<N> {
         }
     }
 
+    fn copy_rows(&self, rows: &mut Vec<Row>) {
+        let row = |(address, state, incarnation)| Row { address, state, incarnation };
+        rows.extend(self.member_states().map(row));
+    }
+
     fn status(&self) -> Status<'_> {
         Self::status(self)
     }
@@ -255,7 +275,7 @@ impl<const N: usize> AnyNode for Node<N> {
 
 /// Creates a node in zeroed memory. The kernel provides each page of this memory only when the node writes to it. So a
 /// table of 8,192 rows needs memory only for the rows in use.
-fn zeroed<const N: usize>() -> Box<Node<N>> {
+pub(super) fn zeroed<const N: usize>() -> Box<Node<N>> {
     let layout = Layout::new::<Node<N>>();
     assert!(layout.size() > 0, "a node has state");
     // SAFETY: the layout has a size above zero, and the code checks for a null pointer. The
@@ -288,7 +308,7 @@ pub(crate) fn reuse_or_create(capacity: Capacity) -> Box<dyn AnyNode> {
     used.unwrap_or_else(|| match capacity {
         Capacity::Three => zeroed::<3>(),
         Capacity::Sixteen => zeroed::<16>(),
-        Capacity::Shipped => zeroed::<8_192>(),
+        Capacity::Shipped => zeroed::<SHIPPED_ROWS>(),
         Capacity::Locking => Box::new(Locking::EMPTY),
         Capacity::Messaging => Box::new(Messaging::new()),
     })

@@ -7,7 +7,7 @@ use midge::message::{CallId, Failure, Kind, Messages, RequestId};
 use midge::{Address, Config, ConfigError, Instant, Node, Reject, Transmit};
 
 use super::locking::FewLocks;
-use super::machine::AnyNode;
+use super::machine::{AnyNode, SHIPPED_ROWS, zeroed};
 use super::process::ProcessId;
 use super::world::World;
 
@@ -45,9 +45,9 @@ impl Program {
     }
 }
 
-/// A node with its locks, with a program that uses messages, and with 64 rows in its member table.
+/// A node with its locks, and with a program that uses messages.
 pub(crate) struct Messaging {
-    node: Node<64>,
+    node: Box<Node<SHIPPED_ROWS>>,
     locks: FewLocks,
     program: Program,
 }
@@ -57,17 +57,17 @@ impl Messaging {
         let messages = Box::new(Messages::EMPTY);
         let (unanswered, seen, outcomes) = (Vec::new(), Vec::new(), Vec::new());
         let program = Program { messages, unanswered, seen, outcomes };
-        Self { node: Node::EMPTY, locks: Locks::EMPTY, program }
+        Self { node: zeroed(), locks: Locks::EMPTY, program }
     }
 }
 
 impl AnyNode for Messaging {
     fn inner(&self) -> &dyn AnyNode {
-        &self.node
+        &*self.node
     }
 
     fn inner_mut(&mut self) -> &mut dyn AnyNode {
-        &mut self.node
+        &mut *self.node
     }
 
     fn init(

@@ -11,6 +11,7 @@ use midge::{Address, Change, Event, Incarnation, State, wire};
 
 use super::hostile::Recorded;
 use super::later::{Build, needs_later};
+use super::machine::Row;
 use super::net::Net;
 use super::process::{HostId, Process, ProcessId, Seen};
 use super::sealing::decrypt;
@@ -64,15 +65,6 @@ struct Summary {
     live: u32,
     rows: u32,
     capacity: u32,
-}
-
-/// A copy of a row in a member table.
-#[derive(Clone, Copy)]
-struct Row {
-    address: Address,
-    state: State,
-    incarnation: Incarnation,
-    own: bool,
 }
 
 /// The hash of a host. `Process::live_sum` is the sum of the hashes of all live hosts.
@@ -440,17 +432,14 @@ impl World {
         self.processes[process].next_scan = self.now + self.rules.scan_every;
         let mut rows: Vec<Row> = Vec::with_capacity(summary.rows as usize);
         if let Some(node) = &self.processes[process].node {
-            node.visit_members(&mut |m| {
-                let (address, state, incarnation) = (m.address, m.state, m.incarnation);
-                rows.push(Row { address, state, incarnation, own: m.own });
-            });
+            node.copy_rows(&mut rows);
         }
         if rows.len() != summary.rows as usize {
             self.fail(process, "its status has another number of rows than its table");
         }
         let mut view = 0_u64;
         let mut others = 0;
-        for row in &rows {
+        for (at, row) in rows.iter().enumerate() {
             let Some(host) = self.host_of(row.address) else {
                 self.fail(process, format!("it has a row for {}, which no host has", row.address));
                 return;
@@ -459,7 +448,8 @@ impl World {
                 let word = mix(row.incarnation.epoch) ^ u64::from(row.incarnation.refutation);
                 view = view.wrapping_add(mix(host_hash(host) ^ mix(word)));
             }
-            if !row.own {
+            // The first row is that of the node itself.
+            if at > 0 {
                 others += 1;
                 self.compare(process, host, row);
             }

@@ -1,7 +1,7 @@
 //! The actions that the simulator has scheduled. The earliest comes first. Actions of the same instant keep the order
 //! in which they were added.
 
-use std::cmp::Ordering;
+use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use midge::Address;
@@ -25,46 +25,41 @@ pub(crate) enum Action {
 /// All scheduled actions.
 #[derive(Default)]
 pub(crate) struct Queue {
-    items: BinaryHeap<Item>,
+    /// The heap moves its entries often, so they do not contain the actions.
+    order: BinaryHeap<Reverse<Entry>>,
+    actions: Vec<Option<Action>>,
+    /// The empty places in `actions`.
+    free: Vec<usize>,
     sequence: u64,
+}
+
+/// Entries are sorted by their keys, which all differ.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    /// The instant in the upper 64 bits, and the sequence number in the lower ones.
+    key: u128,
+    /// The place of the action in `actions`.
+    place: usize,
 }
 
 impl Queue {
     pub(crate) fn push(&mut self, at: Micros, action: Action) {
         self.sequence += 1;
-        self.items.push(Item { at, sequence: self.sequence, action });
+        let place = self.free.pop().unwrap_or_else(|| {
+            self.actions.push(None);
+            self.actions.len() - 1
+        });
+        self.actions[place] = Some(action);
+        let key = u128::from(at) << 64 | u128::from(self.sequence);
+        self.order.push(Reverse(Entry { key, place }));
     }
 
     /// Takes the next action, if it is not after `deadline`.
     pub(crate) fn pop(&mut self, deadline: Micros) -> Option<(Micros, Action)> {
-        self.items.peek().filter(|item| item.at <= deadline)?;
-        self.items.pop().map(|item| (item.at, item.action))
-    }
-}
-
-struct Item {
-    at: Micros,
-    sequence: u64,
-    action: Action,
-}
-
-impl PartialEq for Item {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Item {}
-
-impl PartialOrd for Item {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Item {
-    /// The heap returns the greatest item first, so the earliest must be the greatest.
-    fn cmp(&self, other: &Self) -> Ordering {
-        (other.at, other.sequence).cmp(&(self.at, self.sequence))
+        let Reverse(Entry { key, place }) = *self.order.peek()?;
+        let at = Some((key >> 64) as Micros).filter(|at| *at <= deadline)?;
+        self.order.pop();
+        self.free.push(place);
+        Some((at, self.actions[place].take().expect("each entry has an action")))
     }
 }
