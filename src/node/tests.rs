@@ -287,9 +287,9 @@ impl Cluster {
         for round in 0.. {
             assert!(round < 1_000, "the nodes never stop sending");
             let mut under_way = List::new();
+            let mut buffer = [0; MTU_BYTES];
             for host in &mut self.hosts {
                 host.run_disk(now);
-                let mut buffer = [0; MTU_BYTES];
                 while let Some(Transmit { to, len }) = host.node.poll_transmit(now, &mut buffer) {
                     if !host.cut {
                         under_way.push((host.address, to, buffer[..len].to_vec()));
@@ -373,6 +373,11 @@ impl Cluster {
 
     /// Runs the cluster until the condition holds, and returns how many milliseconds this took.
     fn run_until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> u64 {
+        self.run_until_dyn(what, &holds)
+    }
+
+    /// The loop of [`run_until`](Self::run_until). It is not generic, so the compiler does not copy it for each call.
+    fn run_until_dyn(&mut self, what: &str, holds: &dyn Fn(&Self) -> bool) -> u64 {
         for ms in 0..60_000 {
             if holds(self) {
                 return ms;

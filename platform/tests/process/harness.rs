@@ -103,6 +103,17 @@ pub(crate) fn without_variables(program: impl AsRef<OsStr>) -> Command {
 /// and asks a nameserver that does not exist. So it reaches no other machine, even if it accepts an option that it
 /// should refuse.
 pub(crate) fn command_of(program: &Path, arguments: &[&str]) -> Command {
+    let mut command = short_command_of(program, arguments);
+    // The kernel kills the process when the thread that started it ends. So no process stays behind if the test program
+    // is killed.
+    // SAFETY: between fork and exec this makes one system call, and neither allocates nor locks.
+    unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
+    command
+}
+
+/// Like [`command_of`], for a command that ends by itself. It starts much faster, because the kernel need not copy the
+/// memory of the test program.
+fn short_command_of(program: &Path, arguments: &[&str]) -> Command {
     let mut command = without_variables(program);
     command.args(arguments).stdin(Stdio::null());
     command.env("MIDGE_BIND", "127.0.0.1:0").env("MIDGE_DNS", "127.0.0.1:9");
@@ -111,10 +122,6 @@ pub(crate) fn command_of(program: &Path, arguments: &[&str]) -> Command {
     // Each process has its own process group. A shared group can become orphaned when one of its processes ends. The
     // kernel would then continue those that a test has paused.
     command.process_group(0);
-    // The kernel kills the process when the thread that started it ends. So no process stays behind if the test program
-    // is killed.
-    // SAFETY: between fork and exec this makes one system call, and neither allocates nor locks.
-    unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
     command
 }
 
@@ -380,7 +387,7 @@ impl Agent {
     pub(crate) fn client(&self, arguments: &[&str]) -> Output {
         let mut all = arguments.to_vec();
         all.extend(["--api", self.api.to_str().expect("UTF-8")]);
-        command_of(&self.program, &all).output().expect("the binary runs")
+        short_command_of(&self.program, &all).output().expect("the binary runs")
     }
 
     pub(crate) fn log(&self) -> String {

@@ -1,5 +1,4 @@
-//! A driver that was written for the last release. Names that it uses may be deprecated, but have to stay.
-#![allow(deprecated)]
+//! A driver of the core that was written for the last release.
 
 use midge::council::{Constants, Council, Id, Kinship, Now, Role, Rule, State, Until};
 use midge::limits::{EPOCH_END, EPOCH_HEARSAY_END, MTU_BYTES};

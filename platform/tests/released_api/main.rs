@@ -2,6 +2,8 @@
 //! names that they use may become deprecated, but must not be removed.
 #![allow(deprecated)]
 
+mod driver;
+
 use std::ffi::CString;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;

@@ -335,6 +335,8 @@ fn replacement_founder_that_is_paused_founds_no_second_council() {
     }
 }
 
+/// A node that knows 1,000 other members. This function uses only the membership, so that the compiler need not
+/// optimise the whole node for a further table size.
 fn node_among_1000(mut now: Instant) -> Box<Node<1024>> {
     let member = |at: u16| Address::v4([10, 1, (at >> 8) as u8, at as u8], 6434);
     let start = |at| {
@@ -342,7 +344,8 @@ fn node_among_1000(mut now: Instant) -> Box<Node<1024>> {
         node.init(&Config::new("n", member(at)), [at as u8; 32], 1, now).unwrap();
         node
     };
-    let (mut node, mut peer) = (start(0), start(1));
+    let (mut whole, mut other) = (start(0), start(1));
+    let (node, peer) = (&mut whole.protocols.swim, &mut other.protocols.swim);
     node.join(now, member(1)).unwrap();
     let mut buffer = [0; MTU_BYTES];
     while node.status().alive < 2 {
@@ -369,7 +372,7 @@ fn node_among_1000(mut now: Instant) -> Box<Node<1024>> {
         node.handle_datagram(now, member(1), builder.bytes()).unwrap();
     }
     assert_eq!(node.status().alive, 1_001);
-    node
+    whole
 }
 
 /// Answers each datagram of the node that asks for details.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use midge::council::Record;
+use midge::council::{Record, Term};
 use nix::errno::Errno;
 
 use super::super::disk::{Disk, NextWrite, OFFSETS, Place, write};
@@ -118,6 +118,7 @@ enum Step {
 
 struct SimDisk<'a> {
     choices: &'a mut Choices,
+    cache: &'a mut Cache,
     flaw: Flaw,
     /// How many more faults may happen.
     faults: u32,
@@ -191,10 +192,13 @@ impl SimDisk<'_> {
         &mut self.files[self.open]
     }
 
-    fn load(&self) -> Result<Option<Found>, Refusal> {
+    fn load(&mut self) -> Result<Option<Found>, Refusal> {
         let Some(name) = self.name else { return Ok(None) };
-        let (slot, sequence) = newest(self.files[name].seen.each_ref())?;
-        Ok(Some(Found { sequence, record: own_record(slot)?, slot: *slot }))
+        let slots = &self.files[name].seen;
+        if !self.cache.found.contains_key(slots) {
+            self.cache.found.insert(*slots, Found::of(slots));
+        }
+        self.cache.found[slots].clone().map(Some)
     }
 
     /// Cuts the power, and switches it on again. Each slot then has its synced content, an unsynced write, or a mixture
@@ -431,10 +435,33 @@ impl Agent {
 }
 
 /// What an agent has found on the disk at its start.
+#[derive(Clone)]
 struct Found {
     sequence: u64,
     record: Record,
     slot: Slot,
+}
+
+impl Found {
+    fn of(slots: &[Slot; 2]) -> Result<Self, Refusal> {
+        let (slot, sequence) = newest(slots.each_ref())?;
+        Ok(Self { sequence, record: own_record(slot)?, slot: *slot })
+    }
+}
+
+/// Many walks write and read the same slots. Without this cache, their checksums would take most of the time.
+#[derive(Default)]
+struct Cache {
+    /// The slot for a sequence number and the term of a record. Records with equal terms are equal.
+    encoded: BTreeMap<(u64, Term), Slot>,
+    found: BTreeMap<[Slot; 2], Result<Found, Refusal>>,
+}
+
+impl Cache {
+    fn slot(&mut self, sequence: u64, record: &Record) -> Slot {
+        let key = (sequence, record.term);
+        *self.encoded.entry(key).or_insert_with(|| slot(&OWNER, sequence, record))
+    }
 }
 
 /// The records that an agent may find at its start.
@@ -455,9 +482,10 @@ impl Ledger {
 }
 
 /// Runs the agents, and cuts the power at the end. Returns whether the ledger allowed everything that was found.
-fn walk(choices: &mut Choices, flaw: Flaw, faults: u32) -> bool {
+fn walk(choices: &mut Choices, cache: &mut Cache, flaw: Flaw, faults: u32) -> bool {
     let mut disk = SimDisk {
         choices,
+        cache,
         flaw,
         faults,
         files: vec![],
@@ -508,7 +536,7 @@ fn run_agent(disk: &mut SimDisk<'_>, ledger: &mut Ledger, term: &mut u64, found:
         ledger.later.push(next.clone());
         let (sequence, place) = agent.next();
         let found_slot = found_slot.filter(|_| place == Place::Found);
-        let slot = found_slot.unwrap_or_else(|| slot(&OWNER, sequence, &next));
+        let slot = found_slot.unwrap_or_else(|| disk.cache.slot(sequence, &next));
         let written = write(disk, place, &slot);
         if disk.is_off || disk.is_dead {
             return;
@@ -529,11 +557,11 @@ fn run_agent(disk: &mut SimDisk<'_>, ledger: &mut Ledger, term: &mut u64, found:
 
 /// Runs walks with all choices, up to the first bad walk. Returns the number of walks, and whether all were good.
 fn walk_all(flaw: Flaw, faults: u32) -> (u32, bool) {
-    let mut choices = Choices::default();
+    let (mut choices, mut cache) = (Choices::default(), Cache::default());
     let mut walks = 0;
     loop {
         walks += 1;
-        if !walk(&mut choices, flaw, faults) {
+        if !walk(&mut choices, &mut cache, flaw, faults) {
             return (walks, false);
         }
         if !choices.advance() {
