@@ -2,9 +2,7 @@
 //! programs of `--on-leader` and `--join-cmd`, two of `--bootstrap-cmd`, and one of the others.
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
-//! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). It runs about once a minute while there is no
-//!   leader, and more often at first. It also runs once when this node has learned of a council with a leader, and when
-//!   `founding_claim` needs the claim for another reason, such as before this node leads or leaves.
+//! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). `claim_command.rs` says when it runs.
 //! - `--on-leader` and `--on-event`, the hooks, run for events.
 //! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
 //!
@@ -14,14 +12,13 @@ use core::fmt::{self, Write as _};
 
 use midge::{Duration, Instant, Node};
 
+use super::claim_command::ClaimCommand;
 use super::claim_entry::Answer;
 use super::command_log::{CommandLog, Failure};
-use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
+use super::founding_claim::{FoundingClaim, Run, RunResult};
 use super::hooks::{self, HookQueue};
 use super::join_command::JoinCommand;
-use super::pauses::{
-    ASK_PAUSE, JitterBits, UNREAD_CLAIM_PAUSE, doubling_pause, leaderless_pause, with_jitter,
-};
+use super::pauses::{JitterBits, with_jitter};
 use super::publish::Published;
 use super::voting::Voting;
 use super::{PROGRAM, Settings};
@@ -87,8 +84,7 @@ const FIRST_JITTER: JitterBits = 21;
 /// changes.
 const PUBLISH_PAUSE: (Duration, JitterBits) = (Duration::ZERO, 21);
 
-/// The pause after a failed start, and after a run of `--publish-cmd`. It also replaces [`ASK_PAUSE`] if
-/// `--bootstrap-cmd` has to run soon, or if this node is leaving or waits for the program before it leads.
+/// The pause after a failed start, and after a run of `--publish-cmd`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Room for the variables of the longest event, and the path of the API.
@@ -198,10 +194,7 @@ pub(super) struct Children<'m> {
     leader_hooks: HookQueue,
     published: Published,
     log: CommandLog,
-    /// How often `--bootstrap-cmd` has run since this node last knew a council.
-    runs_without_council: u32,
-    /// How often it has failed in a row when it had to name a founder.
-    founding_failures: u32,
+    claim_command: ClaimCommand,
     join_command: JoinCommand,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
@@ -222,8 +215,7 @@ impl<'m> Children<'m> {
             leader_hooks: HookQueue::new(true),
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
-            runs_without_council: 0,
-            founding_failures: 0,
+            claim_command: ClaimCommand::NEW,
             join_command: JoinCommand::NEW,
             ends_at: None,
         };
@@ -316,8 +308,7 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Passes the answer of `--bootstrap-cmd` on. After a failure, or without a leader, it also sets the pause before
-    /// the next run.
+    /// Passes the answer of `--bootstrap-cmd` on.
     fn finish_claim_run(
         &mut self,
         at: usize,
@@ -327,31 +318,12 @@ impl<'m> Children<'m> {
     ) {
         let Place { kind, started_at, .. } = self.places[at];
         let result = RunResult { kind, started_at, answer };
-        if at == EARLIER_CLAIM {
+        if at == CLAIM {
+            let next_run = &mut self.not_before[Job::FoundingClaim as usize];
+            self.claim_command.finish_run(now, result, &mut voting.claim, next_run);
+        } else if answer.is_ok() && voting.claim.can_use_earlier_run(started_at) {
             // Only the later run shows whether the store fails now.
-            if answer.is_ok() && voting.claim.can_use_earlier_run(started_at) {
-                voting.claim.set_result(result);
-            }
-            return;
-        }
-        voting.claim.set_result(result);
-        let next_run = &mut self.not_before[Job::FoundingClaim as usize];
-        if answer.is_ok() {
-            self.founding_failures = 0;
-        } else if voting.claim.is_outstanding() {
-            // The run may have hung for longer than its pause.
-            let (pause, jitter) = UNREAD_CLAIM_PAUSE;
-            *next_run = with_jitter(now + pause, jitter);
-        } else if Run::founds(kind) {
-            // The run may have written the claim. All nodes then wait for this one, so it soon asks again, however long
-            // it has waited for another founder before.
-            let (pause, jitter) = doubling_pause(self.founding_failures);
-            *next_run = with_jitter(now + pause, jitter).min(*next_run);
-            self.founding_failures = self.founding_failures.saturating_add(1);
-        }
-        if let Some(time) = voting.claim.time_without_leader(now).filter(|_| !Run::founds(kind)) {
-            let (pause, jitter) = leaderless_pause(time);
-            *next_run = with_jitter(now + pause, jitter).min(*next_run);
+            voting.claim.set_result(result);
         }
     }
 
@@ -418,7 +390,7 @@ impl<'m> Children<'m> {
         poll: &Poll,
     ) {
         if node.knows_council() {
-            self.runs_without_council = 0;
+            self.claim_command.note_council();
         }
         self.make_room_for_claim(now, &voting.claim, node);
         for at in 0..PLACES {
@@ -453,6 +425,12 @@ impl<'m> Children<'m> {
         }
     }
 
+    /// The program of a job, if the job has this place and its pause is over.
+    fn due_command(&self, job: Job, at: usize, now: Instant) -> Option<CommandLine> {
+        let is_due = job.place() == at && now >= self.not_before[job as usize];
+        self.commands[job as usize].filter(|_| is_due)
+    }
+
     fn start_next<const N: usize>(
         &mut self,
         at: usize,
@@ -462,14 +440,15 @@ impl<'m> Children<'m> {
         events: &Events,
         poll: &Poll,
     ) {
+        // In most rounds of the loop, no job is due. The buffers then need not be cleared.
+        if JOBS.into_iter().all(|job| self.due_command(job, at, now).is_none()) {
+            return;
+        }
         let (mut variables, mut input) = ([0; VARIABLES_BYTES], [0; INPUT_BYTES]);
         let (mut variables, mut input) =
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
-        let prepared = JOBS.into_iter().filter(|job| job.place() == at).find_map(|job| {
-            let command = self.commands[job as usize]?;
-            if now < self.not_before[job as usize] {
-                return None;
-            }
+        let prepared = JOBS.into_iter().find_map(|job| {
+            let command = self.due_command(job, at, now)?;
             let kind = self.prepare(
                 job,
                 now,
@@ -536,31 +515,11 @@ impl<'m> Children<'m> {
                             self.join_command.plan(now, node, seeds, voting.awaits_founders());
                         (is_needed, "seeds", pause)
                     }
-                    Job::FoundingClaim => match voting.claim_due(now, node) {
-                        Due::No => (false, "", ASK_PAUSE),
-                        Due::Soon => (false, "", (RETRY_PAUSE, 0)),
-                        Due::Now(run) => {
-                            claim = Some(run);
-                            // These nodes have no time for the longer pause.
-                            let is_urgent = voting.claim.is_urgent()
-                                || node.is_shutting_down() && !voting.claim.waits_as_voter(node);
-                            let pause = if is_urgent {
-                                (RETRY_PAUSE, 0)
-                            } else if voting.claim.is_outstanding()
-                                || voting.claim.may_delay_founder(node)
-                                || node.hears_former_council(now)
-                                || node.is_asked_for_claim(now)
-                            {
-                                UNREAD_CLAIM_PAUSE
-                            } else if node.knows_council() {
-                                ASK_PAUSE
-                            } else {
-                                doubling_pause(self.runs_without_council)
-                            };
-                            self.runs_without_council = self.runs_without_council.saturating_add(1);
-                            (true, run.kind, pause)
-                        }
-                    },
+                    Job::FoundingClaim => {
+                        let (run, pause) = self.claim_command.plan(now, node, voting);
+                        claim = run;
+                        (run.is_some(), run.map_or("", |run| run.kind), pause)
+                    }
                     _ => (self.published.update(now, node, input), "publish", PUBLISH_PAUSE),
                 };
                 self.not_before[job as usize] = with_jitter(now + pause, jitter);

@@ -21,6 +21,7 @@ mod advertise;
 mod api_server;
 mod api_socket;
 mod children;
+mod claim_command;
 mod claim_entry;
 mod claim_log;
 mod clock;

@@ -16,20 +16,6 @@ pub(super) const SHORTEST_PAUSE: (Duration, JitterBits) = (Duration::from_millis
 /// The same on other members. There may be many, and their source may limit its rate.
 pub(super) const MEMBER_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1), 20);
 
-/// The pause after a failed run of `--bootstrap-cmd` if the council has a leader, and this node has not read the
-/// claim.
-pub(super) const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
-
-/// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.
-const FIRST_LEADERLESS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 22);
-
-/// The pause after a run of `--bootstrap-cmd` when the council has had no leader for this `time`. The council may end
-/// meanwhile, or the run may have failed. All members read the claim then, so the pause grows.
-pub(super) fn leaderless_pause(time: Duration) -> (Duration, JitterBits) {
-    let (least, jitter) = FIRST_LEADERLESS_PAUSE;
-    (time.scale(1, 2).max(least), jitter)
-}
-
 /// A node without a leader asks again sooner: the program may have failed once, its source may be out of date, or the
 /// last node of a cluster may be about to give the founding claim back. The first pause is about 2 s, and doubles until
 /// it would exceed [`ASK_PAUSE`].
@@ -45,17 +31,4 @@ pub(super) fn with_jitter(time: Instant, bits: JitterBits) -> Instant {
     // Without random bytes there is no delay.
     let _ = os::fill_random(&mut random);
     time + Duration::from_micros(u64::from(u32::from_ne_bytes(random)) & ((1 << bits) - 1))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pause_without_a_leader_grows() {
-        for row in [[12, 10], [50, 25], [200, 100]] {
-            let [time, pause] = row.map(Duration::from_secs);
-            assert_eq!(leaderless_pause(time).0, pause, "{row:?}");
-        }
-    }
 }
