@@ -177,6 +177,7 @@ test-32: ## the tests of the core and of the agent's clocks with 32-bit pointers
 	@.ci/setup base i686
 	.ci/cargo target i686-unknown-linux-musl test --package midge
 	.ci/cargo target i686-unknown-linux-musl test --package midge-agent --lib -- monotonic:: os::
+	.ci/cargo target i686-unknown-linux-musl test --package midge-agent --test released_api driver::
 
 test-official: ## compare the clock arithmetic with the official ClockBound clients
 	@.ci/setup base

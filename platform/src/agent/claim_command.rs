@@ -13,7 +13,7 @@ use super::voting::Voting;
 /// The pause if the program has to run soon, or if this node is leaving or waits for the program before it leads.
 const SHORT_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1), 0);
 
-/// The pause after a failed run if the council has a leader, and this node has not read the claim.
+/// The pause while this node or another one waits for a reading of the claim, but not urgently.
 const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
 
 /// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.

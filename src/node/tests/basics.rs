@@ -28,6 +28,20 @@ fn clock_returns_the_latest_reading_until_the_node_starts_again() {
 }
 
 #[test]
+fn member_states_begin_with_the_node_itself_and_agree_with_members() {
+    let mut cluster = Cluster::founded(3);
+    cluster.run(5_000);
+    cluster.remove(3);
+    cluster.run(20_000);
+    let node = &cluster.hosts[1].node;
+    let states: List<_> = node.member_states().collect();
+    let members = node.members(0).map(|(_, it)| (it.address, it.state, it.incarnation));
+    assert_eq!(states, members.collect::<List<_>>());
+    assert_eq!((states.len(), states[0].0), (4, address(2)));
+    assert_eq!(states.iter().filter(|(_, state, _)| !state.is_live()).count(), 1);
+}
+
+#[test]
 fn single_node_leads_at_once() {
     let mut cluster = Cluster::founded(0);
     cluster.run(100);
