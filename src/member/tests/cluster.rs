@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::vec::Vec;
 
-use super::lone::{FIRST, Lone, details, rumour, rumours};
+use super::lone::{FIRST, LARGE, Lone, details, rumour, rumours};
 use super::world::{N, World, address};
 use crate::limits::MTU_BYTES;
 use crate::member::row::Flags;
@@ -45,7 +45,7 @@ fn nodes_that_join_through_one_seed_know_all_details() {
 fn member_that_joins_during_a_search_for_missing_details_is_asked_in_this_search_or_the_next() {
     // The place of the new member in the order of the search depends on the number of members.
     for host in 180..=200 {
-        let mut lone = Lone::<256>::among(2..host);
+        let mut lone = Lone::<LARGE>::among(2..host);
         lone.run_ms(250);
         assert!(lone.swim.gossip.details_at > 0, "a search has begun");
         lone.receive_sections(2, rumours(&[rumour(host, FIRST, State::Alive)]));
@@ -63,7 +63,7 @@ fn member_that_joins_during_a_search_for_missing_details_is_asked_in_this_search
 /// Host 3 never sends its details. After each change of the table, the node searches again for members without details.
 #[test]
 fn member_without_details_is_asked_once_a_period_while_other_rows_change() {
-    let mut lone = Lone::<64>::among([2]);
+    let mut lone = Lone::<LARGE>::among([2]);
     lone.receive_sections(2, rumours(&[rumour(3, FIRST, State::Alive)]));
     let slot = lone.swim.find(&address(3)).unwrap();
     let mut periods = Vec::new();

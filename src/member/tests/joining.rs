@@ -2,7 +2,7 @@
 
 use std::vec::Vec;
 
-use super::lone::{FIRST, Lone, craft, details, hello, rumour, rumours, sections};
+use super::lone::{FIRST, LARGE, Lone, craft, details, hello, rumour, rumours, sections};
 use super::world::{N, World, address};
 use crate::wire::{Challenge, Header, Refusal, Refused, Section, Token, kind, open, probe};
 use crate::{Address, Duration, Event, Reject, State};
@@ -145,7 +145,7 @@ fn hello_without_a_valid_echo_adds_no_member() {
 /// After a restart, a voter has the other voters as seeds. It soon needs their node ids, which are in their details.
 #[test]
 fn seed_that_is_known_only_from_rumours_is_asked_for_its_details_at_once() {
-    let mut lone = Lone::<64>::among([2]);
+    let mut lone = Lone::<LARGE>::among([2]);
     for host in 3..=60 {
         lone.receive_sections(2, rumours(&[rumour(host, FIRST, State::Alive)]));
     }

@@ -61,6 +61,9 @@ pub(super) fn sections(bytes: &[u8]) -> Vec<Section<'_>> {
     open("default", bytes).unwrap().sections().collect()
 }
 
+/// The table size for tests with many members. Each further size would add seconds to the build.
+pub(super) const LARGE: usize = 1_024;
+
 pub(super) struct Lone<const M: usize> {
     pub(super) swim: Box<Swim<M>>,
     pub(super) now: Instant,

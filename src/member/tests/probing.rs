@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::vec::Vec;
 
-use super::lone::{FIRST, Lone, craft, rumour, rumours, sections};
+use super::lone::{FIRST, LARGE, Lone, craft, rumour, rumours, sections};
 use super::world::address;
 use crate::limits::{ACCUSATIONS_PER_PERIOD, HELPERS};
 use crate::member::State;
@@ -159,7 +159,7 @@ fn two_silent_helpers_are_suspected_if_the_previous_probe_also_failed() {
 #[test]
 fn sender_of_the_last_datagram_is_a_helper_unless_it_is_the_target() {
     for host in 2..=30 {
-        let mut lone = Lone::<32>::among(2..=30);
+        let mut lone = Lone::<LARGE>::among(2..=30);
         lone.receive_sections(host, |_| {});
         let (target, _) = next_ping(&mut lone);
         let helpers = wait_for_helpers(&mut lone);
@@ -172,7 +172,7 @@ fn sender_of_the_last_datagram_is_a_helper_unless_it_is_the_target() {
 /// All other members except one have crashed. The nack of this survivor shows that the node itself is not slow.
 #[test]
 fn nack_in_time_improves_health_although_other_helpers_are_silent() {
-    let mut lone = Lone::<32>::among(2..=30);
+    let mut lone = Lone::<LARGE>::among(2..=30);
     next_ping(&mut lone);
     assert_eq!(wait_for_helpers(&mut lone).len(), HELPERS);
     fail_probe(&mut lone);
@@ -425,7 +425,7 @@ fn members_that_failed_at_the_same_instant_all_get_hellos() {
 /// no hello in time, it may found a second council.
 #[test]
 fn lost_first_seed_gets_hellos_while_the_node_also_joins_through_another_address() {
-    let mut lone = Lone::<32>::among(2..=5);
+    let mut lone = Lone::<LARGE>::among(2..=5);
     lone.swim.join(lone.now, address(3)).unwrap();
     lone.run_ms(500);
     for state in [State::Suspect, State::Failed] {
@@ -450,7 +450,7 @@ fn lost_first_seed_gets_hellos_while_the_node_also_joins_through_another_address
 /// no hello in time, it may found a second council.
 #[test]
 fn first_seed_gets_a_hello_at_each_reconnect_even_if_many_seeds_are_dead() {
-    let mut lone = Lone::<32>::among(2..=16);
+    let mut lone = Lone::<LARGE>::among(2..=16);
     lone.swim.join(lone.now, address(99)).unwrap();
     for host in 3..=16 {
         lone.swim.join(lone.now, address(host)).unwrap();
@@ -482,7 +482,7 @@ fn first_seed_gets_a_hello_at_each_reconnect_even_if_many_seeds_are_dead() {
 #[test]
 fn each_of_a_few_seeds_gets_a_hello_each_second_if_it_is_listed_or_nobody_leads() {
     for (is_listed, lacks_leader) in [(true, false), (false, true), (false, false)] {
-        let mut lone = Lone::<32>::among(2..=2);
+        let mut lone = Lone::<LARGE>::among(2..=2);
         (100..115).for_each(|host| lone.swim.join(lone.now, address(host)).unwrap());
         lone.swim.joining.mark_remembered(&|_| !is_listed);
         lone.swim.set_lacks_leader(lacks_leader);
@@ -495,7 +495,7 @@ fn each_of_a_few_seeds_gets_a_hello_each_second_if_it_is_listed_or_nobody_leads(
 /// A founder without seeds waits for 5 s, and may have the address of any seed on the operator's list.
 #[test]
 fn each_listed_seed_gets_a_hello_within_4_s() {
-    let mut lone = Lone::<32>::among(2..=2);
+    let mut lone = Lone::<LARGE>::among(2..=2);
     (100..132).for_each(|host| lone.swim.join(lone.now, address(host)).unwrap());
     lone.run_ms(5_000);
     for _ in 0..30 {
@@ -510,7 +510,7 @@ fn each_listed_seed_gets_a_hello_within_4_s() {
 /// no hello within 5 s, it may found a second council.
 #[test]
 fn first_seed_of_a_node_that_knows_nobody_gets_a_hello_each_second() {
-    let mut lone = Lone::<32>::new();
+    let mut lone = Lone::<LARGE>::new();
     for host in 2..=18 {
         lone.swim.join(lone.now, address(host)).unwrap();
     }
