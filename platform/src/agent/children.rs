@@ -420,10 +420,7 @@ impl<'m> Children<'m> {
             self.places.swap(CLAIM, EARLIER_CLAIM);
             self.outputs.earlier_claim = self.outputs.claim;
             self.not_before[Job::FoundingClaim as usize] = now;
-        } else if needs_room
-            || self.claim_command.may_be_blocked(node)
-            || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at)
-        {
+        } else if needs_room || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at) {
             self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
         }
     }
@@ -479,8 +476,10 @@ impl<'m> Children<'m> {
             place.retry_at = now + RETRY_PAUSE;
             self.not_before[job as usize] = place.retry_at;
             self.republish_after_failure(job);
-            if job == Job::FoundingClaim {
-                self.claim_command.note_failure(now);
+            let earlier = &mut self.places[EARLIER_CLAIM];
+            if job == Job::FoundingClaim && voting.claim.is_overdue(now, earlier.started_at) {
+                // That run may hang, and have the last free process or file descriptor.
+                earlier.task.end(now, OUTDATED);
             }
             let reason = Reason(error);
             let note = format_args!("cannot start it: {reason}; trying again");

@@ -19,38 +19,20 @@ const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
 /// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.
 const FIRST_LEADERLESS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 22);
 
-/// If runs still fail after this time of an inquiry, a run from before the inquiry has to end. Of the 10 s that the
-/// elected node waits, this leaves about half for a run that is alone.
-const OVERLAP_TIME: Duration = Duration::from_secs(3);
-
 #[derive(Debug)]
 pub(super) struct ClaimCommand {
     /// How often the program has run since this node last knew a council.
     runs_without_council: u32,
     /// How often it has failed in a row when it had to name a founder.
     founding_failures: u32,
-    /// When a run has last failed, or could not start.
-    failed_at: Instant,
 }
 
 impl ClaimCommand {
-    pub(super) const NEW: Self =
-        Self { runs_without_council: 0, founding_failures: 0, failed_at: Instant::ZERO };
+    pub(super) const NEW: Self = Self { runs_without_council: 0, founding_failures: 0 };
 
     /// Notes that this node knows a council.
     pub(super) const fn note_council(&mut self) {
         self.runs_without_council = 0;
-    }
-
-    /// Notes that a run has failed, or could not start.
-    pub(super) const fn note_failure(&mut self, now: Instant) {
-        self.failed_at = now;
-    }
-
-    /// Whether a run from before the inquiry of this node may be the reason why later runs fail. It may hang, and have
-    /// the last free process, file descriptor or connection to the store.
-    pub(super) fn may_be_blocked<const N: usize>(&self, node: &Node<N>) -> bool {
-        node.inquires_since().is_some_and(|since| self.failed_at >= since + OVERLAP_TIME)
     }
 
     /// Returns the run that has to start now, if any, and the pause until the next call.
@@ -95,15 +77,12 @@ impl ClaimCommand {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
         claim.set_result(result);
         let after = |(pause, jitter)| with_jitter(now + pause, jitter);
-        if has_failed {
-            self.note_failure(now);
-        } else {
+        if !has_failed {
             self.founding_failures = 0;
-        }
-        if has_failed && claim.is_outstanding() {
+        } else if claim.is_outstanding() {
             // The run may have hung for longer than its pause.
             *next_run = after(UNREAD_CLAIM_PAUSE);
-        } else if has_failed && founds {
+        } else if founds {
             // The run may have written the claim. All nodes then wait for this one, so it soon asks again, however long
             // it has waited for another founder before.
             *next_run = after(doubling_pause(self.founding_failures)).min(*next_run);

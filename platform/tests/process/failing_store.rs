@@ -125,14 +125,12 @@ fn reading_that_hangs_is_ended_if_no_other_can_begin_beside_it() {
     });
 }
 
-/// Later runs fail for as long as the earlier one exists, as they do under a tight limit of processes or of memory.
+/// The store refuses all new requests, but answers the one from before the inquiry.
 #[test]
-fn reading_that_hangs_is_ended_if_later_ones_fail_beside_it() {
-    let earlier = r#"echo $$ >"$0.pid"; sleep 1000"#;
-    let later = r#"! kill -0 "$(cat "$0.pid")" 2>/dev/null || exit 2; exec echo 0123456789abcdef"#;
-    run_from_before_the_inquiry(earlier, later, |voter| {
-        voter.wait_for_log(&["option=bootstrap-cmd", "exit status 2"]);
-        voter.wait_for_log(&["option=bootstrap-cmd", "in favour of a later one"]);
+fn reading_from_before_the_inquiry_goes_on_while_later_ones_fail() {
+    let earlier = r#": >"$0.failed"; until [ "$(wc -l <"$0.failed")" -ge 6 ]; do sleep 0.2; done
+        exec echo 0123456789abcdef"#;
+    run_from_before_the_inquiry(earlier, r#"echo >>"$0.failed"; exit 1"#, |voter| {
         voter.wait_for_log(&["bootstrap_claim=0123456789abcdef"]);
     });
 }

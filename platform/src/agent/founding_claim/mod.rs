@@ -224,6 +224,11 @@ impl FoundingClaim {
         }
     }
 
+    /// Whether a run has lasted for over a second more than the last successful one.
+    pub(super) fn is_overdue(&self, now: Instant, started_at: Instant) -> bool {
+        now.since(started_at) > self.run_time + Duration::from_secs(1)
+    }
+
     /// Whether the last successful run was still going on when a run has `started_at` this instant.
     fn overlaps_last_run(&self, started_at: Instant) -> bool {
         started_at < self.read_at + self.run_time
