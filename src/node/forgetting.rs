@@ -31,8 +31,8 @@ impl<const N: usize> Node<N> {
     /// later one, and waits while a member remembers the council. So this node forgets it if the founder is a member.
     pub fn give_up_council_for_waiting_founder(&mut self, now: Instant, founder: u64) {
         let Protocols { council, swim, .. } = &self.protocols;
-        let is_member = |(_, it): (usize, Member<'_>)| it.id == founder && it.is_live();
-        let waits = council.record().cluster & OF_CLAIMANT == 0 && swim.members(0).any(is_member);
+        let is_member = || swim.live_members_with_id(founder).next().is_some();
+        let waits = council.record().cluster & OF_CLAIMANT == 0 && is_member();
         if let Some(own) = council.council_of_other_founder(founder, true)
             && waits
             && !self.may_ignore_claim(now)

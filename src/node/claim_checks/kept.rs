@@ -86,7 +86,7 @@ impl<const N: usize> Node<N> {
             && !council.is_marked(founder)
             && (has_changed || self.has_origin_of_claim())
             && council.council_of_other_founder(founder, true).is_some()
-            && !swim.members(0).any(|(_, it)| it.id == founder && it.is_live());
+            && swim.live_members_with_id(founder).next().is_none();
         if is_of_other_council {
             council.mark().without_recovery().written_into(founder)
         } else {
