@@ -359,6 +359,15 @@ impl Council {
         self.inquiry.note_failure();
     }
 
+    /// Gives the driver the rest of the inquiry for its present reading of the founding claim.
+    pub(crate) fn prolong_end_check(&mut self) {
+        self.inquiry.prolong_claim();
+        if let Some(check) = self.leadership.end_check() {
+            let until = check.until.max(self.inquiry.claim_deadline());
+            self.leadership.set_end_check(Some(EndCheck { until, ..check }));
+        }
+    }
+
     pub(super) fn stop_waiting_for_claim(&mut self, now: &Now) {
         if self.is_checking_end() {
             self.delay_wait_for_end_check(now);

@@ -37,6 +37,13 @@ impl<const N: usize> Node<N> {
         self.protocols.council.fail_end_check();
     }
 
+    /// Call this if the driver may have to read the founding claim twice in a row, because a request from before the
+    /// inquiry may block its next one. This node then waits for its present reading until 15 s after the start of the
+    /// inquiry, and not only for [`CLAIM_TIME`](crate::council::CLAIM_TIME). Further calls add no time.
+    pub fn prolong_end_check(&mut self) {
+        self.protocols.council.prolong_end_check();
+    }
+
     /// Since when this node needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check
     /// that begins at this instant or later counts.
     #[must_use]

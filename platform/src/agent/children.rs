@@ -10,6 +10,7 @@
 
 use core::fmt::{self, Write as _};
 
+use midge::council::CLAIM_TIME;
 use midge::{Duration, Instant, Node};
 
 use super::claim_command::ClaimCommand;
@@ -407,7 +408,8 @@ impl<'m> Children<'m> {
     }
 
     /// Lets `--bootstrap-cmd` start beside a run that has begun too early. That run may hang, because it began while
-    /// the network was away. But a slow store may also answer it first, so it goes on for as long as it is of use.
+    /// the network was away. But a slow store may also answer it first, or only that one, so it goes on for as long as
+    /// it is of use. It ends when it has had [`CLAIM_TIME`] in the inquiry, because it may block the later runs.
     fn make_room_for_claim<const N: usize>(
         &mut self,
         now: Instant,
@@ -422,7 +424,14 @@ impl<'m> Children<'m> {
             self.not_before[Job::FoundingClaim as usize] = now;
         } else if needs_room || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at) {
             self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
+        } else if let Some(since) = node.inquires_since() {
+            self.places[EARLIER_CLAIM].task.end_at(since + CLAIM_TIME, OUTDATED);
         }
+    }
+
+    /// Whether a run of `--bootstrap-cmd` from before an inquiry goes on beside later ones.
+    pub(super) fn has_earlier_claim_run(&self) -> bool {
+        self.places[EARLIER_CLAIM].task.is_busy()
     }
 
     /// The program of a job, if the job has this place and its pause is over.

@@ -8,8 +8,8 @@ use crate::time::{Duration, Instant};
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
 const LONGEST_WAIT: Duration = Duration::from_secs(15);
 
-/// An elected node waits at most this long for one reading of the founding claim. The store may hang.
-pub(crate) const CLAIM_TIME: Duration = Duration::from_secs(10);
+/// An elected node waits this long for one reading of the founding claim, and no longer, because the store may hang.
+pub const CLAIM_TIME: Duration = Duration::from_secs(10);
 
 /// If a node has not read the founding claim in this time, it asks the other members to read it, too.
 const PROMPT_CLAIM: Duration = Duration::from_secs(3);
@@ -42,6 +42,8 @@ pub(crate) struct OpenInquiry {
     claim_since: Instant,
     /// A run has failed since then.
     has_failed: bool,
+    /// The driver has the rest of the inquiry for this reading, and not only [`CLAIM_TIME`].
+    is_prolonged: bool,
     /// This node has read the claim while it knew no council.
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
@@ -69,6 +71,7 @@ impl OpenInquiry {
         needs_claim: false,
         claim_since: Instant::ZERO,
         has_failed: false,
+        is_prolonged: false,
         is_uncompared: false,
         has_reading: false,
         unchecked_since: Instant::ZERO,
@@ -247,7 +250,8 @@ impl OpenInquiry {
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but a reading that is under way does not count.
     pub(crate) const fn ask_anew_for_claim(&mut self, now: Instant) {
-        (self.needs_claim, self.claim_since, self.has_failed) = (true, now, false);
+        (self.needs_claim, self.claim_since) = (true, now);
+        (self.has_failed, self.is_prolonged) = (false, false);
     }
 
     /// Asks the driver for a reading that begins at the instant `since` or later. One that is under way may count.
@@ -291,6 +295,10 @@ impl OpenInquiry {
         self.has_failed = true;
     }
 
+    pub(crate) const fn prolong_claim(&mut self) {
+        self.is_prolonged = true;
+    }
+
     pub(crate) fn reading(&self, now: Instant) -> Reading {
         if !self.needs_claim {
             if self.claim_since == Instant::ZERO { Reading::None } else { Reading::Done }
@@ -318,7 +326,11 @@ impl OpenInquiry {
 
     /// Until when an elected node waits for the founding claim.
     pub(crate) fn claim_deadline(&self) -> Instant {
-        self.deadline.min(self.claim_since + CLAIM_TIME)
+        if self.is_prolonged {
+            self.deadline
+        } else {
+            self.deadline.min(self.claim_since + CLAIM_TIME)
+        }
     }
 }
 

@@ -62,6 +62,31 @@ fn elected_nodes_in_a_row_share_the_time_for_a_store_that_hangs() {
 }
 
 #[test]
+fn prolonged_readings_end_with_the_inquiry() {
+    assert_shared_wait(Constants::of_lease(1_000), 16_000, |it| {
+        it.elect_while_each_winner_fails(5_000, 12_000, |node, _| {
+            node.set_checks_end(true);
+            node.prolong_end_check();
+        })
+    });
+}
+
+/// Only one voter has asked for more time. It gets its answer when the others have long given up.
+#[test]
+fn prolonged_reading_of_any_voter_ends_the_council_in_time() {
+    for offset in 0..3 {
+        let mut cluster = Cluster::after_an_outage(2);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+        let reader = (cluster.run_until_inquiry() + offset) % 3;
+        cluster.run_without_leader(2_000);
+        cluster.hosts[reader].node.prolong_end_check();
+        cluster.run_without_leader(12_000);
+        cluster.read_end(reader);
+        cluster.run_without_leader(30_000);
+    }
+}
+
+#[test]
 fn elected_nodes_in_a_row_share_the_time_for_their_seeds() {
     assert_shared_wait(Constants::of_lease(1_000), 16_000, |it| {
         it.elect_while_each_winner_fails(5_000, 12_000, Node::wait_for_seeds)
