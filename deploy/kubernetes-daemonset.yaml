@@ -53,6 +53,8 @@ spec:
   template:
     metadata:
       labels: {app: midge}
+      annotations: # without this, the Cluster Autoscaler removes an empty machine without SIGTERM to its agent
+        cluster-autoscaler.kubernetes.io/enable-ds-eviction: "true"
     spec:
       serviceAccountName: midge
       terminationGracePeriodSeconds: 200 # a voter that leaves waits up to 3 minutes for its replacement
@@ -71,7 +73,7 @@ spec:
         - {name: MIDGE_METRICS, value: "[::]:6435"} # also IPv4
         - {name: MIDGE_BOOTSTRAP_CMD, value: midge-claim-configmap}
         # The state stays on the machine, so a new pod there is the same voter. If machines come and go, add
-        # MIDGE_ON_TERM=leave.
+        # MIDGE_ON_TERM=leave, and read "Machines in Kubernetes" in docs/deploy.md.
         - {name: MIDGE_STATE_DIR, value: /var/lib/midge}
         readinessProbe:
           httpGet: {path: /readyz, port: 6435}

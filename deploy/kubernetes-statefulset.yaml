@@ -58,6 +58,9 @@ spec:
         - {name: MIDGE_STATE_DIR, value: /var/lib/midge}
         - {name: MIDGE_KEEP_VOTE, value: "yes"}
         - {name: MIDGE_METRICS, value: "[::]:6435"} # also IPv4
+        # Pods on one machine fail together, so the leader has to spread the votes over the machines.
+        - {name: ZONE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        - {name: MIDGE_TAG, value: zone=$(ZONE)}
         readinessProbe:
           httpGet: {path: /readyz, port: 6435}
         livenessProbe:

@@ -60,6 +60,13 @@ spec:
         runAsUser: 65534
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints: # no two pods on one machine, if there are enough machines
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels: {app: midge}
+        matchLabelKeys: [pod-template-hash] # in an update, the pods that are about to end do not count
       containers:
       - name: midge
         image: midge
@@ -73,6 +80,9 @@ spec:
         - {name: MIDGE_ON_TERM, value: leave}
         # After a power cut, the same pods return at other addresses. Nobody copies the state of a pod.
         - {name: MIDGE_KEEP_VOTE, value: "yes"}
+        # Pods on one machine fail together, so the leader has to spread the votes over the machines.
+        - {name: ZONE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        - {name: MIDGE_TAG, value: zone=$(ZONE)}
         readinessProbe:
           httpGet: {path: /readyz, port: 6435}
         livenessProbe:
