@@ -359,13 +359,17 @@ impl Council {
         self.inquiry.note_failure();
     }
 
-    /// Gives the driver the rest of the inquiry for its present reading of the founding claim.
-    pub(crate) fn prolong_end_check(&mut self) {
-        self.inquiry.prolong_claim();
+    /// An earlier request of the driver may block its reading of the claim. Returns whether that request may go on.
+    pub(crate) fn prolong_end_check(&mut self, now: Instant) -> bool {
+        if !self.follows(Rule::AwaitBlockedReading) {
+            return true;
+        }
+        let has_time = self.inquiry.note_blocked(now);
         if let Some(check) = self.leadership.end_check() {
             let until = check.until.max(self.inquiry.claim_deadline());
             self.leadership.set_end_check(Some(EndCheck { until, ..check }));
         }
+        has_time
     }
 
     pub(super) fn stop_waiting_for_claim(&mut self, now: &Now) {

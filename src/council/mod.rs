@@ -103,7 +103,7 @@ pub use inquiry::{Inquiry, Reading};
 pub use known_constants::{AnnouncedPromise, KnownConstants};
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
-pub use local::{CLAIM_TIME, PeerStatus};
+pub use local::PeerStatus;
 pub(crate) use local::{Gossip, NEWS_TIME};
 pub use mark::ClaimMark;
 pub(crate) use mark::{MarkOutcome, unmarked};

@@ -135,6 +135,8 @@ pub enum Rule {
     ChangeBeforeLateClaim,
     /// While an elected node waits for the claim, each quorum of new voters has a node that reads it.
     KeepReaderOfClaim,
+    /// If an earlier request may block the reading of the claim, the next attempt gets time after its end.
+    AwaitBlockedReading,
     /// The reading of another member is enough for a change of voters.
     ShareReading,
     /// While a voter leaves, the leader tries members whose disks are writing last.

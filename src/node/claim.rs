@@ -11,8 +11,9 @@ use crate::time::Instant;
 impl<const N: usize> Node<N> {
     /// Sets whether the driver can read the founding claim. With `true`, a voter needs the claim in each
     /// [inquiry](Self::inquires_since), because its council may have ended. An elected node leads only after
-    /// [`pass_end_check`](Self::pass_end_check), or after 10 s, or 15 s after the start of the inquiry. If it leads
-    /// without the claim, the voters still need it.
+    /// [`pass_end_check`](Self::pass_end_check), or after 10 s, which the driver may
+    /// [prolong](Self::prolong_end_check), or 15 s after the start of the inquiry. If it leads without the claim, the
+    /// voters still need it.
     pub const fn set_checks_end(&mut self, checks: bool) {
         self.protocols.council.set_checks_end(checks);
     }
@@ -37,11 +38,14 @@ impl<const N: usize> Node<N> {
         self.protocols.council.fail_end_check();
     }
 
-    /// Call this if the driver may have to read the founding claim twice in a row, because a request from before the
-    /// inquiry may block its next one. This node then waits for its present reading until 15 s after the start of the
-    /// inquiry, and not only for [`CLAIM_TIME`](crate::council::CLAIM_TIME). Further calls add no time.
-    pub fn prolong_end_check(&mut self) {
-        self.protocols.council.prolong_end_check();
+    /// Call this again and again while attempts to read the founding claim fail, and a request from before the inquiry
+    /// still goes on. That request may hang and block them, or be the only one that the store answers. This node then
+    /// waits for the claim until 3 s after the last call, but no longer than 15 s after the start of the inquiry.
+    ///
+    /// Returns whether the earlier request may go on. After `false`, end it, and try again in the time that is left.
+    #[must_use]
+    pub fn prolong_end_check(&mut self, now: Instant) -> bool {
+        self.protocols.council.prolong_end_check(now)
     }
 
     /// Since when this node needs the founding claim: see [`set_checks_end`](Self::set_checks_end). Only a check

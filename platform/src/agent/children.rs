@@ -10,7 +10,6 @@
 
 use core::fmt::{self, Write as _};
 
-use midge::council::CLAIM_TIME;
 use midge::{Duration, Instant, Node};
 
 use super::claim_command::ClaimCommand;
@@ -408,8 +407,7 @@ impl<'m> Children<'m> {
     }
 
     /// Lets `--bootstrap-cmd` start beside a run that has begun too early. That run may hang, because it began while
-    /// the network was away. But a slow store may also answer it first, or only that one, so it goes on for as long as
-    /// it is of use. It ends when it has had [`CLAIM_TIME`] in the inquiry, because it may block the later runs.
+    /// the network was away. But a slow store may also answer it first, so it goes on for as long as it is of use.
     fn make_room_for_claim<const N: usize>(
         &mut self,
         now: Instant,
@@ -424,14 +422,18 @@ impl<'m> Children<'m> {
             self.not_before[Job::FoundingClaim as usize] = now;
         } else if needs_room || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at) {
             self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
-        } else if let Some(since) = node.inquires_since() {
-            self.places[EARLIER_CLAIM].task.end_at(since + CLAIM_TIME, OUTDATED);
         }
     }
 
-    /// Whether a run of `--bootstrap-cmd` from before an inquiry goes on beside later ones.
-    pub(super) fn has_earlier_claim_run(&self) -> bool {
-        self.places[EARLIER_CLAIM].task.is_busy()
+    /// Handles runs of `--bootstrap-cmd` that fail, or cannot start, beside one from before the inquiry. That one may
+    /// hang, and have the last free process or connection. It ends as late as the inquiry allows.
+    pub(super) fn unblock_claim<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) {
+        // A later run that had succeeded would have ended the earlier one.
+        let may_block =
+            self.places[EARLIER_CLAIM].task.is_busy() && !self.places[CLAIM].task.is_busy();
+        if may_block && node.inquires_since().is_some() && !node.prolong_end_check(now) {
+            self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
+        }
     }
 
     /// The program of a job, if the job has this place and its pause is over.

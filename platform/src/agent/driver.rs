@@ -399,8 +399,8 @@ impl<E: Embedder> Driver<'_, E> {
         if E::IS_PROCESS && self.voting.run_claim(now, self.node, council_since) {
             self.children.run_claim_soon(now, &self.voting.claim, self.node);
         }
-        if E::IS_PROCESS && self.children.has_earlier_claim_run() {
-            self.node.prolong_end_check();
+        if E::IS_PROCESS {
+            self.children.unblock_claim(now, self.node);
         }
     }
 

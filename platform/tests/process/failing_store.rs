@@ -135,18 +135,27 @@ fn reading_from_before_the_inquiry_goes_on_while_later_ones_fail() {
     });
 }
 
-/// The earlier run hangs, and has something that later ones need, such as a lock or the last free process.
-/// The later run then takes for so long that the usual time for a reading is over.
+/// The earlier run hangs, and has something that later ones need, such as the last free process.
 #[test]
 fn reading_that_hangs_is_ended_before_it_has_blocked_later_ones_for_the_whole_inquiry() {
     let earlier = r#"exec flock "$0.held" sleep 1000"#;
-    let later = r#"flock "$0.held" true; sleep 2.5; exec echo 0123456789abcdef"#;
+    let later = r#"flock --nonblock "$0.held" true || exit; exec echo 0123456789abcdef"#;
     let (_store, council, token) = run_from_before_the_inquiry(earlier, later, |voter| {
         voter.wait_for_log(&["option=bootstrap-cmd", "in favour of a later one"]);
         voter.wait_for_log(&["bootstrap_claim=0123456789abcdef"]);
     });
     let claims = council.claims();
     assert!(claims.iter().all(|claim| claim.token <= token), "{claims:?}");
+}
+
+/// The later run has started, and does not fail. So nothing suggests that the earlier one is in its way.
+#[test]
+fn reading_from_before_the_inquiry_goes_on_beside_a_slow_later_one() {
+    let earlier =
+        r#"until [ -e "$0.later" ]; do sleep 0.2; done; sleep 13; exec echo 0123456789abcdef"#;
+    run_from_before_the_inquiry(earlier, r#": >"$0.later"; sleep 1000"#, |voter| {
+        voter.wait_for_log(&["bootstrap_claim=0123456789abcdef"]);
+    });
 }
 
 /// The new reading may be too late, and the earlier one may show a forced recovery. Here, the earlier run prints its

@@ -8,8 +8,11 @@ use crate::time::{Duration, Instant};
 /// Elected nodes wait for the founding claim and for seeds only in this time after the start of an inquiry.
 const LONGEST_WAIT: Duration = Duration::from_secs(15);
 
-/// An elected node waits this long for one reading of the founding claim, and no longer, because the store may hang.
-pub const CLAIM_TIME: Duration = Duration::from_secs(10);
+/// An elected node waits at most this long for one reading of the founding claim. The store may hang.
+pub(crate) const CLAIM_TIME: Duration = Duration::from_secs(10);
+
+/// If a request from before the inquiry may have blocked a reading, the next attempt has this long.
+const UNBLOCKED_CLAIM_TIME: Duration = Duration::from_secs(3);
 
 /// If a node has not read the founding claim in this time, it asks the other members to read it, too.
 const PROMPT_CLAIM: Duration = Duration::from_secs(3);
@@ -42,8 +45,8 @@ pub(crate) struct OpenInquiry {
     claim_since: Instant,
     /// A run has failed since then.
     has_failed: bool,
-    /// The driver has the rest of the inquiry for this reading, and not only [`CLAIM_TIME`].
-    is_prolonged: bool,
+    /// When a request from before the inquiry may last have blocked the reading.
+    blocked_at: Instant,
     /// This node has read the claim while it knew no council.
     is_uncompared: bool,
     /// This node or another member has read that the council has not ended.
@@ -71,7 +74,7 @@ impl OpenInquiry {
         needs_claim: false,
         claim_since: Instant::ZERO,
         has_failed: false,
-        is_prolonged: false,
+        blocked_at: Instant::ZERO,
         is_uncompared: false,
         has_reading: false,
         unchecked_since: Instant::ZERO,
@@ -250,8 +253,7 @@ impl OpenInquiry {
 
     /// Like [`ask_for_claim`](Self::ask_for_claim), but a reading that is under way does not count.
     pub(crate) const fn ask_anew_for_claim(&mut self, now: Instant) {
-        (self.needs_claim, self.claim_since) = (true, now);
-        (self.has_failed, self.is_prolonged) = (false, false);
+        (self.needs_claim, self.claim_since, self.has_failed) = (true, now, false);
     }
 
     /// Asks the driver for a reading that begins at the instant `since` or later. One that is under way may count.
@@ -295,8 +297,11 @@ impl OpenInquiry {
         self.has_failed = true;
     }
 
-    pub(crate) const fn prolong_claim(&mut self) {
-        self.is_prolonged = true;
+    /// Notes that an earlier request may block the reading. Returns whether the inquiry has more time left than the
+    /// next attempt needs.
+    pub(crate) fn note_blocked(&mut self, now: Instant) -> bool {
+        self.blocked_at = now;
+        self.has_time(now + UNBLOCKED_CLAIM_TIME)
     }
 
     pub(crate) fn reading(&self, now: Instant) -> Reading {
@@ -326,11 +331,8 @@ impl OpenInquiry {
 
     /// Until when an elected node waits for the founding claim.
     pub(crate) fn claim_deadline(&self) -> Instant {
-        if self.is_prolonged {
-            self.deadline
-        } else {
-            self.deadline.min(self.claim_since + CLAIM_TIME)
-        }
+        let end = (self.claim_since + CLAIM_TIME).max(self.blocked_at + UNBLOCKED_CLAIM_TIME);
+        self.deadline.min(end)
     }
 }
 

@@ -21,8 +21,7 @@ pub(super) use attendance::{
 };
 pub(super) use durable::DurableRecord;
 pub(super) use election::{Election, LastLeader};
-pub use inquiry::CLAIM_TIME;
-pub(super) use inquiry::OpenInquiry;
+pub(super) use inquiry::{CLAIM_TIME, OpenInquiry};
 pub(super) use leadership::{DiskCheck, EndCheck, Leadership, Transfer};
 pub(super) use own_vote::OwnVote;
 pub(super) use participation::Participation;

@@ -64,26 +64,55 @@ fn elected_nodes_in_a_row_share_the_time_for_a_store_that_hangs() {
 #[test]
 fn prolonged_readings_end_with_the_inquiry() {
     assert_shared_wait(Constants::of_lease(1_000), 16_000, |it| {
-        it.elect_while_each_winner_fails(5_000, 12_000, |node, _| {
+        it.elect_while_each_winner_fails(5_000, 12_000, |node, now| {
             node.set_checks_end(true);
-            node.prolong_end_check();
+            let _ = node.prolong_end_check(now);
         })
     });
 }
 
-/// Only one voter has asked for more time. It gets its answer when the others have long given up.
+/// An inquiry has begun, and the store answers no voter. Returns the elected host, too.
+fn inquiry_without_answers() -> (Cluster, usize) {
+    let mut cluster = Cluster::after_an_outage(2);
+    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
+    let elected = cluster.run_until_inquiry();
+    (cluster, elected)
+}
+
+/// An earlier request blocks the reading of one voter. It gets its answer when the others have long given up.
 #[test]
-fn prolonged_reading_of_any_voter_ends_the_council_in_time() {
+fn blocked_reading_of_any_voter_ends_the_council_in_time() {
     for offset in 0..3 {
-        let mut cluster = Cluster::after_an_outage(2);
-        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
-        let reader = (cluster.run_until_inquiry() + offset) % 3;
-        cluster.run_without_leader(2_000);
-        cluster.hosts[reader].node.prolong_end_check();
-        cluster.run_without_leader(12_000);
+        let (mut cluster, elected) = inquiry_without_answers();
+        let reader = (elected + offset) % 3;
+        let since = cluster.hosts[elected].node.inquires_since().unwrap();
+        while cluster.hosts[reader].node.prolong_end_check(cluster.now) {
+            cluster.run_without_leader(100);
+        }
+        let ms = cluster.now.since(since).as_millis();
+        assert!((11_900..12_300).contains(&ms), "the earlier request ends after {ms} ms");
+        cluster.run_without_leader(2_500);
         cluster.read_end(reader);
         cluster.run_without_leader(30_000);
     }
+}
+
+#[test]
+fn waiting_for_a_blocked_reading_is_needed() {
+    assert_needed(Rule::AwaitBlockedReading, blocked_reading_of_any_voter_ends_the_council_in_time);
+}
+
+#[test]
+fn earlier_request_that_ends_soon_delays_no_leader() {
+    let wait_ms = |blocked_ms| {
+        let (mut cluster, elected) = inquiry_without_answers();
+        for ms in (0..6_000).step_by(100) {
+            assert!(ms >= blocked_ms || cluster.hosts[elected].node.prolong_end_check(cluster.now));
+            cluster.run_without_leader(100);
+        }
+        cluster.run_until("a node leads", |it| it.leader().is_some())
+    };
+    assert_eq!(wait_ms(6_000), wait_ms(0));
 }
 
 #[test]
