@@ -8,7 +8,7 @@
 //!
 //! If a program fails, the output of its last successful run stays valid.
 
-use core::fmt::{self, Write as _};
+use core::fmt;
 
 use midge::{Duration, Instant, Node};
 
@@ -16,10 +16,11 @@ use super::claim_command::ClaimCommand;
 use super::claim_entry::Answer;
 use super::command_log::{CommandLog, Failure};
 use super::founding_claim::{FoundingClaim, Run, RunResult};
-use super::hooks::{self, HookQueue};
+use super::hooks::HookQueue;
 use super::join_command::JoinCommand;
 use super::pauses::{JitterBits, with_jitter};
 use super::publish::Published;
+use super::variables::{VARIABLES_BYTES, write_for_command, write_for_event};
 use super::voting::Voting;
 use super::{PROGRAM, Settings};
 use crate::api::events::{Events, Kind};
@@ -86,9 +87,6 @@ const PUBLISH_PAUSE: (Duration, JitterBits) = (Duration::ZERO, 21);
 
 /// The pause after a failed start, and after a run of `--publish-cmd`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Room for the variables of the longest event, and the path of the API.
-pub(super) const VARIABLES_BYTES: usize = 1_280;
 
 /// What the agent runs a program for. If several jobs of one [`Place`] are due, the first one in this list runs first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -535,31 +533,13 @@ impl<'m> Children<'m> {
                 };
                 self.not_before[job as usize] = with_jitter(now + pause, jitter);
                 if is_needed {
-                    let status = node.status();
-                    let (id, api) = (status.own.id, self.api);
-                    // The longest variables fit.
-                    let _ = write!(
-                        variables,
-                        "MIDGE_API={api}\0MIDGE_EVENT_KIND={kind}\0MIDGE_EVENT_CLUSTER={}\0\
-                         MIDGE_EVENT_ADDR={}\0MIDGE_EVENT_NAME={}\0",
-                        status.cluster, status.own.address, status.own.name
-                    );
-                    let _ = match claim {
-                        None => write!(variables, "MIDGE_EVENT_ID={id:016x}\0"),
-                        Some(Run { new_entry: None, .. }) => Ok(()),
-                        Some(Run { new_entry: Some(id), replaces, .. }) => {
-                            write!(
-                                variables,
-                                "MIDGE_EVENT_ID={id}\0MIDGE_EVENT_REPLACES={replaces}\0"
-                            )
-                        }
-                    };
+                    write_for_command(node, (kind, claim), self.api, variables);
                 }
                 return is_needed.then_some(kind);
             }
         };
         let record = hooks.next(now, events)?;
-        hooks::write_variables(events, record, self.api, variables);
+        write_for_event(events, record, self.api, variables);
         events.json(record, input);
         input.push(b"\n");
         Some(record.kind.name())

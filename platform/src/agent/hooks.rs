@@ -5,17 +5,12 @@
 //! `docs/programs.md` has the whole list. If events come faster than `--on-event` handles them, the oldest are lost.
 //! The log says how many.
 
-use core::fmt::Write as _;
-
 use log::Level;
-use midge::limits::TAGS_BYTES;
 use midge::{Duration, Instant};
 
 use crate::api::HookStats;
-use crate::api::events::{EventRecord, Events, Kind, Snapshot};
-use crate::http::TextBuffer;
+use crate::api::events::{EventRecord, Events, Kind};
 use crate::logger::say;
-use crate::socket::SocketPath;
 
 /// The log reports lost events at most this often.
 const LOST_INTERVAL: Duration = Duration::from_secs(60);
@@ -121,34 +116,6 @@ fn is_replaced(events: &Events, record: &EventRecord) -> bool {
         {
             return true;
         }
-    }
-}
-
-/// Writes the environment variables for the program of an event.
-pub(super) fn write_variables(
-    events: &Events,
-    record: &EventRecord,
-    api: SocketPath,
-    variables: &mut TextBuffer<'_>,
-) {
-    let (kind, time) = (record.kind.name(), record.time_ms);
-    // Writing to a text buffer cannot fail.
-    let _ = write!(
-        variables,
-        "MIDGE_API={api}\0MIDGE_EVENT_KIND={kind}\0MIDGE_EVENT_TIME={time}\0MIDGE_EVENT_ID="
-    );
-    events.id(record, variables);
-    variables.push(b"\0");
-    if record.has_member() {
-        let Snapshot { address, state, incarnation, name, .. } = &record.member;
-        let mut space = [0; TAGS_BYTES];
-        let tags = events.tags(record, &mut space);
-        let epoch = incarnation.epoch;
-        let _ = write!(
-            variables,
-            "MIDGE_EVENT_ADDR={address}\0MIDGE_EVENT_STATE={state}\0MIDGE_EVENT_EPOCH={epoch}\0\
-             MIDGE_EVENT_NAME={name}\0MIDGE_EVENT_TAGS={tags}\0"
-        );
     }
 }
 
@@ -283,38 +250,5 @@ mod tests {
         assert_eq!((hooks.stats.lost, hooks.lost_logged), (44 + KEPT as u64 - 1, 44));
         assert!(hooks.next(NOW + LOST_INTERVAL, &events).is_some());
         assert_eq!(hooks.lost_logged, hooks.stats.lost);
-    }
-
-    #[test]
-    fn longest_variables_fit() {
-        let (mut node, mut events) = (node(), ring());
-        let tags = format!("k={}", "t".repeat(TAGS_BYTES - 2));
-        node.set_tags(NOW, &tags).unwrap();
-        let own = node.status().own.address;
-        let conflict = Event::NameConflict { first: own, second: own };
-        let mut record = events.add(&*node, &conflict, u64::MAX).clone();
-        record.kind = Kind::MemberRecovered;
-        let longest = Address::v6([0xFF; 16], u16::MAX);
-        record.member.address = longest;
-        record.member.incarnation.epoch = u64::MAX;
-        record.member.name = "n".repeat(midge::limits::NAME_BYTES).as_str().try_into().unwrap();
-        let path = "p".repeat(crate::socket::PATH_BYTES).leak();
-        let api = crate::socket::SocketPaths::given(path).first;
-        let mut space = [0; super::super::children::VARIABLES_BYTES];
-        let mut variables = TextBuffer::new(&mut space);
-        write_variables(&events, &record, api, &mut variables);
-        // In `MIDGE_EVENT_ID`, the sequence number of this event has one digit. The longest sequence number has 20
-        // digits, so 19 more have to fit.
-        variables.push(&[b'0'; 19]);
-        assert!(!variables.is_overfull());
-        let mut variables = TextBuffer::new(&mut space);
-        write_variables(&events, &record, api, &mut variables);
-        let text = str::from_utf8(variables.written()).unwrap();
-        let entries: Vec<_> = text.strip_suffix('\0').unwrap().split('\0').collect();
-        assert_eq!(entries.len(), 9);
-        assert_eq!(entries[0], format!("MIDGE_API={path}"));
-        assert!(entries[1..].iter().all(|entry| entry.starts_with("MIDGE_EVENT_")), "{text}");
-        assert!(entries.contains(&&*format!("MIDGE_EVENT_ADDR={longest}")), "{text}");
-        assert!(entries.contains(&&*format!("MIDGE_EVENT_TAGS={tags}")), "{text}");
     }
 }

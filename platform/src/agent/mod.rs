@@ -53,6 +53,7 @@ mod start_error;
 mod state_dir;
 mod systemd;
 mod udp;
+mod variables;
 mod voting;
 
 use midge::council::Record;
