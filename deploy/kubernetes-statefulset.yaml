@@ -43,12 +43,14 @@ spec:
         runAsNonRoot: true
         fsGroup: 65534 # without this, only root could write to a new volume
         seccompProfile: {type: RuntimeDefault}
-      topologySpreadConstraints: # no two pods on one machine, if there are enough machines
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels: {app: midge}
+      affinity:
+        podAntiAffinity: # no two pods on one machine, if there are enough machines
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app: midge}
       containers:
       - name: midge
         image: midge

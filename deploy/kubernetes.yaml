@@ -60,13 +60,6 @@ spec:
         runAsUser: 65534
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
-      topologySpreadConstraints: # no two pods on one machine, if there are enough machines
-      - maxSkew: 1
-        topologyKey: kubernetes.io/hostname
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels: {app: midge}
-        matchLabelKeys: [pod-template-hash] # in an update, the pods that are about to end do not count
       containers:
       - name: midge
         image: midge

@@ -38,9 +38,10 @@ impl<const N: usize> Node<N> {
         self.protocols.council.fail_end_check();
     }
 
-    /// Call this again and again while attempts to read the founding claim fail, and a request from before the inquiry
-    /// still goes on. That request may hang and block them, or be the only one that the store answers. This node then
-    /// waits for the claim until 3 s after the last call, but no longer than 15 s after the start of the inquiry.
+    /// Call this again and again while a request from before the inquiry goes on, once a later attempt to read the
+    /// founding claim has failed. That request may hang and block others, or be the only one that the store answers.
+    /// This node then waits for the claim until 3 s after the last call, but no longer than 15 s after the start of the
+    /// inquiry.
     ///
     /// Returns whether the earlier request may go on. After `false`, end it, and try again in the time that is left.
     #[must_use]

@@ -426,11 +426,10 @@ impl<'m> Children<'m> {
     /// Handles runs of `--bootstrap-cmd` that fail, or cannot start, beside one from before the inquiry. That one may
     /// hang, and have the last free process or connection. It ends as late as the inquiry allows.
     pub(super) fn unblock_claim<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) {
-        // A later run that had succeeded would have ended the earlier one.
-        let may_block =
-            self.places[EARLIER_CLAIM].task.is_busy() && !self.places[CLAIM].task.is_busy();
-        if may_block && node.inquires_since().is_some() && !node.prolong_end_check(now) {
-            self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
+        let Place { task, started_at, .. } = &mut self.places[EARLIER_CLAIM];
+        let may_block = task.is_busy() && self.claim_command.has_failed_after(*started_at);
+        if may_block && !node.prolong_end_check(now) {
+            task.end(now, OUTDATED);
         }
     }
 
@@ -485,10 +484,13 @@ impl<'m> Children<'m> {
             place.retry_at = now + RETRY_PAUSE;
             self.not_before[job as usize] = place.retry_at;
             self.republish_after_failure(job);
-            let earlier = &mut self.places[EARLIER_CLAIM];
-            if job == Job::FoundingClaim && voting.claim.is_overdue(now, earlier.started_at) {
-                // That run may hang, and have the last free process or file descriptor.
-                earlier.task.end(now, OUTDATED);
+            if job == Job::FoundingClaim {
+                self.claim_command.note_failure(now);
+                let earlier = &mut self.places[EARLIER_CLAIM];
+                if voting.claim.is_overdue(now, earlier.started_at) {
+                    // That run may hang, and have the last free process or file descriptor.
+                    earlier.task.end(now, OUTDATED);
+                }
             }
             let reason = Reason(error);
             let note = format_args!("cannot start it: {reason}; trying again");

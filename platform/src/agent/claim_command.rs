@@ -25,14 +25,27 @@ pub(super) struct ClaimCommand {
     runs_without_council: u32,
     /// How often it has failed in a row when it had to name a founder.
     founding_failures: u32,
+    /// When a run has last failed, or could not start.
+    failed_at: Instant,
 }
 
 impl ClaimCommand {
-    pub(super) const NEW: Self = Self { runs_without_council: 0, founding_failures: 0 };
+    pub(super) const NEW: Self =
+        Self { runs_without_council: 0, founding_failures: 0, failed_at: Instant::ZERO };
 
     /// Notes that this node knows a council.
     pub(super) const fn note_council(&mut self) {
         self.runs_without_council = 0;
+    }
+
+    /// Notes that a run has failed, or could not start.
+    pub(super) const fn note_failure(&mut self, now: Instant) {
+        self.failed_at = now;
+    }
+
+    /// Whether a run has failed after this instant, or could not start.
+    pub(super) fn has_failed_after(&self, at: Instant) -> bool {
+        self.failed_at > at
     }
 
     /// Returns the run that has to start now, if any, and the pause until the next call.
@@ -76,6 +89,9 @@ impl ClaimCommand {
     ) {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
         claim.set_result(result);
+        if has_failed {
+            self.note_failure(now);
+        }
         let after = |(pause, jitter)| with_jitter(now + pause, jitter);
         if !has_failed {
             self.founding_failures = 0;

@@ -135,11 +135,13 @@ fn reading_from_before_the_inquiry_goes_on_while_later_ones_fail() {
     });
 }
 
-/// The earlier run hangs, and has something that later ones need, such as the last free process.
+/// The earlier run hangs, and has something that later ones need, such as the last free process. The first of those
+/// fails. The next one tries again until it has that.
 #[test]
 fn reading_that_hangs_is_ended_before_it_has_blocked_later_ones_for_the_whole_inquiry() {
     let earlier = r#"exec flock "$0.held" sleep 1000"#;
-    let later = r#"flock --nonblock "$0.held" true || exit; exec echo 0123456789abcdef"#;
+    let later = r#"[ -e "$0.failed" ] || { : >"$0.failed"; exit 1; }
+        flock "$0.held" true; exec echo 0123456789abcdef"#;
     let (_store, council, token) = run_from_before_the_inquiry(earlier, later, |voter| {
         voter.wait_for_log(&["option=bootstrap-cmd", "in favour of a later one"]);
         voter.wait_for_log(&["bootstrap_claim=0123456789abcdef"]);
