@@ -2,7 +2,7 @@
 #
 #   docker build --tag midge target/package/image
 #   docker run --detach --name midge --network host --stop-timeout 200 --volume midge:/var/lib/midge \
-#       midge agent --bootstrap-members node-1,node-2,node-3
+#       --restart unless-stopped midge agent --bootstrap-members node-1,node-2,node-3
 #   docker exec midge midge members
 #
 # Commands of --on-event, --join-cmd and so on need an image that has them. With a shell and curl:

@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, eventually, request, run};
+use crate::harness::{Agent, Directory, eventually, request, run};
 
 /// Whether a slot of the file `council` has this value among its newest constants, and these are of this version or a
 /// later one. With an earlier version, the value is not committed, and the node may drop it again.
@@ -79,4 +80,44 @@ fn voter_that_has_lost_its_vote_is_ready_when_the_next_one_may_stop() {
     let leader = council.leader_other_than(moved);
     council.agents[leader.agent].crash();
     council.leader_after(leader.token);
+}
+
+/// A voter returns with an empty disk, and `break_it` keeps it from voting. A rolling restart must not go on, however
+/// long it waits: the next voter would get the same fault.
+fn assert_stays_unready(cause: &str, break_it: impl FnOnce(&mut Council, usize)) {
+    let mut council = Council::found(3, &["--state-dir=STATE"]);
+    council.remove_founding_options(0);
+    let broken = (council.leader_after(0).agent + 1) % 3;
+    council.agents[broken].crash();
+    fs::remove_dir_all(council.state(broken)).unwrap();
+    let directory = Directory::new();
+    let options = council.options_of(broken);
+    options.program = env!("CARGO_BIN_EXE_midge").into();
+    options.environment.extend([preload_clocks(&directory), ("SLEEP_MS", "200000".into())]);
+    break_it(&mut council, broken);
+    council.restart(&[broken]);
+    let agent = &council.agents[broken];
+    agent.get("/v1/status?sleep").unwrap();
+    eventually("the agent waits for the replacement", || {
+        let (_, why) = request(agent.api(), "GET", "/readyz")?;
+        let status = run(agent, &["status"]);
+        let waits = why.contains("has lost its vote") && status.contains(cause);
+        if waits { Ok(()) } else { Err(why + &status) }
+    });
+    assert!(!agent.client(&["status", "--check"]).status.success());
+}
+
+#[test]
+fn former_voter_without_its_clock_does_not_become_ready() {
+    assert_stays_unready("without a bound", |council, agent| {
+        let missing = format!("--clockbound={}", council.state(agent).join("missing").display());
+        council.options_of(agent).more.extend(["--require-clockbound".into(), missing]);
+    });
+}
+
+#[test]
+fn former_voter_that_cannot_write_does_not_become_ready() {
+    assert_stays_unready("Is a directory", |council, agent| {
+        fs::create_dir_all(council.state(agent).join("council.new")).unwrap();
+    });
 }

@@ -255,6 +255,11 @@ impl Council {
         self.restart_at(&all, &hosts);
     }
 
+    /// The options of the next start of this agent.
+    pub(crate) fn options_of(&mut self, agent: usize) -> &mut Options {
+        &mut self.options[agent]
+    }
+
     /// Kills this agent, and starts it again at another address.
     pub(crate) fn move_to(&mut self, agent: usize, host: &str) {
         let mut hosts: Vec<_> = self.agents.iter().map(|it| it.addr().to_string()).collect();

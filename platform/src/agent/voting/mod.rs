@@ -228,12 +228,13 @@ impl Voting {
             _ => "",
         };
         let disk = self.trouble();
+        let has_fault = disk.is_some_and(|it| it != Trouble::Slow) || node.lacks_clock(now);
         VotingStatus {
             keeps_vote: self.keeps_vote,
             disk,
             awaits_disk: self.awaits_disk(now, node),
             awaits_clock: node.council().has_vote() && !self.has_had_clock,
-            awaits_replacement: self.replacement.is_awaited(now, node),
+            awaits_replacement: self.replacement.is_awaited(now, node, has_fault),
             new_id,
             founding_claim,
             is_running,

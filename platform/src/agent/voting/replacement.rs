@@ -7,7 +7,8 @@ use midge::{Duration, Instant, Node};
 
 use crate::council_file::VotingAddresses;
 
-/// The wait has to end, because there may be no member that can take the vote.
+/// The wait has to end, because there may be no member that can take the vote. It does not end if a fault of this node
+/// may be the cause: a rolling restart could bring that fault to the next voter.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// A leader of the first release needs 30 s, and longer if datagrams are lost.
@@ -26,9 +27,16 @@ impl Replacement {
     }
 
     /// Whether the council still counts the voter that this node was, and may have the quorum to replace it.
-    pub(super) fn is_awaited<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+    /// `has_fault` = the disk or the clock of this node keeps it from voting.
+    pub(super) fn is_awaited<const N: usize>(
+        &self,
+        now: Instant,
+        node: &Node<N>,
+        has_fault: bool,
+    ) -> bool {
         let waited = now.since(self.started_at);
-        let has_time = waited < LONGEST_WAIT
+        let has_time = has_fault
+            || waited < LONGEST_WAIT
             || waited < LONGEST_WAIT_BESIDE_OLD_VOTER && node.has_first_release_voter(now);
         if !has_time {
             return false;
