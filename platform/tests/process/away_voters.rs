@@ -62,6 +62,10 @@ fn wait_for_replacement(agent: &Agent) {
     });
     assert!(!agent.client(&["status", "--check"]).status.success());
     assert!(run(agent, &["status"]).contains("not ready until the leader has replaced"));
+    wait_until_ready(agent);
+}
+
+fn wait_until_ready(agent: &Agent) {
     eventually("the agent is ready", || {
         let (code, why) = request(agent.api(), "GET", "/readyz")?;
         if code == 200 { Ok(()) } else { Err(why) }
@@ -83,8 +87,11 @@ fn voter_that_has_lost_its_vote_is_ready_when_the_next_one_may_stop() {
 }
 
 /// A voter returns with an empty disk, and `break_it` keeps it from voting. A rolling restart must not go on, however
-/// long it waits: the next voter would get the same fault.
-fn assert_stays_unready(cause: &str, break_it: impl FnOnce(&mut Council, usize)) {
+/// long it waits: the next voter would get the same fault. Returns the council, and that agent.
+fn assert_stays_unready(
+    cause: &str,
+    break_it: impl FnOnce(&mut Council, usize),
+) -> (Council, usize) {
     let mut council = Council::found(3, &["--state-dir=STATE"]);
     council.remove_founding_options(0);
     let broken = (council.leader_after(0).agent + 1) % 3;
@@ -105,6 +112,7 @@ fn assert_stays_unready(cause: &str, break_it: impl FnOnce(&mut Council, usize))
         if waits { Ok(()) } else { Err(why + &status) }
     });
     assert!(!agent.client(&["status", "--check"]).status.success());
+    (council, broken)
 }
 
 #[test]
@@ -117,7 +125,14 @@ fn former_voter_without_its_clock_does_not_become_ready() {
 
 #[test]
 fn former_voter_that_cannot_write_does_not_become_ready() {
-    assert_stays_unready("Is a directory", |council, agent| {
-        fs::create_dir_all(council.state(agent).join("council.new")).unwrap();
+    let obstacle = |council: &Council, agent| council.state(agent).join("council.new");
+    let (mut council, broken) = assert_stays_unready("Is a directory", |council, agent| {
+        fs::create_dir_all(obstacle(council, agent)).unwrap();
     });
+    // After the repair, the node is ready only when the cluster survives the next failure.
+    fs::remove_dir(obstacle(&council, broken)).unwrap();
+    wait_until_ready(&council.agents[broken]);
+    let leader = council.leader_other_than(broken);
+    council.agents[leader.agent].crash();
+    council.leader_after(leader.token);
 }

@@ -228,13 +228,15 @@ impl Voting {
             _ => "",
         };
         let disk = self.trouble();
-        let has_fault = disk.is_some_and(|it| it != Trouble::Slow) || node.lacks_clock(now);
+        if disk.is_some_and(|it| it != Trouble::Slow) || node.lacks_clock(now) {
+            self.replacement.note_fault(now);
+        }
         VotingStatus {
             keeps_vote: self.keeps_vote,
             disk,
             awaits_disk: self.awaits_disk(now, node),
             awaits_clock: node.council().has_vote() && !self.has_had_clock,
-            awaits_replacement: self.replacement.is_awaited(now, node, has_fault),
+            awaits_replacement: self.replacement.is_awaited(now, node),
             new_id,
             founding_claim,
             is_running,

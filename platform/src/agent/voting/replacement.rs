@@ -7,8 +7,7 @@ use midge::{Duration, Instant, Node};
 
 use crate::council_file::VotingAddresses;
 
-/// The wait has to end, because there may be no member that can take the vote. It does not end if a fault of this node
-/// may be the cause: a rolling restart could bring that fault to the next voter.
+/// The wait has to end, because there may be no member that can take the vote.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// A leader of the first release needs 30 s, and longer if datagrams are lost.
@@ -16,27 +15,27 @@ const LONGEST_WAIT_BESIDE_OLD_VOTER: Duration = Duration::from_secs(180);
 
 #[derive(Debug)]
 pub(super) struct Replacement {
-    started_at: Instant,
+    /// When the agent has started, or this node has last had a fault.
+    waits_since: Instant,
     /// Where the voter in the state directory had its vote, if this node has not kept that vote.
     pub(super) former_addresses: VotingAddresses,
 }
 
 impl Replacement {
     pub(super) fn new(started_at: Instant) -> Self {
-        Self { started_at, former_addresses: VotingAddresses::new() }
+        Self { waits_since: started_at, former_addresses: VotingAddresses::new() }
+    }
+
+    /// The disk or the clock of this node keeps it from voting. The wait then begins anew, because a rolling restart
+    /// could bring that fault to the next voter.
+    pub(super) const fn note_fault(&mut self, now: Instant) {
+        self.waits_since = now;
     }
 
     /// Whether the council still counts the voter that this node was, and may have the quorum to replace it.
-    /// `has_fault` = the disk or the clock of this node keeps it from voting.
-    pub(super) fn is_awaited<const N: usize>(
-        &self,
-        now: Instant,
-        node: &Node<N>,
-        has_fault: bool,
-    ) -> bool {
-        let waited = now.since(self.started_at);
-        let has_time = has_fault
-            || waited < LONGEST_WAIT
+    pub(super) fn is_awaited<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+        let waited = now.since(self.waits_since);
+        let has_time = waited < LONGEST_WAIT
             || waited < LONGEST_WAIT_BESIDE_OLD_VOTER && node.has_first_release_voter(now);
         if !has_time {
             return false;
