@@ -72,6 +72,13 @@ fn wait_until_ready(agent: &Agent) {
     });
 }
 
+/// Kills a leader that is not this `agent`, and waits for the next one.
+fn assert_survives_loss_of_another_voter(council: &mut Council, agent: usize) {
+    let leader = council.leader_other_than(agent);
+    council.agents[leader.agent].crash();
+    council.leader_after(leader.token);
+}
+
 /// Kubernetes stops the next pod as soon as the last one is ready, and voters of the last release do not wait.
 #[test]
 fn voter_that_has_lost_its_vote_is_ready_when_the_next_one_may_stop() {
@@ -81,9 +88,7 @@ fn voter_that_has_lost_its_vote_is_ready_when_the_next_one_may_stop() {
     let moved = (leader.agent + 1) % 3;
     council.move_to(moved, &hosts(1)[0]);
     wait_for_replacement(&council.agents[moved]);
-    let leader = council.leader_other_than(moved);
-    council.agents[leader.agent].crash();
-    council.leader_after(leader.token);
+    assert_survives_loss_of_another_voter(&mut council, moved);
 }
 
 /// A voter returns with an empty disk, and `break_it` keeps it from voting. A rolling restart must not go on, however
@@ -132,7 +137,5 @@ fn former_voter_that_cannot_write_does_not_become_ready() {
     // After the repair, the node is ready only when the cluster survives the next failure.
     fs::remove_dir(obstacle(&council, broken)).unwrap();
     wait_until_ready(&council.agents[broken]);
-    let leader = council.leader_other_than(broken);
-    council.agents[leader.agent].crash();
-    council.leader_after(leader.token);
+    assert_survives_loss_of_another_voter(&mut council, broken);
 }

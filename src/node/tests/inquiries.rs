@@ -218,9 +218,7 @@ fn ordinary_election_needs_no_inquiry() {
 /// The elected node gets no answer from the store. The other voters get one after 5 s.
 #[test]
 fn voters_that_follow_read_the_claim_too() {
-    let mut cluster = Cluster::after_an_outage(2);
-    cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
-    let elected = cluster.run_until_inquiry();
+    let (mut cluster, elected) = inquiry_without_answers();
     cluster.run(4_000);
     let Record { cluster: id, term, .. } = *cluster.hosts[elected].node.council().record();
     for at in (0..3).filter(|at| *at != elected) {
@@ -235,9 +233,7 @@ fn voters_that_follow_read_the_claim_too() {
 #[test]
 fn inquiry_begins_anew_after_a_break() {
     for is_paused in [false, true] {
-        let mut cluster = Cluster::after_an_outage(2);
-        cluster.hosts.iter_mut().for_each(|host| host.node.set_checks_end(true));
-        cluster.run_until_inquiry();
+        let (mut cluster, _) = inquiry_without_answers();
         cluster.run(8_000);
         if is_paused {
             // Datagrams of the old inquiry wait in the sockets.
