@@ -41,8 +41,13 @@ const VARIABLES_MAX: usize = 1_024;
 const PATH_BYTES: usize = 4_096;
 
 /// The exit status after a failed `exec`, as in env(1).
-pub(crate) const NOT_FOUND: i32 = 127;
+const NOT_FOUND: i32 = 127;
 const NOT_EXECUTABLE: i32 = 126;
+
+/// The exit status after `exec` has failed with this error.
+pub(crate) fn exit_status(error: Errno) -> i32 {
+    if error == Errno::ENOENT { NOT_FOUND } else { NOT_EXECUTABLE }
+}
 
 const LAST_SIGNAL: i32 = 64;
 
@@ -108,7 +113,7 @@ fn prepare(program: &Program<'_>) -> Result<Prepared, Errno> {
         if libc::syscall(libc::SYS_close_range, 3, u32::MAX, 0) != 0 {
             os::close_files(3, &[]);
         }
-        libc::_exit(execute(&mut argv, &envp, program.environment.variable("PATH")))
+        libc::_exit(exit_status(execute(&mut argv, &envp, program.environment.variable("PATH"))))
     }
 }
 
@@ -143,7 +148,7 @@ pub(crate) fn pipe() -> Result<(OwnedFd, OwnedFd), Errno> {
 }
 
 /// Executes the program `argv[1]`. As with execvp(3), `/bin/sh` runs a script without `#!`. Returns only after a
-/// failure, with the exit status that says why.
+/// failure, with its reason. That is ENOENT if there is no such program.
 ///
 /// The caller leaves `argv[0]` free. If the shell runs the program, the path of the shell goes there: a forked process
 /// must not allocate a longer array.
@@ -155,22 +160,23 @@ pub(crate) unsafe fn execute(
     argv: &mut [*const c_char],
     envp: &[*const c_char],
     directories: Option<&'static str>,
-) -> i32 {
+) -> Errno {
     // SAFETY: the caller promises that `argv[1]` is a string.
     let name = unsafe { CStr::from_ptr(argv[1]) };
-    search(name, directories, &mut |path| {
+    let result = search(name, directories, &mut |path| {
         // SAFETY: the caller promises valid arrays. `execve` returns only if it fails.
         unsafe { libc::execve(path.as_ptr(), argv[1..].as_ptr(), envp.as_ptr()) };
-        if Errno::last() == Errno::ENOEXEC && !is_binary(path) {
+        let error = Errno::last();
+        if error == Errno::ENOEXEC && !is_binary(path) {
             let shell = c"/bin/sh".as_ptr();
             argv[..2].copy_from_slice(&[shell, path.as_ptr()]);
             // SAFETY: as above.
             unsafe { libc::execve(shell, argv.as_ptr(), envp.as_ptr()) };
-            // If there is no shell, `errno` is ENOENT, as if the program were missing. But the program exists.
-            Errno::ENOEXEC.set();
         }
-        false
-    })
+        // If there is no shell, `errno` is now ENOENT, as if the program were missing. But the program exists.
+        Err(error)
+    });
+    result.err().unwrap_or(Errno::ENOENT)
 }
 
 /// Whether this file is an ELF program. The kernel refuses a program for another processor with ENOEXEC, like a script
@@ -184,38 +190,36 @@ fn is_binary(path: &CStr) -> bool {
 /// Returns why a program cannot be executed, if this is known before it starts.
 pub(crate) fn check_command(command: CommandLine, environment: Strings) -> Option<&'static str> {
     let mut space = [0; COMMAND_BYTES];
-    explain_exit(find_program(command.program(&mut space), environment))
+    explain_exit(exit_status(find_program(command.program(&mut space), environment).err()?))
 }
 
-/// Looks for a program that this process may execute. Returns 0, or the exit status that says why there is none.
-pub(crate) fn find_program(name: &CStr, environment: Strings) -> i32 {
+/// Looks for a program that this process may execute.
+///
+/// # Errors
+/// ENOENT if there is no such program, or else why it cannot be executed.
+pub(crate) fn find_program(name: &CStr, environment: Strings) -> Result<(), Errno> {
     search(name, environment.variable("PATH"), &mut |path| {
         // `access` would succeed for a directory, too. If `name` is the path of a directory, the error is EACCES. A
         // search in `PATH` ignores directories.
         let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         if open(path, flags, Mode::empty()).is_ok() {
             let is_path = name.to_bytes().contains(&b'/');
-            if is_path {
-                Errno::EACCES.set()
-            } else {
-                Errno::ENOENT.set()
-            }
-            return false;
+            return Err(if is_path { Errno::EACCES } else { Errno::ENOENT });
         }
         // SAFETY: the path is a string.
-        unsafe { libc::access(path.as_ptr(), libc::X_OK) == 0 }
+        Errno::result(unsafe { libc::access(path.as_ptr(), libc::X_OK) }).map(drop)
     })
 }
 
-/// Calls `attempt` with each path that the program can have, until `attempt` returns `true`. Then this function returns
-/// 0. If no path works, it returns the exit status that says why. A failed `attempt` leaves its reason in `errno`.
+/// Calls `attempt` with each path that the program can have, until one works. If none does, returns the error of the
+/// first path that exists, or else ENOENT.
 fn search(
     name: &CStr,
     directories: Option<&'static str>,
-    attempt: &mut dyn FnMut(&CStr) -> bool,
-) -> i32 {
+    attempt: &mut dyn FnMut(&CStr) -> Result<(), Errno>,
+) -> Result<(), Errno> {
     let name = name.to_bytes_with_nul();
-    let mut status = NOT_FOUND;
+    let mut first_error = None;
     let mut path = [0; PATH_BYTES];
     let directories = directories.unwrap_or("/usr/bin:/bin");
     let is_path = name.contains(&b'/');
@@ -227,14 +231,13 @@ fn search(
         if text.is_overfull() {
             continue;
         }
-        if attempt(CStr::from_bytes_until_nul(text.written()).unwrap_or_default()) {
-            return 0;
-        }
-        if !matches!(Errno::last(), Errno::ENOENT | Errno::ENOTDIR) {
-            status = NOT_EXECUTABLE;
+        match attempt(CStr::from_bytes_until_nul(text.written()).unwrap_or_default()) {
+            Ok(()) => return Ok(()),
+            Err(Errno::ENOENT | Errno::ENOTDIR) => {}
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    status
+    Err(first_error.unwrap_or(Errno::ENOENT))
 }
 
 /// Fills `envp` with pointers to the environment of the program.

@@ -87,10 +87,7 @@ impl LeasedCommand {
         };
         let command = Command { words, environment: options.environment, variables: &[] };
         // Report a missing command now: this node may get the lease much later.
-        if let Err((why, status)) = command.check() {
-            complain(format_args!("{command}: {why}"));
-            os::exit(status.into());
-        }
+        command.exit_if_unusable();
         // While this socket is open, the wrapper starts only if it leaves a descriptor for later requests.
         let (_socket, path) = connection::connect_to_agent(options)?;
         // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.

@@ -10,7 +10,7 @@ use nix::unistd::{Pid, read};
 
 use crate::child;
 use crate::logger::complain;
-use crate::os::{self, Strings};
+use crate::os::{self, Reason, Strings};
 use crate::text::Excerpt;
 
 #[derive(Clone, Copy, Debug)]
@@ -36,17 +36,39 @@ impl Command<'_> {
         words.next().unwrap_or_default()
     }
 
-    /// Checks whether the command exists and may be executed. The error contains the reason, and the status with which
-    /// midge has to exit.
-    pub(crate) fn check(&self) -> Result<(), (&'static str, u8)> {
-        match child::find_program(self.name(), self.environment) {
-            0 => Ok(()),
-            child::NOT_FOUND if self.name().to_bytes().contains(&b' ') => Err((
-                "there is no such program; a line for a shell needs `sh -c` before it",
-                child::NOT_FOUND as u8,
-            )),
-            status => Err((child::explain_exit(status).unwrap_or_default(), status as u8)),
+    /// Ends this process with a message if the command does not exist, or may not be executed.
+    pub(crate) fn exit_if_unusable(&self) {
+        if let Err(error) = self.find() {
+            self.exit_because(error);
         }
+    }
+
+    fn find(&self) -> Result<(), Errno> {
+        child::find_program(self.name(), self.environment)
+    }
+
+    /// Says why the command cannot start, and ends this process with the status of env(1).
+    fn exit_because(&self, error: Errno) -> ! {
+        let status = child::exit_status(error);
+        let why = match error {
+            Errno::ENOENT if self.find().is_ok() => {
+                "its interpreter is missing; check the line with #!, which must not end with a carriage return"
+            }
+            Errno::ENOENT if self.name().to_bytes().contains(&b' ') => {
+                "there is no such program; a line for a shell needs `sh -c` before it"
+            }
+            Errno::ENOENT | Errno::EACCES | Errno::ENOEXEC => {
+                child::explain_exit(status).unwrap_or_default()
+            }
+            Errno::ETXTBSY => "it cannot be executed while another process has it open for writing",
+            Errno::E2BIG => "its arguments and its environment are too long",
+            _ => {
+                complain(format_args!("{self}: it cannot be executed: {}", Reason(error)));
+                os::exit(status)
+            }
+        };
+        complain(format_args!("{self}: {why}"));
+        os::exit(status)
     }
 
     /// Starts a child that waits for a byte from the pipe `wait_to_go`, and then executes the command. The command
@@ -68,14 +90,7 @@ impl Command<'_> {
         let path = self.environment.variable("PATH");
         // SAFETY: both arrays end with a null pointer, and their strings with a null byte. The first place in `words`
         // is free for the shell that `execute` may need.
-        let status = unsafe { child::execute(&mut words, &environment, path) };
-        let why = if status == child::NOT_FOUND && self.check().is_ok() {
-            "its interpreter is missing; check the line with #!, which must not end with a carriage return"
-        } else {
-            child::explain_exit(status).unwrap_or_default()
-        };
-        complain(format_args!("{self}: {why}"));
-        os::exit(status)
+        self.exit_because(unsafe { child::execute(&mut words, &environment, path) })
     }
 
     /// The environment of the command, with a null pointer at the end.

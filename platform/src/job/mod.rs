@@ -477,10 +477,11 @@ impl Wrapper {
                 if sender == command {
                     continue;
                 }
-                // After SIGTERM, the command must not run again. The command may survive other signals, such as SIGINT.
-                // So they prevent a new run only if the guard is already ending the command.
-                let is_ending = self.shared.is_ending.load(Ordering::Relaxed);
-                if received.ends_programs() && (is_ending || signal == libc::SIGTERM) {
+                // After SIGTERM or SIGINT, the command must not run again. Other signals have further uses: SIGHUP
+                // reloads a configuration, for example. So they prevent a new run only if the command is already ending.
+                let is_final = [libc::SIGTERM, libc::SIGINT].contains(&signal)
+                    || self.shared.is_ending.load(Ordering::Relaxed);
+                if received.ends_programs() && is_final {
                     stop = Some(signal);
                 }
                 // A signal of the terminal has also reached the command, unless the command has left the process group,

@@ -93,19 +93,35 @@ fn script_ended_by_a_signal_causes_no_message() {
     }
 }
 
-/// The command handles SIGTERM and goes on. When the agent crashes, the lease is lost, and `midge lead` ends with its
-/// command. Without the SIGTERM, `midge lead` would wait until this node leads again, and start the command again.
-#[test]
-fn command_is_not_started_again_after_sigterm() {
+/// Sends a signal to a command that handles it and goes on. Then the agent crashes, so the lease is lost.
+fn lose_lease_after(signal: Signal) -> Running {
     let mut council = council_of_one();
-    let script = "trap 'echo told' TERM; echo ready; while :; do sleep 0.01; done";
-    let (mut lead, mut lines) = running(&council.agents[0], script);
-    kill(pid_of(&lead), Signal::SIGTERM).unwrap();
+    let script = "trap 'echo told' TERM INT HUP; echo ready; while :; do sleep 0.01; done";
+    let (lead, mut lines) = running(&council.agents[0], script);
+    kill(pid_of(&lead), signal).unwrap();
     let mut line = String::new();
     lines.read_line(&mut line).unwrap();
     assert_eq!(line, "told\n");
     council.agents[0].crash();
-    assert_eq!(lead.wait().unwrap().signal(), Some(15));
+    lead
+}
+
+#[test]
+fn command_is_not_started_again_after_sigterm_or_sigint() {
+    for signal in [Signal::SIGTERM, Signal::SIGINT] {
+        let mut lead = lose_lease_after(signal);
+        let end = || lead.try_wait().unwrap().ok_or_else(|| format!("it waits after {signal}"));
+        assert_eq!(eventually("midge lead ends", end).signal(), Some(signal as i32));
+    }
+}
+
+/// Many programs read their configuration again after SIGHUP.
+#[test]
+fn midge_lead_waits_for_the_next_leadership_after_sighup() {
+    let mut lead = lose_lease_after(Signal::SIGHUP);
+    let errors = BufReader::new(lead.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let mut errors = errors.filter(|line| line.starts_with("midge: "));
+    assert!(errors.any(|line| line.contains("this node does not lead")));
 }
 
 /// The script is in the same process group as `midge lead`. When the script ends, it sends SIGTERM to this group.

@@ -231,6 +231,25 @@ fn missing_interpreter_is_reported() {
     assert!(stderr(&output).starts_with(&message), "{}", stderr(&output));
 }
 
+/// A deployment tool still writes the program, or has left a loop of links. The mode of the file is not the cause.
+#[test]
+fn other_reasons_against_a_start_are_named() {
+    let (council, directory) = (council_of_one(), Directory::new());
+    let (busy, looped) = (directory.path("busy"), directory.path("looped"));
+    write_program(&busy, "#!/bin/sh\n");
+    let _writer = std::fs::File::options().append(true).open(&busy).unwrap();
+    std::os::unix::fs::symlink(&looped, &looped).unwrap();
+    let path = format!("{}:/usr/bin", busy.parent().unwrap().display());
+    for (name, why) in [
+        ("busy", " while another process has it open for writing"),
+        ("looped", ": Too many levels of symbolic links"),
+    ] {
+        let output = lead(&council.agents[0], &["--", name]).env("PATH", &path).output().unwrap();
+        let message = format!("midge: `{name}`: it cannot be executed{why}\n");
+        assert_eq!((output.status.code(), stderr(&output)), (Some(126), message));
+    }
+}
+
 /// midge runs a script without `#!` with the shell, like flock(1) and timeout(1). Unlike them, midge reports an error
 /// if the file is a program for another processor.
 #[test]
