@@ -13,7 +13,7 @@
 //! `MIDGE_BIN` names the binary of midge, as for the process tests.
 
 #[allow(dead_code, reason = "the process tests use other parts of it")]
-#[path = "../tests/process/harness.rs"]
+#[path = "../tests/process/harness/mod.rs"]
 mod harness;
 
 use std::io::{Read, Write};

@@ -10,7 +10,7 @@
 //! To measure another build of `midge`, set `MIDGE_BIN` to its path.
 
 #[allow(dead_code, reason = "this benchmark uses only a part of the harness")]
-#[path = "../tests/process/harness.rs"]
+#[path = "../tests/process/harness/mod.rs"]
 mod harness;
 
 use std::thread;

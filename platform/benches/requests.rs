@@ -9,7 +9,7 @@
 //! this benchmark.
 
 #[allow(dead_code, reason = "the process tests use more of the harness")]
-#[path = "../tests/process/harness.rs"]
+#[path = "../tests/process/harness/mod.rs"]
 mod harness;
 
 use std::fs;

@@ -8,7 +8,7 @@
 //! `MIDGE_BIN` names the binary of the agents, as for the process tests.
 
 #[allow(dead_code, reason = "the process tests use the other parts")]
-#[path = "../tests/process/harness.rs"]
+#[path = "../tests/process/harness/mod.rs"]
 mod harness;
 #[allow(dead_code, reason = "the process tests run the test in this module")]
 #[path = "../tests/process/steady.rs"]

@@ -478,7 +478,7 @@ impl Wrapper {
                     continue;
                 }
                 // After SIGTERM or SIGINT, the command must not run again. Other signals have further uses: SIGHUP
-                // reloads a configuration, for example. So they prevent a new run only if the command is already ending.
+                // reloads a configuration, for example. So they prevent a new run only while the command is ending.
                 let is_final = [libc::SIGTERM, libc::SIGINT].contains(&signal)
                     || self.shared.is_ending.load(Ordering::Relaxed);
                 if received.ends_programs() && is_final {

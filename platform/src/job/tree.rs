@@ -156,8 +156,8 @@ pub(super) fn has_no_children() -> bool {
     result < 0 && Errno::last() == Errno::ECHILD
 }
 
-/// Sends SIGTERM to each process, then to its children. In the other order, a shell could see its child end, and start the
-/// next command. The children are listed first, because an ended process has none. Returns the number of processes
+/// Sends SIGTERM to each process, then to its children. In the other order, a shell could see its child end, and start
+/// the next command. The children are listed first, because an ended process has none. Returns the number of processes
 /// plus that of their threads.
 fn terminate_trees(mut pending: Vec<Pid>) -> u32 {
     let mut count = 0;
@@ -172,8 +172,8 @@ fn terminate_trees(mut pending: Vec<Pid>) -> u32 {
 }
 
 /// Sends SIGKILL to a process, then to its children. In this order, the process cannot reap a child first, so the PID
-/// of the child cannot belong to another process when the signal is sent. All children get their signal before the search
-/// for theirs, because that takes much longer.
+/// of the child cannot belong to another process when the signal is sent. All children get their signal before the
+/// search for theirs, because that takes much longer.
 fn kill_tree(root: Pid) {
     signal(root, libc::SIGKILL);
     let (mut next, mut killed) = (Some(root), Vec::new());

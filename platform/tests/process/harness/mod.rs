@@ -1,24 +1,22 @@
 //! Starts real agents on loopback, each with a directory of its own. Dropping an [`Agent`] kills its process.
 
-use std::ffi::OsStr;
+mod files;
+mod processes;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::ops::{Deref, DerefMut};
-use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::process::{ExitStatus, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::libc;
-use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::{SigHandler, Signal, kill, signal};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
+
+pub(crate) use self::files::*;
+pub(crate) use self::processes::*;
 
 /// A short protocol period in ms, so that agents notice failures quickly.
 pub(crate) const PERIOD_MS: u32 = 200;
@@ -26,166 +24,6 @@ pub(crate) const PERIOD_MS: u32 = 200;
 /// The time limit for everything that normally takes a few seconds at most. It can be long, because
 /// only a failing test reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
-
-/// The binary under test.
-pub(crate) fn binary() -> PathBuf {
-    let given = std::env::var_os("MIDGE_BIN").map(PathBuf::from);
-    given.unwrap_or_else(|| env!("CARGO_BIN_EXE_midge").into())
-}
-
-/// The agent of the last release. The first call builds it.
-pub(crate) fn released() -> &'static Path {
-    static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    BUILT.get_or_init(|| {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let target = Path::new(env!("CARGO_BIN_EXE_midge")).ancestors().nth(2);
-        let mut build = Command::new(root.join(".ci/released"));
-        build.env("CARGO_TARGET_DIR", target.expect("a target directory"));
-        let output = build.output().expect("the script runs");
-        assert!(output.status.success(), "{}", stderr(&output));
-        stdout(&output).trim().into()
-    })
-}
-
-/// Runs a command of `midge` to its end, without the `MIDGE_` variables of this process.
-pub(crate) fn midge(arguments: &[&str]) -> Output {
-    command(arguments).output().expect("the binary runs")
-}
-
-/// Prepares a command of `midge`.
-pub(crate) fn command(arguments: &[&str]) -> Command {
-    command_of(&binary(), arguments)
-}
-
-/// Prepares `midge lead` or `midge lock` so that signals end it. A process inherits ignored signals, and the test
-/// program may ignore some, for example under nohup(1).
-pub(crate) fn command_with_default_signals(arguments: &[&str]) -> Command {
-    let mut command = command(arguments);
-    // SAFETY: between fork and exec this only makes system calls, and installs no handler.
-    unsafe { command.pre_exec(reset_signals) };
-    command
-}
-
-/// Prepares a command of `midge` for another user, which needs root. That user may not reach the build directory, so it
-/// runs a copy in `directory`.
-pub(crate) fn command_of_other_user(directory: &Directory, arguments: &[&str]) -> Command {
-    let copy = directory.path("midge");
-    // If this process wrote the copy, the child of another test could inherit it open. Then it could not be executed.
-    assert!(Command::new("install").arg(binary()).arg(&copy).status().unwrap().success());
-    let mut command = command_of(&copy, arguments);
-    command.uid(54_321).gid(54_321);
-    command
-}
-
-/// Gives the signals that tests send their default effect.
-pub(crate) fn reset_signals() -> io::Result<()> {
-    use Signal::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
-    for name in [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGALRM, SIGWINCH] {
-        // SAFETY: no handler is installed.
-        unsafe { signal(name, SigHandler::SigDfl) }?;
-    }
-    Ok(())
-}
-
-/// Prepares a command without the `MIDGE_` variables of this process, from which midge would take options. `program` is
-/// midge, or a program that may start midge.
-pub(crate) fn without_variables(program: impl AsRef<OsStr>) -> Command {
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("MIDGE_") {
-            command.env_remove(name);
-        }
-    }
-    command
-}
-
-/// Prepares a command of `program`, a build of midge. Unless the test gives other options, an agent listens on loopback
-/// and asks a nameserver that does not exist. So it reaches no other machine, even if it accepts an option that it
-/// should refuse.
-pub(crate) fn command_of(program: &Path, arguments: &[&str]) -> Command {
-    let mut command = short_command_of(program, arguments);
-    // The kernel kills the process when the thread that started it ends. So no process stays behind if the test program
-    // is killed.
-    // SAFETY: between fork and exec this makes one system call, and neither allocates nor locks.
-    unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
-    command
-}
-
-/// Like [`command_of`], for a command that ends by itself. It starts much faster, because the kernel need not copy the
-/// memory of the test program.
-fn short_command_of(program: &Path, arguments: &[&str]) -> Command {
-    let mut command = without_variables(program);
-    command.args(arguments).stdin(Stdio::null());
-    command.env("MIDGE_BIND", "127.0.0.1:0").env("MIDGE_DNS", "127.0.0.1:9");
-    // If this variable says that stderr is the journal of systemd, an agent writes its lines in another form.
-    command.env_remove("JOURNAL_STREAM");
-    // Each process has its own process group. A shared group can become orphaned when one of its processes ends. The
-    // kernel would then continue those that a test has paused.
-    command.process_group(0);
-    command
-}
-
-/// Makes an executable file with this content. Linux executes no file that a process has open for writing. If this
-/// process wrote the file, a child that another test starts could inherit the open file. So a shell writes it.
-pub(crate) fn write_program(path: &Path, content: impl AsRef<[u8]>) {
-    let mut command = Command::new("sh");
-    command.args(["-c", "cat >\"$0\" && chmod 755 \"$0\""]).arg(path).stdin(Stdio::piped());
-    let mut writer = command.spawn().expect("a shell");
-    let mut input = writer.stdin.take().expect("its input");
-    input.write_all(content.as_ref()).expect("the shell reads");
-    drop(input);
-    assert!(writer.wait().is_ok_and(|status| status.success()), "{}", path.display());
-}
-
-/// A process that is killed when dropped, if it has not ended by then.
-pub(crate) struct Running(Child);
-
-impl Running {
-    pub(crate) fn start(command: &mut Command) -> Self {
-        Self(command.spawn().expect("the binary starts"))
-    }
-}
-
-impl Deref for Running {
-    type Target = Child;
-
-    fn deref(&self) -> &Child {
-        &self.0
-    }
-}
-
-impl DerefMut for Running {
-    fn deref_mut(&mut self) -> &mut Child {
-        &mut self.0
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // SIGKILL also ends a process that SIGSTOP has paused.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-/// Lets a process open only file descriptors below `count`. Those that are open already stay open.
-pub(crate) fn limit_descriptors(pid: Pid, count: u64) {
-    let limit = libc::rlimit { rlim_cur: count, rlim_max: 1_024 };
-    // SAFETY: the system reads `limit`. The null pointer means that it does not write the old limit.
-    let set =
-        unsafe { libc::prlimit(pid.as_raw(), libc::RLIMIT_NOFILE, &limit, std::ptr::null_mut()) };
-    assert_eq!(set, 0, "{}", io::Error::last_os_error());
-}
-
-/// What `midge` wrote to stderr.
-pub(crate) fn stderr(output: &Output) -> String {
-    String::from_utf8(output.stderr.clone()).expect("UTF-8")
-}
-
-/// What `midge` wrote to stdout.
-pub(crate) fn stdout(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("UTF-8")
-}
 
 /// Runs a client command that has to succeed, and returns what it prints.
 pub(crate) fn run(agent: &Agent, arguments: &[&str]) -> String {
@@ -215,64 +53,6 @@ pub(crate) fn takes_less_than(limit: Duration, what: &str, mut attempt: impl FnM
         let taken = attempt();
         if taken < limit { Ok(()) } else { Err(format!("it took {taken:?}")) }
     });
-}
-
-/// The process ids of the children of a process.
-pub(crate) fn children(pid: impl std::fmt::Display) -> Vec<String> {
-    let text = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
-    text.expect("the process is there").split_whitespace().map(String::from).collect()
-}
-
-/// A new key, as a line of a key file.
-pub(crate) fn new_key() -> String {
-    let output = midge(&["keygen"]);
-    assert!(output.status.success(), "{}", stderr(&output));
-    stdout(&output)
-}
-
-/// Makes a key file that nobody else can read.
-pub(crate) fn new_key_file(path: &Path) {
-    add_key(path, &new_key());
-}
-
-/// Adds a line to a key file.
-pub(crate) fn add_key(path: &Path, key: &str) {
-    let mut options = OpenOptions::new();
-    let mut file = options.create(true).append(true).mode(0o600).open(path).expect("a file");
-    file.write_all(key.as_bytes()).expect("a disk with room");
-}
-
-/// Writes a file that a running agent or its command may read at any moment. `fs::write` first empties the file, and an
-/// empty file can have a meaning of its own, such as a missing claim.
-pub(crate) fn replace_file(path: impl AsRef<Path>, content: impl AsRef<[u8]>) {
-    let draft = path.as_ref().with_extension("draft");
-    fs::write(&draft, content).expect("a disk with room");
-    fs::rename(draft, path).expect("the draft exists");
-}
-
-/// A directory that is removed when dropped.
-pub(crate) struct Directory(PathBuf);
-
-impl Directory {
-    pub(crate) fn new() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("midge-{}-{number}", std::process::id()));
-        // A test run that was killed may have left a directory with this name.
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir(&path).expect("a new directory");
-        Self(path)
-    }
-
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.0.join(name)
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
 }
 
 /// How to start an agent.
