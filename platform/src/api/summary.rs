@@ -100,9 +100,10 @@ impl fmt::Display for LostClaim {
 pub struct VotingStatus {
     /// Why this node cannot write its record, and so has no vote.
     pub disk: Option<Trouble>,
-    /// This voter has restarted, and still waits for its first write, or for the first lease of the elected node.
+    /// This node has or may get a vote, and still waits for its first write, or for the first lease of the elected
+    /// node.
     pub awaits_disk: bool,
-    /// This voter has restarted, and has not had the bounded clock that it needs since then.
+    /// This node has or may get a vote, and has not had the bounded clock that it needs since its start.
     pub awaits_clock: bool,
     /// This node was a voter before its restart, and the leader has not replaced that voter yet.
     pub awaits_replacement: bool,
@@ -177,10 +178,12 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
         let council = self.node.council();
         let is_voter = council.record().state.configuration.contains(council.me().id);
         // If an elected node lacks a clock, `write_no_lease` says so.
-        let votes_or_founds = is_voter && council.role() != Role::Leader
+        let may_vote_or_found = is_voter && council.role() != Role::Leader
+            || self.voting.awaits_clock && !is_voter
             || self.node.is_founding()
             || !has_council(self.node) && !self.voting.founding_awaits.is_empty();
-        let needs_clock = votes_or_founds && council.lacks_clock_for(&self.now, &self.constants());
+        let needs_clock =
+            may_vote_or_found && council.lacks_clock_for(&self.now, &self.constants());
         let no_clock = self.no_clock();
         let why: &dyn fmt::Display = match &self.voting.disk {
             // The node keeps its vote, and only gives it later.

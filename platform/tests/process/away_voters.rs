@@ -1,10 +1,11 @@
 //! A voter runs at another address, where it has no vote.
 
 use std::fs;
+use std::path::Path;
 
 use crate::clock_faults::preload_clocks;
-use crate::electing::{Council, hosts};
-use crate::harness::{Agent, Directory, eventually, request, run};
+use crate::electing::{Council, hosts, voter};
+use crate::harness::{Agent, Directory, Options, eventually, request, run};
 
 /// Whether a slot of the file `council` has this value among its newest constants, and these are of this version or a
 /// later one. With an earlier version, the value is not committed, and the node may drop it again.
@@ -138,4 +139,45 @@ fn former_voter_that_cannot_write_does_not_become_ready() {
     fs::remove_dir(obstacle(&council, broken)).unwrap();
     wait_until_ready(&council.agents[broken]);
     assert_survives_loss_of_another_voter(&mut council, broken);
+}
+
+/// In a rolling replacement, new nodes start, and old ones leave. If no new node can vote, the last old one takes the
+/// only vote with it. So a node that starts with these options is unready, unless it is not meant to vote.
+fn assert_new_node_is_unready(cause: &str, break_it: impl Fn(&Path) -> Vec<String>) -> Council {
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    let seed = council.agents[0].addr().to_string();
+    for (number, voter_option) in [(1, "--voter=auto"), (2, "--voter=never")] {
+        let mut options = voter(&["--state-dir=STATE", voter_option]);
+        options.more.extend(break_it(&council.state(number)));
+        council.join(vec![Options { join: vec![seed.clone()], ..options }]);
+    }
+    let agent = &council.agents[1];
+    eventually("the new node says why it is not ready", || {
+        let (_, why) = request(agent.api(), "GET", "/readyz")?;
+        let status = run(agent, &["status"]);
+        let waits = why.contains("may have to replace a voter") && status.contains(cause);
+        if waits { Ok(()) } else { Err(why + &status) }
+    });
+    assert!(!agent.client(&["status", "--check"]).status.success());
+    council.agents[2].wait_for_log(&["event=leader "]);
+    wait_until_ready(&council.agents[2]);
+    council
+}
+
+#[test]
+fn new_node_without_its_clock_does_not_become_ready() {
+    assert_new_node_is_unready("needs a clock with a bound", |state| {
+        let missing = format!("--clockbound={}", state.join("missing").display());
+        vec!["--require-clockbound".into(), missing]
+    });
+}
+
+#[test]
+fn new_node_is_ready_only_when_it_can_write() {
+    let council = assert_new_node_is_unready("Is a directory", |state| {
+        fs::create_dir_all(state.join("council.new")).unwrap();
+        Vec::new()
+    });
+    fs::remove_dir(council.state(1).join("council.new")).unwrap();
+    wait_until_ready(&council.agents[1]);
 }

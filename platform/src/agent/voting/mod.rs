@@ -227,15 +227,11 @@ impl Voting {
             }
             _ => "",
         };
-        let disk = self.trouble();
-        if disk.is_some_and(|it| it != Trouble::Slow) || node.lacks_clock(now) {
-            self.replacement.note_fault(now);
-        }
         VotingStatus {
             keeps_vote: self.keeps_vote,
-            disk,
+            disk: self.trouble(),
             awaits_disk: self.awaits_disk(now, node),
-            awaits_clock: node.council().has_vote() && !self.has_had_clock,
+            awaits_clock: !self.has_had_clock && (node.council().has_vote() || node.is_spare()),
             awaits_replacement: self.replacement.is_awaited(now, node),
             new_id,
             founding_claim,
@@ -253,9 +249,18 @@ impl Voting {
     fn awaits_disk<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
         let council = node.council();
         let awaits_lease = council.awaits_lease(now) && node.may_have_leader(now);
-        self.file
-            .as_ref()
-            .is_some_and(|file| council.has_vote() && !file.has_written() || awaits_lease)
+        let needs_write = || council.has_vote() || self.trouble().is_some() && node.is_spare();
+        self.file.as_ref().is_some_and(|file| !file.has_written() && needs_write() || awaits_lease)
+    }
+
+    /// Notes whether the clock and the disk let this node vote.
+    fn note_fitness<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
+        let lacks_clock = node.lacks_clock(now);
+        let has_vote = node.council().has_vote();
+        self.has_had_clock |= !lacks_clock || !has_vote && !node.lacks_any_clock(now);
+        if lacks_clock || self.trouble().is_some_and(|it| it != Trouble::Slow) {
+            self.replacement.note_fault(now);
+        }
     }
 
     /// The number of failed writes of the record.
@@ -279,7 +284,7 @@ impl Voting {
     ) {
         self.log_raised_lease(node.council());
         self.warn_of_low_drift_limit(node.council());
-        self.has_had_clock = self.has_had_clock || !node.lacks_clock(now);
+        self.note_fitness(now, node);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
@@ -301,7 +306,8 @@ impl Voting {
         node.restore_past(now, &file.notes().past);
 
         self.has_seen_commit |= has_commit_in_term(node.council());
-        if self.has_seen_commit {
+        let is_tried_as_spare = || !file.has_written() && !self.is_away && node.is_spare();
+        if self.has_seen_commit || is_tried_as_spare() && node.may_have_leader(now) {
             // A write that is not needed could have delayed the election.
             file.try_disk(now);
         }
