@@ -269,6 +269,40 @@ fi"#;
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
 }
 
+/// The command gives up on its write, but the store applies it after three readings that show no claim.
+#[test]
+fn founder_that_leaves_waits_for_a_write_that_has_failed() {
+    let delays = r#"
+if [ ! -e "$0.claim" ]; then
+    [ "$MIDGE_EVENT_KIND" != bootstrap ] || { echo "$MIDGE_EVENT_ID" >"$0.late"; exit 1; }
+    printf x >>"$0.readings"
+    ! grep -q xxxx "$0.readings" || mv "$0.late" "$0.claim"
+fi"#;
+    let store = Store::new(&format!("{delays}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&["event=command_failed"]);
+    leave(&mut council, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+}
+
+#[test]
+fn founder_leaves_without_a_warning_if_its_failed_write_never_arrives() {
+    let fails = r#"[ "$MIDGE_EVENT_KIND" != bootstrap ] || exit 1"#;
+    let store = Store::new(&format!("{fails}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&["event=command_failed"]);
+    leave(&mut council, &[0]);
+    let log = council.agents[0].log();
+    assert!(store.claim().is_empty() && !log.contains("bootstrap_claim=kept"), "{log}");
+}
+
+#[test]
+fn node_warns_of_a_command_that_does_not_replace_the_claim() {
+    let store = Store::new(KEEPING_COMMAND);
+    let council = Council::start(store.options(&hosts(1)));
+    council.agents[0].wait_for_log(&["warn bootstrap_claim=outdated"]);
+}
+
 /// If the agent only wants to read the claim, it does not set `MIDGE_EVENT_ID`. A command that was written for an
 /// earlier release may fail then.
 #[test]

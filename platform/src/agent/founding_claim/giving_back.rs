@@ -8,6 +8,7 @@ use midge::{Instant, Node};
 use super::FoundingClaim;
 use super::run::{END, READ, RunResult};
 use crate::agent::claim_entry::{Answer, Entry};
+use crate::agent::known_claim::Standing;
 use crate::logger::say;
 
 /// The steps in which the last node gives the claim back.
@@ -114,19 +115,29 @@ impl FoundingClaim {
         }
     }
 
+    /// A program that cannot replace the claim cannot give it back either. It may succeed all the same, so the operator
+    /// would only learn of that when the last node leaves.
+    pub(super) fn warn_of_outdated_claim(&mut self) {
+        if self.known.standing == Standing::Unrepaired
+            && !core::mem::replace(&mut self.has_warned_of_outdated, true)
+        {
+            let note = "--bootstrap-cmd has not replaced the founding claim. Check its version and its rights. Otherwise the last node keeps the claim, and lost voters can lead beside a recovered cluster";
+            say(Level::Warn, format_args!("bootstrap_claim=outdated note=\"{note}\""));
+        }
+    }
+
     /// Whether this node has left without a successor. Only such a node logs why the claim remains. If another node
     /// leads, the cluster still needs the claim.
     fn is_last_to_leave<const N: usize>(&self, node: &Node<N>) -> bool {
         let council = node.council();
         let has_ended = matches!(self.step, Step::End | Step::Replace);
-        let is_founder = !node.knows_council()
-            && (self.has_begun || self.known.entry.founder == node.status().own.id);
+        let is_founder = !node.knows_council() && self.may_name(node.status().own.id);
         has_ended || is_founder || council.role() == Role::Leader || council.is_only_voter()
     }
 
     /// Whether the entry names the node with this id, or may do so.
     fn may_name(&self, id: u64) -> bool {
-        self.known.entry.founder == id || self.has_begun
+        self.known.entry.founder == id || self.has_open_write()
     }
 
     /// Ends the council if this node is still the last one, and the program can replace the claim. `result` is what the

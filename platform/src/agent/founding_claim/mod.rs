@@ -43,6 +43,9 @@ const PROMPT_RUN: Duration = Duration::from_secs(5);
 /// How soon that has to be.
 const FOUNDING_TIME: Duration = Duration::from_secs(1);
 
+/// A store may apply a write for this long after the program has given up on it.
+const LATE_WRITE_TIME: Duration = Duration::from_secs(15);
+
 /// If the program has failed this many times, a member leaves with an unused claim, because the last node may be
 /// waiting for it. That node, and one that may be the founder, try until their time is over.
 const ATTEMPTS: u8 = 5;
@@ -69,6 +72,8 @@ pub(super) struct FoundingClaim {
     /// The program has started to write the id of this node, perhaps before a restart, and has not succeeded since. So
     /// the entry may name this node. This is also set after a restart of a last node, whose claim may still be there.
     pub(super) has_begun: bool,
+    /// Until when the store may apply a failed write of that id.
+    may_write_until: Instant,
     /// This node is leaving, and knows of no council.
     leaves_as_founder: bool,
     /// Since when this node has known a council, or has heard of one from a member that remembers it, but no leader.
@@ -110,6 +115,8 @@ pub(super) struct FoundingClaim {
     is_doubted: bool,
     /// The node has warned that it votes without `--bootstrap-cmd`.
     has_warned: bool,
+    /// The node has warned that the program does not replace an outdated claim.
+    has_warned_of_outdated: bool,
 }
 
 /// Why the council of this node may have ended. Then the node reads the claim.
@@ -134,6 +141,7 @@ impl FoundingClaim {
             has_failed: false,
             is_kept: false,
             has_begun: false,
+            may_write_until: Instant::ZERO,
             leaves_as_founder: false,
             leaderless_since: None,
             is_unread: false,
@@ -155,16 +163,22 @@ impl FoundingClaim {
             asked_at: Instant::ZERO,
             is_doubted: false,
             has_warned: false,
+            has_warned_of_outdated: false,
         }
     }
 
     /// Whether this node is giving the claim back, or has to read it before it leads or leaves.
-    pub(super) const fn is_urgent(&self) -> bool {
+    pub(super) fn is_urgent(&self) -> bool {
         self.is_awaited
             || self.is_doubted
             || self.is_giving
-            || self.leaves_as_founder && self.has_begun
+            || self.leaves_as_founder && self.has_open_write()
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
+    }
+
+    /// Whether the entry may name this node, now or soon, although the last reading did not.
+    fn has_open_write(&self) -> bool {
+        self.has_begun || self.known.entry.founder == 0 && self.read_at < self.may_write_until
     }
 
     /// Whether an inquiry needs a later reading than the run of this `kind` that has `started_at` this instant.
@@ -193,7 +207,7 @@ impl FoundingClaim {
     }
 
     /// Whether this node still has to read the claim, although no elected node waits for that.
-    pub(super) const fn is_outstanding(&self) -> bool {
+    pub(super) fn is_outstanding(&self) -> bool {
         (self.is_unread || self.is_unconfirmed) && !self.is_urgent()
     }
 
@@ -280,7 +294,8 @@ impl FoundingClaim {
                 })
             }
             Step::None
-                if self.leaves_as_founder && (self.has_begun || needs_founder && is_named) =>
+                if self.leaves_as_founder
+                    && (self.has_open_write() || needs_founder && is_named) =>
             {
                 Due::Now(Run::CHECK)
             }
@@ -344,13 +359,17 @@ impl FoundingClaim {
                 let occasion = (self.read_at >= council_since).then_some(occasion);
                 self.note_claim(now, node, answer.entry, kind, occasion);
             }
-            Some(_) => {
+            Some(RunResult { kind, .. }) => {
                 self.has_failed = true;
+                if Run::founds(kind) {
+                    self.may_write_until = now + LATE_WRITE_TIME;
+                }
                 self.known.note_failure(node.council());
                 node.fail_end_check();
             }
         }
         self.log_end(now, node);
+        self.warn_of_outdated_claim();
         let answer = result.map(|it| it.answer);
         let is_late = answer.is_some_and(|it| {
             it.is_ok_and(|it| it.entry.founder == node.status().own.id)
