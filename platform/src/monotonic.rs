@@ -261,14 +261,12 @@ impl AsFd for Alarm {
     }
 }
 
-/// Lets this process continue before a deadline on the clock of [`now`], if SIGSTOP has stopped it.
+/// Lets this process continue before a deadline on the clock of [`now`], if SIGSTOP has stopped it. It does so once
+/// for each [`set`](Self::set). An interval would not help: Linux repeats a timer only after its signal was delivered.
 #[derive(Debug)]
 pub(crate) struct Waker(Timer);
 
 impl Waker {
-    /// After its time, the waker tries again this often, because the process may be stopped again.
-    const INTERVAL: TimeSpec = TimeSpec::new(0, 10_000_000);
-
     /// # Errors
     /// No memory is left, or the user has too many pending signals (`ulimit -i`).
     pub(crate) fn new() -> Result<Self, Errno> {
@@ -278,8 +276,7 @@ impl Waker {
 
     /// Like [`Alarm::set`].
     pub(crate) fn set(&mut self, deadline: Instant) -> Result<(), Errno> {
-        let expiration = Expiration::IntervalDelayed(wait_for(deadline), Self::INTERVAL);
-        self.0.set(expiration, TimerSetTimeFlags::empty())
+        self.0.set(Expiration::OneShot(wait_for(deadline)), TimerSetTimeFlags::empty())
     }
 }
 

@@ -9,17 +9,18 @@ use midge::{Duration, Instant};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::SigSet;
+use nix::unistd::{Whence, lseek};
 
 use super::options::{Options, Value};
 use super::response::Broken;
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
-    Answer, Certificate, Command, Lease, Loss, Outcome, Silence, Wrapper, default_start_delay,
-    throttled_periods, wait,
+    Answer, Certificate, Command, Lease, Loss, Outcome, Silence, Wish, Wrapper,
+    default_start_delay, throttled_periods, wait,
 };
 use crate::logger::{self, complain};
-use crate::os::{self, Reason};
+use crate::os::{self, Reason, stdin};
 use crate::socket::{PATH_BYTES, SocketPath};
 use crate::text::parse_decimal;
 
@@ -127,6 +128,7 @@ impl LeasedCommand {
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
+            let input_position = lseek(stdin(), 0, Whence::SeekCur);
             let periods_before = throttled_periods();
             let ended = self.wrapper.run(&command, lease, held).map_err(|error| {
                 lease.release();
@@ -136,11 +138,14 @@ impl LeasedCommand {
             self.report_delays(is_lost && throttled_periods() > periods_before);
             match ended? {
                 (Outcome::Exited(status), _) => os::exit(status.into()),
-                (Outcome::Killed(signal), _) | (Outcome::Lost(_), Some(signal)) => {
-                    die_of_signal(signal)
-                }
+                (Outcome::Killed(signal), _) => die_of_signal(signal),
                 // Too little was left of the lease when the command was about to start: midge or the agent was slow.
-                (Outcome::Lost(_), None) if !self.wrapper.has_started() => {
+                (Outcome::Lost(_), wish) if !self.wrapper.has_started() => {
+                    match wish {
+                        Wish::None => {}
+                        Wish::NoRestart => die_of_signal(libc::SIGINT),
+                        Wish::End(signal) => die_of_signal(signal),
+                    }
                     if !has_been_late {
                         complain(format_args!(
                             "too little time was left to start {command}: midge or its agent gets too little \
@@ -157,23 +162,36 @@ impl LeasedCommand {
                         os::exit(WAIT_TIMED_OUT);
                     }
                 }
-                (Outcome::Lost(loss), None) => match purpose {
-                    Purpose::Lead => {
-                        (has_run, has_been_late, start) = (true, false, os::now());
-                        let certainly = if loss == Loss::NotRenewed { " for certain" } else { "" };
-                        complain(format_args!(
-                            "this node no longer leads{certainly}{loss}: ended {command}"
-                        ));
-                        if self.timeout == Some(Duration::ZERO) {
-                            return Err(Failure::Failed);
-                        }
+                (Outcome::Lost(loss), wish) => {
+                    self.report_loss(purpose, loss);
+                    let runs_again =
+                        matches!(purpose, Purpose::Lead) && self.timeout != Some(Duration::ZERO);
+                    match wish {
+                        Wish::None if runs_again => {}
+                        Wish::None | Wish::NoRestart => return Err(Failure::Failed),
+                        Wish::End(signal) => die_of_signal(signal),
                     }
-                    Purpose::Lock(name) => {
-                        return Err(Failure::failed(format_args!(
-                            "this node has lost the lock `{name}`{loss}: ended {command}"
-                        )));
-                    }
-                },
+                    (has_run, has_been_late, start) = (true, false, os::now());
+                    // The next run begins its work anew, so it needs the same input. A pipe has no position.
+                    let _ = input_position.map(|it| lseek(stdin(), it, Whence::SeekSet));
+                }
+            }
+        }
+    }
+
+    fn report_loss(&self, purpose: Purpose, loss: Loss) {
+        let command = &self.command;
+        match purpose {
+            Purpose::Lead => {
+                let certainly = if loss == Loss::NotRenewed { " for certain" } else { "" };
+                complain(format_args!(
+                    "this node no longer leads{certainly}{loss}: ended {command}"
+                ));
+            }
+            Purpose::Lock(name) => {
+                complain(format_args!(
+                    "this node has lost the lock `{name}`{loss}: ended {command}"
+                ));
             }
         }
     }

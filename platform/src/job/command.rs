@@ -52,7 +52,11 @@ impl Command<'_> {
         let status = child::exit_status(error);
         let why = match error {
             Errno::ENOENT if self.find().is_ok() => {
-                "its interpreter is missing; check the line with #!, which must not end with a carriage return"
+                "its interpreter is missing; a binary needs its loader, such as ld.so. In a script, check the line \
+                 with #!, which must not end with a carriage return"
+            }
+            Errno::EACCES if self.find().is_ok() => {
+                "it is no regular file, or its interpreter cannot be executed"
             }
             Errno::ENOENT if self.name().to_bytes().contains(&b' ') => {
                 "there is no such program; a line for a shell needs `sh -c` before it"

@@ -50,6 +50,25 @@ struct Guard<'a> {
     loss: Loss,
 }
 
+/// Let a stopped guard continue.
+struct Wakers {
+    first: Waker,
+    /// The guard may be stopped again before it has set the first one anew.
+    second: Waker,
+}
+
+impl Wakers {
+    fn new() -> Result<Self, Errno> {
+        Ok(Self { first: Waker::new()?, second: Waker::new()? })
+    }
+
+    /// The guard has work to do at this `deadline`.
+    fn set(&mut self, deadline: Instant, certificate: &Certificate) -> Result<(), Errno> {
+        self.second.set(certificate.takeover_at())?;
+        self.first.set(deadline)
+    }
+}
+
 /// Runs the guard in this process, which is a copy of the wrapper. The command gets `priority`, or else that of the
 /// guard.
 pub(super) fn run(
@@ -97,7 +116,7 @@ fn start_and_guard(
     let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
     let sigchld = SignalFd::with_flags(&sigchld, flags)?;
     let (alarm, children) = (Alarm::new()?, Children::open()?);
-    let mut waker = Waker::new().inspect_err(|_| {
+    let mut wakers = Wakers::new().inspect_err(|_| {
         complain(format_args!(
             "cannot create a timer; the limit of pending signals may be too low: ulimit -i"
         ));
@@ -120,7 +139,7 @@ fn start_and_guard(
         shared.set_outcome(Outcome::Lost(Loss::NotRenewed));
         return Ok(());
     }
-    waker.set(certificate.sigterm_at())?;
+    wakers.set(certificate.sigterm_at(), &certificate)?;
     shared.has_started.store(true, Ordering::Relaxed);
     write(&go, &[0])?;
     // This leaves descriptors for the requests to the agent, however low the limit is.
@@ -137,7 +156,7 @@ fn start_and_guard(
         has_got_sigterm: false,
         loss: Loss::NotRenewed,
     };
-    guard.run(&sigchld, &alarm, &mut waker);
+    guard.run(&sigchld, &alarm, &mut wakers);
     shared.note_end();
     Ok(())
 }
@@ -161,7 +180,7 @@ fn take_own_name() {
 
 impl Guard<'_> {
     /// Returns when all processes of the command have ended.
-    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, waker: &mut Waker) {
+    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, wakers: &mut Wakers) {
         let (mut is_ending, mut round, mut next_check) = (false, 0, Instant::ZERO);
         let mut time_to_kill = Duration::ZERO;
         loop {
@@ -206,7 +225,7 @@ impl Guard<'_> {
                 }
             };
             // This cannot fail, because no certificate ends in the far future.
-            let _ = waker.set(deadline.min(sigkill_at));
+            let _ = wakers.set(deadline.min(sigkill_at), &self.certificate);
             let signal_pipe = self.signal_pipe.as_ref().map(AsFd::as_fd);
             // While the command ends, only `find_successor` reads the answers of the agent.
             let is_read = !is_ending || next_check != Instant::FAR_FUTURE;

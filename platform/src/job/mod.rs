@@ -184,6 +184,17 @@ pub(crate) enum Outcome {
     Lost(Loss),
 }
 
+/// What the signals during a run of the command ask for, if the lease is lost in that run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wish {
+    /// No signal has asked for the end. SIGHUP may only reload a configuration, for example.
+    None,
+    /// The command has got SIGINT. It may have been cleaning up since then, or have cancelled only a part of its work.
+    NoRestart,
+    /// The wrapper has to end by this signal. It is SIGTERM, or has come while the command was being ended.
+    End(i32),
+}
+
 /// Why a lease was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
@@ -414,9 +425,7 @@ impl Wrapper {
         }
     }
 
-    /// Runs the command while the lease is held, and returns when all processes of the command have ended. If the
-    /// second value is a signal, the signal has told the wrapper to end. The caller must then not run the command
-    /// again.
+    /// Runs the command while the lease is held, and returns when all processes of the command have ended.
     ///
     /// # Errors
     /// No memory, process or descriptor is left, or the command would be in another PID namespace than this process.
@@ -425,7 +434,7 @@ impl Wrapper {
         command: &Command<'_>,
         lease: &mut dyn Lease,
         held: (u64, Certificate),
-    ) -> Result<(Outcome, Option<i32>), Errno> {
+    ) -> Result<(Outcome, Wish), Errno> {
         self.shared.clear();
         // This process may already have children, and must not kill them. A shell may have started them before it
         // executed midge. Or midge is the first process of a container, which gets all orphans.
@@ -466,8 +475,8 @@ impl Wrapper {
         to_guard: &OwnedFd,
         lease: &mut dyn Lease,
         mut children: Children,
-    ) -> Result<(Outcome, Option<i32>), Errno> {
-        let (mut stop, mut guard_reads) = (None, true);
+    ) -> Result<(Outcome, Wish), Errno> {
+        let (mut wish, mut guard_reads) = (Wish::None, true);
         loop {
             while let Some(received) = self.signals.next() {
                 let Received { signal, sender, is_for_group } = received;
@@ -477,12 +486,12 @@ impl Wrapper {
                 if sender == command {
                     continue;
                 }
-                // After SIGTERM or SIGINT, the command must not run again. Other signals have further uses: SIGHUP
-                // reloads a configuration, for example. So they prevent a new run only while the command is ending.
-                let is_final = [libc::SIGTERM, libc::SIGINT].contains(&signal)
-                    || self.shared.is_ending.load(Ordering::Relaxed);
-                if received.ends_programs() && is_final {
-                    stop = Some(signal);
+                if received.ends_programs() {
+                    if signal == libc::SIGTERM || self.shared.is_ending.load(Ordering::Relaxed) {
+                        wish = Wish::End(signal);
+                    } else if signal == libc::SIGINT && wish == Wish::None {
+                        wish = Wish::NoRestart;
+                    }
                 }
                 // A signal of the terminal has also reached the command, unless the command has left the process group,
                 // as timeout(1) does.
@@ -507,7 +516,7 @@ impl Wrapper {
                 // The guard has ended all processes of the command. There is no outcome after `unshare --pid` without
                 // `--fork`: the guard is then in another PID namespace, cannot see its parent, and exits at once.
                 let outcome = self.shared.outcome().ok_or(Errno::ENOENT)?;
-                return Ok((outcome, stop));
+                return Ok((outcome, wish));
             }
             if guard_ended.is_some() || is_late {
                 children.kill();
@@ -520,7 +529,7 @@ impl Wrapper {
                     ));
                 }
                 let of_guard = guard_ended.map_or(Outcome::Lost(Loss::NotRenewed), Outcome::from);
-                return Ok((self.shared.outcome().unwrap_or(of_guard), stop));
+                return Ok((self.shared.outcome().unwrap_or(of_guard), wish));
             }
             wait(
                 &self.alarm,

@@ -22,6 +22,7 @@ use nix::unistd::{Pid, Whence, lseek, read};
 
 use super::wait;
 use crate::child::{next_ended, reap};
+use crate::logger::complain;
 use crate::monotonic::Alarm;
 use crate::os;
 use crate::text::parse_number;
@@ -37,6 +38,9 @@ const KILL_TIME: Duration = Duration::from_micros(50);
 
 /// The time between the first rounds of SIGKILL.
 const KILL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// A process that is still there this long after SIGKILL is not just slow to end.
+const SURVIVAL_TIME: Duration = Duration::from_secs(2);
 
 /// The time until the next round of SIGKILL. It grows to 0.1 s, to save processor time.
 pub(super) fn kill_interval(round: u32) -> Duration {
@@ -111,8 +115,9 @@ impl Children {
         has_children || listed.is_err()
     }
 
+    /// Returns when all children have ended. Warns if that takes long.
     pub(super) fn kill_and_wait(&mut self, alarm: &Alarm) {
-        let mut round = 0;
+        let (mut round, mut warn_at) = (0, Some(os::now() + SURVIVAL_TIME));
         loop {
             let mut may_run = self.kill();
             // The list may be incomplete while processes end. So another round follows when a child has ended.
@@ -123,7 +128,14 @@ impl Children {
             if !may_run {
                 return;
             }
-            let next = os::now() + kill_interval(round);
+            let now = os::now();
+            if warn_at.take_if(|at| now >= *at).is_some() {
+                complain(format_args!(
+                    "a process of the command has survived SIGKILL, and midge waits for its end. It waits for a disk, \
+                     or it belongs to another user, and may run beside the command of the next node"
+                ));
+            }
+            let next = now + kill_interval(round);
             wait(alarm, next, next, [None; 3]);
             round += 1;
         }

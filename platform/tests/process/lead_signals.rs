@@ -20,6 +20,7 @@ use crate::harness::{
 };
 use crate::lead::child_of;
 use crate::lead_status::{council_of_one, lead, pid_of, running, start_until_ready};
+use crate::pauses::{pause, resume};
 
 #[test]
 fn signals_are_passed_on_and_the_command_decides_whether_to_end() {
@@ -108,10 +109,15 @@ fn lose_lease_after(signal: Signal) -> Running {
 
 #[test]
 fn command_is_not_started_again_after_sigterm_or_sigint() {
-    for signal in [Signal::SIGTERM, Signal::SIGINT] {
+    for (signal, status) in
+        [(Signal::SIGTERM, (None, Some(15))), (Signal::SIGINT, (Some(125), None))]
+    {
         let mut lead = lose_lease_after(signal);
         let end = || lead.try_wait().unwrap().ok_or_else(|| format!("it waits after {signal}"));
-        assert_eq!(eventually("midge lead ends", end).signal(), Some(signal as i32));
+        let ended = eventually("midge lead ends", end);
+        assert_eq!((ended.code(), ended.signal()), status);
+        let errors = std::io::read_to_string(lead.stderr.take().unwrap()).unwrap();
+        assert!(errors.contains("this node no longer leads"), "{signal}: {errors}");
     }
 }
 
@@ -180,6 +186,30 @@ fn paused_guard_continues_before_sigterm_is_due() {
         kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
         assert_eq!(lines.next().as_deref(), Some("runs"));
     }
+}
+
+/// The guard gets SIGSTOP again after its timer has rung, but before it has run. `midge lead` is stopped, too.
+#[test]
+fn guard_that_is_stopped_a_second_time_continues() {
+    let council = council_of_one();
+    // On a busy machine, both timers may ring before the second SIGSTOP. Then the test starts again.
+    eventually("the guard continues", || {
+        let (lead, _lines) = running(&council.agents[0], "echo ready; exec sleep 1000");
+        let guard = child_of(pid_of(&lead));
+        let status = || fs::read_to_string(format!("/proc/{guard}/status")).unwrap();
+        kill(pid_of(&lead), Signal::SIGSTOP).unwrap();
+        pause(guard);
+        let sigcont = format!("ShdPnd:\t{:016x}", 1 << (libc::SIGCONT - 1));
+        eventually("a timer rings", || {
+            status().contains(&sigcont).then_some(()).ok_or_else(status)
+        });
+        kill(guard, Signal::SIGSTOP).unwrap();
+        resume(guard);
+        sleep(Duration::from_secs(3));
+        let status = status();
+        kill(guard, Signal::SIGCONT).unwrap();
+        if status.contains("(stopped)") { Err(status) } else { Ok(()) }
+    });
 }
 
 /// Does the same as [`running`], but `midge lead` has a session of its own, like a service.

@@ -113,6 +113,43 @@ fn input_output_arguments_and_environment_are_passed_on() {
     }
 }
 
+/// The first run reads its input, and is then ended. Without that input, the next run would succeed without any work.
+#[test]
+fn command_that_starts_again_gets_the_same_input_from_a_file() {
+    let (council, directory) = (council_of_one(), Directory::new());
+    std::fs::write(directory.path("input"), "skipped\nready\n").unwrap();
+    let mut input = std::fs::File::open(directory.path("input")).unwrap();
+    input.read_exact(&mut [0; 8]).unwrap();
+    let agent = &council.agents[0];
+    let mut lead = lead(agent, &["--", "sh", "-c", "cat; echo end; exec sleep 1000"]);
+    let (mut lead, lines) = start_until_ready(lead.stdin(input).stderr(Stdio::piped()));
+    let mut lines = lines.lines().map(Result::unwrap);
+    assert_eq!(lines.next().as_deref(), Some("end"));
+    agent.signal(Signal::SIGSTOP);
+    let mut errors = BufReader::new(lead.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(errors.any(|line| line.contains("no longer leads")));
+    agent.signal(Signal::SIGCONT);
+    assert_eq!(lines.next().as_deref(), Some("ready"));
+}
+
+/// A container without `CAP_KILL` runs a command that changes its user.
+#[test]
+fn midge_lead_warns_of_a_command_that_it_may_not_kill() {
+    if !geteuid().is_root() {
+        return skip("other-user");
+    }
+    let mut council = council_of_one();
+    let script = r#"exec setpriv --bounding-set -kill "$MIDGE" lead --api "$API" --wait 0 -- \
+        setpriv --reuid 54321 sh -c 'echo ready; read line'"#;
+    let mut shell = shell(&council.agents[0], script);
+    let (mut lead, _lines) = start_until_ready(shell.stdin(Stdio::piped()).stderr(Stdio::piped()));
+    council.agents[0].crash();
+    let mut errors = BufReader::new(lead.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(errors.any(|line| line.contains("has survived SIGKILL")));
+    // `wait` closes the input, so the command ends.
+    assert_eq!(lead.wait().unwrap().code(), Some(125));
+}
+
 #[test]
 fn midge_lead_stops_waiting_after_the_given_time() {
     let agent = Agent::start(&Options::default());
@@ -231,7 +268,7 @@ fn missing_interpreter_is_reported() {
     assert!(stderr(&output).starts_with(&message), "{}", stderr(&output));
 }
 
-/// A deployment tool still writes the program, or has left a loop of links. The mode of the file is not the cause.
+/// In these cases, neither the mode nor the architecture of the program is the cause.
 #[test]
 fn other_reasons_against_a_start_are_named() {
     let (council, directory) = (council_of_one(), Directory::new());
@@ -239,13 +276,15 @@ fn other_reasons_against_a_start_are_named() {
     write_program(&busy, "#!/bin/sh\n");
     let _writer = std::fs::File::options().append(true).open(&busy).unwrap();
     std::os::unix::fs::symlink(&looped, &looped).unwrap();
+    write_program(&directory.path("indirect"), "#!/etc/passwd\n");
     let path = format!("{}:/usr/bin", busy.parent().unwrap().display());
     for (name, why) in [
-        ("busy", " while another process has it open for writing"),
-        ("looped", ": Too many levels of symbolic links"),
+        ("busy", "it cannot be executed while another process has it open for writing"),
+        ("looped", "it cannot be executed: Too many levels of symbolic links"),
+        ("indirect", "it is no regular file, or its interpreter cannot be executed"),
     ] {
         let output = lead(&council.agents[0], &["--", name]).env("PATH", &path).output().unwrap();
-        let message = format!("midge: `{name}`: it cannot be executed{why}\n");
+        let message = format!("midge: `{name}`: {why}\n");
         assert_eq!((output.status.code(), stderr(&output)), (Some(126), message));
     }
 }
