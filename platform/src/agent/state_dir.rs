@@ -105,7 +105,8 @@ impl fmt::Display for OtherOwner {
             }
             Self::Machine => {
                 "it belongs to another machine. If the disk was cloned, remove the file `peers`: the \
-                 agent then starts a new node, without a vote. If the old node was the only voter and \
+                 agent then starts a new node of the same cluster, without a vote. For another cluster, it needs an \
+                 empty directory. If the old node was the only voter and \
                  is gone, there is no leader until you run `midge recover --force`, which no midge-mini can do. If the \
                  directory has only moved, or this machine has a new id, you can give --keep-vote instead; \
                  but then no agent may ever use a copy of the directory. If none of this has happened, `peers` is \
