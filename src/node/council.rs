@@ -108,13 +108,6 @@ impl<const N: usize> Node<N> {
         self.protocols.council.lacks_clock(&self.protocols.clocks(now))
     }
 
-    /// Like [`lacks_clock`](Self::lacks_clock), but any bound is enough. A node without a vote does not know the lease,
-    /// so it cannot tell whether its bound is too wide.
-    #[must_use]
-    pub fn lacks_any_clock(&self, now: Instant) -> bool {
-        self.protocols.council.shortest_lease_for_clock(&self.protocols.clocks(now)).is_none()
-    }
-
     /// Whether this node has no vote, but a leader may give it one: it knows a council, and lacks the tag
     /// `voter=never`.
     #[must_use]

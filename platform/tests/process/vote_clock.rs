@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use midge::clockbound::{ClockStatus, Layout};
+use midge::clockbound::{ClockStatus, Layout, Segment};
 
 use crate::electing::{Council, voter, wait_for_probes};
 use crate::founding::{check_makes_no_founding_claim, founding_claim_command};
@@ -105,6 +105,25 @@ fn restarted_voter_is_not_ready_without_the_required_clock() {
         let is_ready = agent.client(&["status", "--check"]).status.success();
         if is_ready { Ok(()) } else { Err(agent.log()) }
     });
+}
+
+/// A bound of 600 ms is small enough for the lease of the first council, but not for that of the second one.
+#[test]
+fn new_node_is_ready_only_if_its_bound_is_small_enough_for_the_lease() {
+    let clocks = Clocks::start();
+    let segment = fresh(Layout::V2, Now::read(), HOUR_NS);
+    clocks.writers[1].update(&Segment { bound_ns: 600_000_000, ..segment });
+    for (lease, awaits_clock) in [("--lease=4000", false), ("--lease=2000", true)] {
+        let mut council = Council::found(1, &["--state-dir=STATE", lease]);
+        let join = vec![council.agents[0].addr().to_string()];
+        council.join(vec![Options { join, ..voter(&["--require-clockbound", &clocks.option()]) }]);
+        let agent = &council.agents[1];
+        agent.wait_for_log(&["event=leader "]);
+        eventually("the node knows whether it could vote", || {
+            let status = agent.get("/v1/status")?["council"].clone();
+            if status["awaits_clock"] == awaits_clock { Ok(()) } else { Err(status.to_string()) }
+        });
+    }
 }
 
 /// Without `--require-clockbound`, leases fall back to monotonic clocks. The leader steps down only after a

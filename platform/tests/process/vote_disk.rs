@@ -44,6 +44,28 @@ fn voter_with_a_stalled_disk_does_not_vote() {
     council.check_claims();
 }
 
+/// An update goes on after the first check that succeeds. So the node must not be ready before its write counts as
+/// slow.
+#[test]
+fn new_node_with_a_stalled_disk_is_never_ready() {
+    let mut council = Council::found(1, DURABLE);
+    council.leader_after(0);
+    let disk = SlowDisk::new();
+    disk.stall();
+    council.join(vec![Options {
+        join: vec![council.agents[0].addr().to_string()],
+        ..disk.voter(DURABLE)
+    }]);
+    let agent = &council.agents[1];
+    agent.wait_for_log(&["event=leader "]);
+    assert_eq!(request(agent.api(), "GET", "/readyz").unwrap().0, 503, "{}", agent.log());
+    disk.end_stall();
+    eventually("the node is ready", || match request(agent.api(), "GET", "/readyz")? {
+        (200, _) => Ok(()),
+        (_, why) => Err(why),
+    });
+}
+
 /// Starts three voters with these disks, and waits until any two of them can elect a leader.
 fn found_on([first, others @ ..]: [&SlowDisk; 3]) -> Council {
     let founder = first.voter(&["--state-dir=STATE", "--bootstrap"]);

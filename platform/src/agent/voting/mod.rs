@@ -37,7 +37,7 @@ pub(super) struct Voting {
     provisional_id: u64,
     /// The node has seen a commit in its term since the agent's start.
     has_seen_commit: bool,
-    /// Since the agent's start, the node has had the clock that it needs, or has needed none.
+    /// Since the agent's start, the node has had the clock that it needs in its council, or has needed none.
     has_had_clock: bool,
     replacement: Replacement,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
@@ -231,7 +231,9 @@ impl Voting {
             keeps_vote: self.keeps_vote,
             disk: self.trouble(),
             awaits_disk: self.awaits_disk(now, node),
-            awaits_clock: !self.has_had_clock && (node.council().has_vote() || node.is_spare()),
+            awaits_clock: !self.has_had_clock
+                && node.lacks_clock(now)
+                && (node.council().has_vote() || node.is_spare()),
             awaits_replacement: self.replacement.is_awaited(now, node),
             new_id,
             founding_claim,
@@ -249,15 +251,17 @@ impl Voting {
     fn awaits_disk<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
         let council = node.council();
         let awaits_lease = council.awaits_lease(now) && node.may_have_leader(now);
-        let needs_write = || council.has_vote() || self.trouble().is_some() && node.is_spare();
+        // A node that is away may have nothing to write.
+        let has_write = !self.is_away || self.trouble().is_some();
+        let needs_write = || council.has_vote() || has_write && node.is_spare();
         self.file.as_ref().is_some_and(|file| !file.has_written() && needs_write() || awaits_lease)
     }
 
     /// Notes whether the clock and the disk let this node vote.
     fn note_fitness<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let lacks_clock = node.lacks_clock(now);
-        let has_vote = node.council().has_vote();
-        self.has_had_clock |= !lacks_clock || !has_vote && !node.lacks_any_clock(now);
+        // The lease of the council decides which bound is small enough.
+        self.has_had_clock |= !lacks_clock && node.knows_council();
         if lacks_clock || self.trouble().is_some_and(|it| it != Trouble::Slow) {
             self.replacement.note_fault(now);
         }
@@ -306,9 +310,8 @@ impl Voting {
         node.restore_past(now, &file.notes().past);
 
         self.has_seen_commit |= has_commit_in_term(node.council());
-        let is_tried_as_spare = || !file.has_written() && !self.is_away && node.is_spare();
-        if self.has_seen_commit || is_tried_as_spare() && node.may_have_leader(now) {
-            // A write that is not needed could have delayed the election.
+        // On a voter, a write that is not needed could have delayed the election.
+        if self.has_seen_commit || !file.has_written() && !self.is_away && node.is_spare() {
             file.try_disk(now);
         }
 
