@@ -14,10 +14,10 @@ use nix::unistd::{Pid, read, setsid, write};
 
 use super::lifeline::Lifeline;
 use super::priority::Priority;
+use super::shared::Shared;
+use super::signals::ENDING_SIGNALS;
 use super::tree::{self, Children};
-use super::{
-    ALARM_MARGIN, Answer, Certificate, Command, ENDING_SIGNALS, Lease, Loss, Outcome, Shared, wait,
-};
+use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, wait};
 use crate::child::{next_ended, pipe, reap};
 use crate::logger::complain;
 use crate::monotonic::{Alarm, Waker};
