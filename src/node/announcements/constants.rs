@@ -2,7 +2,7 @@
 
 use super::Announcements;
 use crate::council::{
-    AnnouncedPromise, Announcement, Constants, Council, KnownConstants, Relation, Version,
+    AnnouncedPromise, Announcement, Constants, Council, KnownConstants, Relation, Role, Version,
 };
 use crate::node::protocols::Protocols;
 use crate::node::recovery::planned_constants;
@@ -29,10 +29,13 @@ impl Announcements {
         cluster: u64,
         told: KnownConstants,
     ) {
+        // No member knows the constants better than the leader itself.
+        let leads = protocols.council.role() == Role::Leader
+            && self.latest.leader_id == protocols.council.me().id;
         let has_leader = cluster == self.latest.cluster
             && told.id <= self.latest.id
-            && self.names_live_leader(protocols);
-        let is_current = has_leader && told.id == self.latest.id;
+            && (leads || self.names_live_leader(protocols));
+        let is_current = has_leader && !leads && told.id == self.latest.id;
         let Protocols { council, swim, clock, .. } = protocols;
         let before = council.known_constants();
         if cluster == council.record().cluster && (is_current || !has_leader) {

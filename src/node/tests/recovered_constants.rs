@@ -72,6 +72,26 @@ fn member_with_older_constants_learns_the_newer_ones_before_a_recovery() {
     }
 }
 
+/// Host 4 is down while the leader lowers the lease and the drift limit. A member judges its clock by these constants.
+#[test]
+fn leader_does_not_pass_on_the_older_constants_of_a_returning_member() {
+    let (mut cluster, before) = with_changed_constants();
+    let missing = cluster.position(4);
+    cluster.hosts[missing].cut = true;
+    let lowered = Constants { lease_ms: 2_000, drift_ppm: 1_000, ..before };
+    cluster.ask(0, LeaderRequest::Change(lowered));
+    cluster.run(30_000);
+    cluster.hosts[missing].cut = false;
+    cluster.restart_host(4);
+    cluster.run(30_000);
+    cluster.start(6, None);
+    cluster.run(30_000);
+    for host in [1, 4, 6] {
+        let node = &cluster.hosts[cluster.position(host)].node;
+        assert_eq!(node.past().constants.constants, lowered, "host {host}");
+    }
+}
+
 #[test]
 fn recovery_does_not_wait_for_a_promise_that_was_lowered() {
     for host in [1, 3, 5] {
