@@ -9,18 +9,17 @@ use midge::{Duration, Instant};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::SigSet;
-use nix::unistd::{Whence, lseek};
 
 use super::options::{Options, Value};
 use super::response::Broken;
 use super::{Failure, client, connection};
 use crate::child::reap_inherited;
 use crate::job::{
-    Answer, Certificate, Command, Lease, Loss, Outcome, Silence, Wish, Wrapper,
+    Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Silence, Wish, Wrapper,
     default_start_delay, throttled_periods, wait,
 };
 use crate::logger::{self, complain};
-use crate::os::{self, Reason, stdin};
+use crate::os::{self, Reason};
 use crate::socket::{PATH_BYTES, SocketPath};
 use crate::text::parse_decimal;
 
@@ -128,7 +127,7 @@ impl LeasedCommand {
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
-            let input_position = lseek(stdin(), 0, Whence::SeekCur);
+            let input_position = InputPosition::now();
             let periods_before = throttled_periods();
             let ended = self.wrapper.run(&command, lease, held).map_err(|error| {
                 lease.release();
@@ -172,8 +171,12 @@ impl LeasedCommand {
                         Wish::End(signal) => die_of_signal(signal),
                     }
                     (has_run, has_been_late, start) = (true, false, os::now());
-                    // The next run begins its work anew, so it needs the same input. A pipe has no position.
-                    let _ = input_position.map(|it| lseek(stdin(), it, Whence::SeekSet));
+                    if let Err(error) = input_position.restore() {
+                        complain(format_args!(
+                            "cannot open stdin again, so the next run of {command} gets only the rest: {}",
+                            Reason(error)
+                        ));
+                    }
                 }
             }
         }

@@ -24,6 +24,7 @@
 
 mod command;
 mod guard;
+mod input;
 mod lease;
 mod lifeline;
 mod priority;
@@ -45,6 +46,7 @@ use crate::monotonic::Alarm;
 use crate::os;
 
 pub(crate) use command::Command;
+pub(crate) use input::InputPosition;
 pub(crate) use lease::{Answer, Certificate, Lease, Moment};
 pub(crate) use signals::Signals;
 pub(crate) use silence::Silence;

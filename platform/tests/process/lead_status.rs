@@ -117,19 +117,23 @@ fn input_output_arguments_and_environment_are_passed_on() {
 #[test]
 fn command_that_starts_again_gets_the_same_input_from_a_file() {
     let (council, directory) = (council_of_one(), Directory::new());
-    std::fs::write(directory.path("input"), "skipped\nready\n").unwrap();
+    std::fs::write(directory.path("input"), "skipped\nready\nfor the parent\nrest\n").unwrap();
     let mut input = std::fs::File::open(directory.path("input")).unwrap();
     input.read_exact(&mut [0; 8]).unwrap();
     let agent = &council.agents[0];
-    let mut lead = lead(agent, &["--", "sh", "-c", "cat; echo end; exec sleep 1000"]);
-    let (mut lead, lines) = start_until_ready(lead.stdin(input).stderr(Stdio::piped()));
+    let script = "read line; echo $line; echo end; exec sleep 1000";
+    let mut lead = lead(agent, &["--", "sh", "-c", script]);
+    lead.stdin(input.try_clone().unwrap()).stderr(Stdio::piped());
+    let (mut lead, lines) = start_until_ready(&mut lead);
     let mut lines = lines.lines().map(Result::unwrap);
     assert_eq!(lines.next().as_deref(), Some("end"));
+    input.read_exact(&mut [0; 15]).unwrap();
     agent.signal(Signal::SIGSTOP);
     let mut errors = BufReader::new(lead.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert!(errors.any(|line| line.contains("no longer leads")));
     agent.signal(Signal::SIGCONT);
     assert_eq!(lines.next().as_deref(), Some("ready"));
+    assert_eq!(std::io::read_to_string(input).unwrap(), "rest\n", "the parent keeps its position");
 }
 
 /// A container without `CAP_KILL` runs a command that changes its user.
