@@ -222,8 +222,8 @@ impl<const N: usize> fmt::Display for OldVoters<'_, N> {
 impl<const N: usize> Summary<'_, N> {
     /// The constants of this node's council, or of the one that it would found.
     fn constants(&self) -> Constants {
-        let council = self.node.council();
-        if council.has_council() { council.record().state.constants } else { self.voting.constants }
+        let stored = self.node.council().record().state.constants;
+        if self.node.knows_council() { stored } else { self.voting.constants }
     }
 
     fn no_clock(&self) -> NoClock {

@@ -269,9 +269,9 @@ fi"#;
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
 }
 
-/// The command gives up on its write, but the store applies it after three readings that show no claim.
-#[test]
-fn founder_that_leaves_waits_for_a_write_that_has_failed() {
+/// The command gives up on its write, but the store applies it after three readings that show no claim. The node
+/// leaves after the `incident`.
+fn leave_before_late_write(incident: impl FnOnce(&mut Council)) {
     let delays = r#"
 if [ ! -e "$0.claim" ]; then
     [ "$MIDGE_EVENT_KIND" != bootstrap ] || { echo "$MIDGE_EVENT_ID" >"$0.late"; exit 1; }
@@ -281,8 +281,22 @@ fi"#;
     let store = Store::new(&format!("{delays}{REPLACING_COMMAND}"));
     let mut council = Council::start(store.options(&hosts(1)));
     council.agents[0].wait_for_log(&["event=command_failed"]);
+    incident(&mut council);
     leave(&mut council, &[0]);
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
+}
+
+#[test]
+fn founder_that_leaves_waits_for_a_write_that_has_failed() {
+    leave_before_late_write(|_| {});
+}
+
+#[test]
+fn founder_that_leaves_waits_for_a_write_from_before_its_restart() {
+    leave_before_late_write(|council| {
+        wait_until_programs_have_ended(&council.agents[0]);
+        council.restart(&[0]);
+    });
 }
 
 #[test]

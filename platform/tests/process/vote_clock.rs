@@ -7,7 +7,7 @@ use midge::clockbound::{ClockStatus, Layout, Segment};
 
 use crate::electing::{Council, voter, wait_for_probes};
 use crate::founding::{check_makes_no_founding_claim, founding_claim_command};
-use crate::harness::{Agent, Directory, Options, eventually, request};
+use crate::harness::{Agent, Directory, Options, eventually, request, run};
 use crate::writer::{Now, Writer, fresh};
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -120,8 +120,10 @@ fn new_node_is_ready_only_if_its_bound_is_small_enough_for_the_lease() {
         let agent = &council.agents[1];
         agent.wait_for_log(&["event=leader "]);
         eventually("the node knows whether it could vote", || {
-            let status = agent.get("/v1/status")?["council"].clone();
-            if status["awaits_clock"] == awaits_clock { Ok(()) } else { Err(status.to_string()) }
+            let (status, text) = (agent.get("/v1/status")?, run(agent, &["status"]));
+            let is_right = status["council"]["awaits_clock"] == awaits_clock
+                && text.contains("a lease of 2000 ms allows 500 ms") == awaits_clock;
+            if is_right { Ok(()) } else { Err(text) }
         });
     }
 }

@@ -176,6 +176,11 @@ impl FoundingClaim {
             || matches!(self.step, Step::Read | Step::End | Step::Replace)
     }
 
+    /// A run that may write the id of this node has ended without an answer: it has failed, or the agent has restarted.
+    pub(super) fn note_lost_write(&mut self, now: Instant) {
+        self.may_write_until = now + LATE_WRITE_TIME;
+    }
+
     /// Whether the entry may name this node, now or soon, although the last reading did not.
     fn has_open_write(&self) -> bool {
         self.has_begun || self.known.entry.founder == 0 && self.read_at < self.may_write_until
@@ -362,7 +367,7 @@ impl FoundingClaim {
             Some(RunResult { kind, .. }) => {
                 self.has_failed = true;
                 if Run::founds(kind) {
-                    self.may_write_until = now + LATE_WRITE_TIME;
+                    self.note_lost_write(now);
                 }
                 self.known.note_failure(node.council());
                 node.fail_end_check();

@@ -5,7 +5,7 @@ mod moves;
 mod replacement;
 
 use log::Level;
-use midge::council::{Constants, Council, Past, Record, Term};
+use midge::council::{Constants, Council, KnownConstants, Past, Record, Term};
 use midge::node::FoundError;
 use midge::{Address, Instant, Node, node_id};
 
@@ -179,6 +179,9 @@ impl Voting {
             None => new_id(settings.council.bootstrap)?,
         };
         voting.claim.has_begun = id == voting.provisional_id || has_unused_id || offer.id != 0;
+        if id == voting.provisional_id && record.as_ref().is_some_and(|it| it.cluster == 0) {
+            voting.claim.note_lost_write(os::now());
+        }
         Ok((voting, id, record))
     }
 
@@ -260,8 +263,13 @@ impl Voting {
     /// Notes whether the clock and the disk let this node vote.
     fn note_fitness<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let lacks_clock = node.lacks_clock(now);
-        // The lease of the council decides which bound is small enough.
-        self.has_had_clock |= !lacks_clock && node.knows_council();
+        // The lease decides which bound is small enough. A node without a vote learns the present one from a leader,
+        // and from one of the first release only after seconds.
+        let has_heard_lease = || {
+            node.past().constants != KnownConstants::NONE && node.leader(now, None).leader.is_some()
+        };
+        let knows_lease = || node.council().has_vote() || has_heard_lease();
+        self.has_had_clock = self.has_had_clock || !lacks_clock && knows_lease();
         if lacks_clock || self.trouble().is_some_and(|it| it != Trouble::Slow) {
             self.replacement.note_fault(now);
         }
