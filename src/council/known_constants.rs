@@ -23,6 +23,12 @@ impl KnownConstants {
     pub(crate) fn is_valid(&self) -> bool {
         self.id.term > Term::ZERO && self.constants.are_valid()
     }
+
+    /// Whether these are of the same version as the `other` ones, but have a raised lease or drift limit.
+    pub(crate) fn raises(&self, other: Self) -> bool {
+        self.id == other.id
+            && raised_within_promise(other.constants, self.constants) != other.constants
+    }
 }
 
 /// The `seq` of an [`AnnouncedPromise`] whose version is not known.

@@ -36,8 +36,12 @@ impl Announcements {
             && told.id <= self.latest.id
             && (leads || self.names_live_leader(protocols));
         let is_current = has_leader && !leads && told.id == self.latest.id;
+        let before = protocols.council.known_constants();
+        // A member that has been away may have raised them. But the answers of an old leader can be newer than its
+        // announcement.
+        let is_raised = is_current && told.raises(before) && !self.has_old_leader(protocols);
+        let told = if is_raised { before } else { told };
         let Protocols { council, swim, clock, .. } = protocols;
-        let before = council.known_constants();
         if cluster == council.record().cluster && (is_current || !has_leader) {
             council.handle_constants(told, is_current);
         } else if council.relation_to(cluster, told.id.term) == Relation::Successor {

@@ -1,7 +1,7 @@
 //! The constants with which a member recovers its council.
 
 use super::*;
-use crate::council::{Changes, NOBODY, Past};
+use crate::council::{Changes, KnownConstants, NOBODY, Past};
 use crate::node::recovery::planned_constants;
 
 /// Hosts 1 to 3 have had votes, and hosts 4 and 5 never had one. Host 1 changes the constants as the only voter.
@@ -89,6 +89,31 @@ fn leader_does_not_pass_on_the_older_constants_of_a_returning_member() {
     for host in [1, 4, 6] {
         let node = &cluster.hosts[cluster.position(host)].node;
         assert_eq!(node.past().constants.constants, lowered, "host {host}");
+    }
+}
+
+/// A member that returns hears of the present version before it knows that the leader is alive. So it raises these
+/// constants by its own, and may tell that result to others.
+#[test]
+fn member_beside_a_leader_keeps_the_lowest_constants_of_the_present_version() {
+    let (mut cluster, present) = with_changed_constants();
+    let (now, at) = (cluster.now, cluster.position(4));
+    let Node { announcements, protocols, .. } = &mut *cluster.hosts[at].node;
+    let (known, council) =
+        (protocols.council.known_constants(), protocols.council.record().cluster);
+    let lower = Constants { drift_ppm: 1_000, ..present };
+    for (told, expected) in [
+        (Constants { lease_ms: 2_900, ..present }, present),
+        (Constants { drift_ppm: 9_000, ..present }, present),
+        (lower, lower),
+    ] {
+        announcements.handle_constants(
+            protocols,
+            now,
+            council,
+            KnownConstants { constants: told, ..known },
+        );
+        assert_eq!(protocols.council.known_constants().constants, expected);
     }
 }
 
