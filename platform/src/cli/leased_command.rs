@@ -101,6 +101,7 @@ impl LeasedCommand {
     pub(super) fn run(&self, lease: &mut dyn Lease, purpose: Purpose) -> Result<(), Failure> {
         let api = Variable::<{ PATH_BYTES + 16 }>::new(format_args!("MIDGE_API={}", self.path));
         let (mut has_run, mut has_been_late) = (false, false);
+        let mut first_position = None;
         // Since when the command has not run.
         let mut start = os::now();
         // The newest fencing token, and when the command may start with it.
@@ -127,7 +128,7 @@ impl LeasedCommand {
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
-            let input_position = InputPosition::now();
+            let input_position = *first_position.get_or_insert_with(InputPosition::now);
             let periods_before = throttled_periods();
             let ended = self.wrapper.run(&command, lease, held).map_err(|error| {
                 lease.release();
@@ -171,12 +172,7 @@ impl LeasedCommand {
                         Wish::End(signal) => die_of_signal(signal),
                     }
                     (has_run, has_been_late, start) = (true, false, os::now());
-                    if let Err(error) = input_position.restore() {
-                        complain(format_args!(
-                            "cannot open stdin again, so the next run of {command} gets only the rest: {}",
-                            Reason(error)
-                        ));
-                    }
+                    input_position.restore();
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! A command that starts again begins its work anew, so it needs the same input as before.
 
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, open};
+use nix::fcntl::{FcntlArg, OFlag, fcntl, open};
 use nix::libc;
 use nix::sys::stat::Mode;
 use nix::unistd::{Whence, dup2_stdin, lseek};
@@ -9,7 +9,7 @@ use nix::unistd::{Whence, dup2_stdin, lseek};
 use crate::os::stdin;
 
 /// A position in the standard input. `None` = the input has no positions, as with a pipe or a terminal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct InputPosition(Option<libc::off_t>);
 
 impl InputPosition {
@@ -17,15 +17,18 @@ impl InputPosition {
         Self(lseek(stdin(), 0, Whence::SeekCur).ok())
     }
 
-    /// Returns to this position. This process opens the file anew for that, because its parent shares the present
-    /// position, and may still read from there.
-    ///
-    /// # Errors
-    /// This process may not open the file, or no descriptor is left.
-    pub(crate) fn restore(self) -> Result<(), Errno> {
-        let Some(position) = self.0.filter(|_| self != Self::now()) else { return Ok(()) };
-        let file = open(c"/proc/self/fd/0", OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty())?;
-        lseek(&file, position, Whence::SeekSet)?;
-        dup2_stdin(&file)
+    /// Returns to this position. The parent of this process shares the present one, and may still read from there. So
+    /// this process opens the file anew, if it may.
+    pub(crate) fn restore(self) {
+        let Some(position) = self.0 else { return };
+        let _ = reopen();
+        // This cannot fail, because the same file has had this position.
+        let _ = lseek(stdin(), position, Whence::SeekSet);
     }
+}
+
+fn reopen() -> Result<(), Errno> {
+    let flags = OFlag::from_bits_truncate(fcntl(stdin(), FcntlArg::F_GETFL)?);
+    let kept = flags & (OFlag::O_ACCMODE | OFlag::O_APPEND);
+    dup2_stdin(open(c"/proc/self/fd/0", kept | OFlag::O_CLOEXEC, Mode::empty())?)
 }
