@@ -107,18 +107,20 @@ fn restarted_voter_is_not_ready_without_the_required_clock() {
     });
 }
 
-/// A bound of 600 ms is small enough for the lease of the first council, but not for that of the second one.
+/// A bound of 600 ms is small enough for the first lease that the node hears of, but not for the second one.
 #[test]
 fn new_node_is_ready_only_if_its_bound_is_small_enough_for_the_lease() {
     let clocks = Clocks::start();
     let segment = fresh(Layout::V2, Now::read(), HOUR_NS);
     clocks.writers[1].update(&Segment { bound_ns: 600_000_000, ..segment });
-    for (lease, awaits_clock) in [("--lease=4000", false), ("--lease=2000", true)] {
-        let mut council = Council::found(1, &["--state-dir=STATE", lease]);
-        let join = vec![council.agents[0].addr().to_string()];
-        council.join(vec![Options { join, ..voter(&["--require-clockbound", &clocks.option()]) }]);
-        let agent = &council.agents[1];
-        agent.wait_for_log(&["event=leader "]);
+    let mut council = Council::found(1, &["--state-dir=STATE", "--lease=4000"]);
+    council.leader_after(0);
+    let join = vec![council.agents[0].addr().to_string()];
+    council.join(vec![Options { join, ..voter(&["--require-clockbound", &clocks.option()]) }]);
+    let agent = &council.agents[1];
+    agent.wait_for_log(&["event=leader "]);
+    for (lease, awaits_clock) in [("lease_ms=4000", false), ("lease_ms=2000", true)] {
+        run(&council.agents[0], &["config", "set", "heartbeat_ms=500", lease]);
         eventually("the node knows whether it could vote", || {
             let (status, text) = (agent.get("/v1/status")?, run(agent, &["status"]));
             let is_right = status["council"]["awaits_clock"] == awaits_clock

@@ -5,9 +5,9 @@ mod moves;
 mod replacement;
 
 use log::Level;
-use midge::council::{Constants, Council, KnownConstants, Past, Record, Term};
+use midge::council::{Constants, Council, Past, Record, Term};
 use midge::node::FoundError;
-use midge::{Address, Instant, Node, node_id};
+use midge::{Address, Duration, Instant, Node, node_id};
 
 use self::moves::past_with_news;
 use self::replacement::Replacement;
@@ -25,6 +25,10 @@ use crate::helper;
 use crate::logger::say;
 use crate::os;
 use crate::poll::Poll;
+
+/// The lease decides which bound of the clock is small enough. A node without a vote may begin with a wrong lease: that
+/// of its file, of a member that has been away, or the default. It knows the present one after this time.
+const TIME_TO_LEARN_LEASE: Duration = Duration::from_secs(60);
 
 pub(super) struct Voting {
     file: Option<CouncilFile>,
@@ -263,13 +267,10 @@ impl Voting {
     /// Notes whether the clock and the disk let this node vote.
     fn note_fitness<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let lacks_clock = node.lacks_clock(now);
-        // The lease decides which bound is small enough. A node without a vote learns the present one from a leader,
-        // and from one of the first release only after seconds.
-        let has_heard_lease = || {
-            node.past().constants != KnownConstants::NONE && node.leader(now, None).leader.is_some()
-        };
-        let knows_lease = || node.council().has_vote() || has_heard_lease();
-        self.has_had_clock = self.has_had_clock || !lacks_clock && knows_lease();
+        let since = self.note_council(now, node);
+        let knows_lease = node.council().has_vote()
+            || node.knows_council() && now.since(since) >= TIME_TO_LEARN_LEASE;
+        self.has_had_clock |= !lacks_clock && knows_lease;
         if lacks_clock || self.trouble().is_some_and(|it| it != Trouble::Slow) {
             self.replacement.note_fault(now);
         }
