@@ -216,7 +216,7 @@ fn voter_has_no_new_constants_to_store_after_an_upgrade() {
     let disk = cluster.remove(0).disk;
     cluster.start(1, disk.as_ref());
     cluster.hosts[0].node.restore_past(cluster.now, &Past::NONE);
-    assert_eq!(cluster.hosts[0].node.past().constants, crate::council::KnownConstants::NONE);
+    assert_eq!(cluster.hosts[0].node.past().constants, KnownConstants::NONE);
 }
 
 /// A client may rely on the longer promise, and this node may have to recover the council once more.
