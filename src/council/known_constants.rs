@@ -24,10 +24,13 @@ impl KnownConstants {
         self.id.term > Term::ZERO && self.constants.are_valid()
     }
 
-    /// Whether these are of the same version as the `other` ones, but have a raised lease or drift limit.
-    pub(crate) fn raises(&self, other: Self) -> bool {
-        self.id == other.id
-            && raised_within_promise(other.constants, self.constants) != other.constants
+    /// These constants, but with the lease of the `other` ones if that is shorter, and of the same version.
+    pub(crate) fn with_shorter_lease_of(mut self, other: Self) -> Self {
+        let Constants { lease_ms, heartbeat_ms, .. } = other.constants;
+        if self.id == other.id && lease_ms < self.constants.lease_ms {
+            self.constants = Constants { lease_ms, heartbeat_ms, ..self.constants };
+        }
+        self
     }
 }
 

@@ -37,10 +37,10 @@ impl Announcements {
             && (leads || self.names_live_leader(protocols));
         let is_current = has_leader && !leads && told.id == self.latest.id;
         let before = protocols.council.known_constants();
-        // A member that has been away may have raised them. But the answers of an old leader can be newer than its
-        // announcement.
-        let is_raised = is_current && told.raises(before) && !self.has_old_leader(protocols);
-        let told = if is_raised { before } else { told };
+        // A member that has been away may have raised the lease. But the answers of an old leader can be newer than its
+        // announcement. A greater drift limit always counts: a voter may have it from a version that is just committed.
+        let may_be_raised = is_current && !self.has_old_leader(protocols);
+        let told = if may_be_raised { told.with_shorter_lease_of(before) } else { told };
         let Protocols { council, swim, clock, .. } = protocols;
         if cluster == council.record().cluster && (is_current || !has_leader) {
             council.handle_constants(told, is_current);

@@ -93,19 +93,20 @@ fn leader_does_not_pass_on_the_older_constants_of_a_returning_member() {
 }
 
 /// A member that returns hears of the present version before it knows that the leader is alive. So it raises these
-/// constants by its own, and may tell that result to others.
+/// constants by its own, and may tell that result to others. A recovery needs a raised drift limit all the same.
 #[test]
-fn member_beside_a_leader_keeps_the_lowest_constants_of_the_present_version() {
+fn member_beside_a_leader_keeps_the_shortest_lease_of_the_present_version() {
     let (mut cluster, present) = with_changed_constants();
     let (now, at) = (cluster.now, cluster.position(4));
     let Node { announcements, protocols, .. } = &mut *cluster.hosts[at].node;
     let (known, council) =
         (protocols.council.known_constants(), protocols.council.record().cluster);
-    let lower = Constants { drift_ppm: 1_000, ..present };
+    let drifting = Constants { drift_ppm: 9_000, ..present };
+    let shorter = Constants { lease_ms: 2_000, ..present };
     for (told, expected) in [
         (Constants { lease_ms: 2_900, ..present }, present),
-        (Constants { drift_ppm: 9_000, ..present }, present),
-        (lower, lower),
+        (Constants { lease_ms: 2_900, ..drifting }, drifting),
+        (shorter, shorter),
     ] {
         announcements.handle_constants(
             protocols,
