@@ -128,7 +128,7 @@ impl LeasedCommand {
             let token = Variable::<32>::new(format_args!("MIDGE_TOKEN={}", held.0));
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
-            let input_position = *first_position.get_or_insert_with(InputPosition::now);
+            first_position.get_or_insert_with(InputPosition::now).restore();
             let periods_before = throttled_periods();
             let ended = self.wrapper.run(&command, lease, held).map_err(|error| {
                 lease.release();
@@ -172,7 +172,6 @@ impl LeasedCommand {
                         Wish::End(signal) => die_of_signal(signal),
                     }
                     (has_run, has_been_late, start) = (true, false, os::now());
-                    input_position.restore();
                 }
             }
         }

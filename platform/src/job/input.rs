@@ -6,10 +6,11 @@ use nix::libc;
 use nix::sys::stat::Mode;
 use nix::unistd::{Whence, dup2_stdin, lseek};
 
-use crate::os::stdin;
+use crate::logger::complain;
+use crate::os::{Reason, stdin};
 
 /// A position in the standard input. `None` = the input has no positions, as with a pipe or a terminal.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InputPosition(Option<libc::off_t>);
 
 impl InputPosition {
@@ -20,8 +21,13 @@ impl InputPosition {
     /// Returns to this position. The parent of this process shares the present one, and may still read from there. So
     /// this process opens the file anew, if it may.
     pub(crate) fn restore(self) {
-        let Some(position) = self.0 else { return };
-        let _ = reopen();
+        let Some(position) = self.0.filter(|_| self != Self::now()) else { return };
+        if let Err(error) = reopen() {
+            complain(format_args!(
+                "cannot open stdin again ({}), so midge rewinds it, also for other processes that read it",
+                Reason(error)
+            ));
+        }
         // This cannot fail, because the same file has had this position.
         let _ = lseek(stdin(), position, Whence::SeekSet);
     }
