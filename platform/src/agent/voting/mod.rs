@@ -27,7 +27,8 @@ use crate::os;
 use crate::poll::Poll;
 
 /// The lease decides which bound of the clock is small enough. A node without a vote may begin with a wrong lease: that
-/// of its file, of a member that has been away, or the default. It knows the present one after this time.
+/// of its file, of a member that has been away, or the default. It knows the present one this long after it has
+/// first heard of a leader.
 const TIME_TO_LEARN_LEASE: Duration = Duration::from_secs(60);
 
 pub(super) struct Voting {
@@ -43,6 +44,8 @@ pub(super) struct Voting {
     has_seen_commit: bool,
     /// Since the agent's start, the node has had the clock that it needs in its council, or has needed none.
     has_had_clock: bool,
+    /// See [`TIME_TO_LEARN_LEASE`].
+    knows_lease_at: Instant,
     replacement: Replacement,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
     had_council: bool,
@@ -98,6 +101,7 @@ impl Voting {
             provisional_id: 0,
             has_seen_commit: false,
             has_had_clock: false,
+            knows_lease_at: Instant::FAR_FUTURE,
             replacement: Replacement::new(os::now()),
             had_council: false,
             is_away: false,
@@ -267,9 +271,10 @@ impl Voting {
     /// Notes whether the clock and the disk let this node vote.
     fn note_fitness<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let lacks_clock = node.lacks_clock(now);
-        let since = self.note_council(now, node);
-        let knows_lease = node.council().has_vote()
-            || node.knows_council() && now.since(since) >= TIME_TO_LEARN_LEASE;
+        if self.knows_lease_at == Instant::FAR_FUTURE && node.leader(now, None).leader.is_some() {
+            self.knows_lease_at = now + TIME_TO_LEARN_LEASE;
+        }
+        let knows_lease = node.council().has_vote() || now >= self.knows_lease_at;
         self.has_had_clock |= !lacks_clock && knows_lease;
         if lacks_clock || self.trouble().is_some_and(|it| it != Trouble::Slow) {
             self.replacement.note_fault(now);
