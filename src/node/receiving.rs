@@ -194,7 +194,7 @@ impl<const N: usize> Node<N> {
             announcements.adopt_memory(protocols, now);
         }
         if let Some(told) = added {
-            announcements.handle_constants(protocols, now, cluster, told);
+            announcements.handle_constants(protocols, now, (from, cluster), told);
         }
     }
 
@@ -216,7 +216,7 @@ impl<const N: usize> Node<N> {
             && latest.leader() == Some(from);
         if leads && is_own_leader {
             council.note_confirmed_lease(announcements.asked_at());
-            announcements.handle_answered_constants(protocols, now, answer.constants);
+            announcements.handle_answered_constants(protocols, now, from, answer.constants);
         }
         // A leader that still needs the founding claim adds its announcement.
         if leads && !is_confirmed && self.needs_lease_as_sign(now) {

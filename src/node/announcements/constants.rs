@@ -1,6 +1,7 @@
 //! The constants of the council travel with its announcements.
 
 use super::Announcements;
+use crate::address::Address;
 use crate::council::{
     AnnouncedPromise, Announcement, Constants, Council, KnownConstants, Relation, Role, Version,
 };
@@ -21,12 +22,12 @@ pub(super) fn note_promise(council: &mut Council, announcement: &Announcement, i
 }
 
 impl Announcements {
-    /// Handles the constants that have come with an announcement of this `cluster`.
+    /// Handles the constants that a member has sent with an announcement of this `cluster`.
     pub(in crate::node) fn handle_constants<const N: usize>(
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
-        cluster: u64,
+        (from, cluster): (Address, u64),
         told: KnownConstants,
     ) {
         // No member knows the constants better than the leader itself.
@@ -37,9 +38,10 @@ impl Announcements {
             && (leads || self.names_live_leader(protocols));
         let is_current = has_leader && !leads && told.id == self.latest.id;
         let before = protocols.council.known_constants();
-        // A member that has been away may have raised the lease. But the answers of an old leader can be newer than its
-        // announcement. A greater drift limit always counts: a voter may have it from a version that is just committed.
-        let may_be_raised = is_current && !self.has_old_leader(protocols);
+        // A member that has been away may have raised the lease. But the record of a voter and the answers of an old
+        // leader can be newer than the announcement. A greater drift limit always counts: a recovery needs it.
+        let may_be_newer = self.latest.addresses.contains(&from) || self.has_old_leader(protocols);
+        let may_be_raised = is_current && !may_be_newer;
         let told = if may_be_raised { told.with_shorter_lease_of(before) } else { told };
         let Protocols { council, swim, clock, .. } = protocols;
         if cluster == council.record().cluster && (is_current || !has_leader) {
@@ -70,6 +72,7 @@ impl Announcements {
         &mut self,
         protocols: &mut Protocols<N>,
         now: Instant,
+        leader: Address,
         constants: Constants,
     ) {
         if self.has_old_leader(protocols) {
@@ -77,7 +80,8 @@ impl Announcements {
             let Announcement { cluster, id, promise_ms, .. } = self.latest;
             let constants =
                 Constants { promise_ms: promise_ms.max(constants.promise_ms), ..constants };
-            self.handle_constants(protocols, now, cluster, KnownConstants { id, constants });
+            let told = KnownConstants { id, constants };
+            self.handle_constants(protocols, now, (leader, cluster), told);
         }
     }
 

@@ -95,27 +95,42 @@ fn leader_does_not_pass_on_the_older_constants_of_a_returning_member() {
 /// A member that returns hears of the present version before it knows that the leader is alive. So it raises these
 /// constants by its own, and may tell that result to others. A recovery needs a raised drift limit all the same.
 #[test]
-fn member_beside_a_leader_keeps_the_shortest_lease_of_the_present_version() {
+fn member_beside_a_leader_takes_no_longer_lease_from_another_member() {
     let (mut cluster, present) = with_changed_constants();
     let (now, at) = (cluster.now, cluster.position(4));
     let Node { announcements, protocols, .. } = &mut *cluster.hosts[at].node;
-    let (known, council) =
-        (protocols.council.known_constants(), protocols.council.record().cluster);
+    let known = protocols.council.known_constants();
+    let sender = (address(5), protocols.council.record().cluster);
     let drifting = Constants { drift_ppm: 9_000, ..present };
     let shorter = Constants { lease_ms: 2_000, ..present };
-    for (told, expected) in [
+    for (constants, expected) in [
         (Constants { lease_ms: 2_900, ..present }, present),
         (Constants { lease_ms: 2_900, ..drifting }, drifting),
         (shorter, shorter),
     ] {
-        announcements.handle_constants(
-            protocols,
-            now,
-            council,
-            KnownConstants { constants: told, ..known },
-        );
+        let told = KnownConstants { constants, ..known };
+        announcements.handle_constants(protocols, now, sender, told);
         assert_eq!(protocols.council.known_constants().constants, expected);
     }
+}
+
+/// The leader is lost before it has announced the change, so the other voters tell of it with the earlier version.
+#[test]
+fn member_learns_a_raised_lease_from_the_voters_of_a_lost_leader() {
+    let mut cluster = Cluster::founded(4);
+    cluster.run(60_000);
+    let before = cluster.hosts[0].node.council().record().state.constants;
+    let raised = Changes { lease_ms: Some(2_800), drift_ppm: Some(5_000), ..Changes::default() };
+    cluster.ask(0, LeaderRequest::Change(raised.apply_to(&before)));
+    let voters = cluster.voters(0);
+    cluster.hosts[0].cut = true;
+    let heard = |cluster: &Cluster| {
+        let members = cluster.hosts.iter().filter(|host| !voters.contains(&host.number()));
+        let mut planned = members.map(|host| host.node.constants_for_recovery(Constants::DEFAULT));
+        planned.find(|constants| constants.drift_ppm == 5_000)
+    };
+    cluster.run_until("a member hears of the change", |cluster| heard(cluster).is_some());
+    assert_eq!(heard(&cluster).unwrap().lease_ms, 2_800);
 }
 
 #[test]
