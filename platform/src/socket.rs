@@ -171,24 +171,19 @@ impl SocketPaths {
         Self { first: SocketPath([path, "", "", ""]), second: None }
     }
 
-    /// The directory that the agent creates if it is missing. `None` with `--api PATH`: there, a missing directory may
-    /// be a typing error, so the agent reports it instead.
-    pub(crate) fn own_directory(&self) -> Option<&'static CStr> {
-        // The default path has several parts, and a path from `--api` has only one.
-        let is_given = self.first.0[1].is_empty();
-        (!is_given).then_some(c"/run/midge")
-    }
-
     /// The paths if the user does not give `--api`: first `/run/midge/CLUSTER.sock`, then
     /// `$XDG_RUNTIME_DIR/midge-CLUSTER.sock` if that variable is set.
     pub(crate) fn defaults(cluster: &'static str, runtime_directory: Option<&'static str>) -> Self {
         let directory = runtime_directory.filter(|directory| !directory.is_empty());
         Self {
-            first: SocketPath(["/run/midge/", cluster, ".sock", ""]),
+            first: SocketPath([DEFAULT_DIRECTORY, cluster, ".sock", ""]),
             second: directory.map(|path| SocketPath([path, "/midge-", cluster, ".sock"])),
         }
     }
 }
+
+/// The directory of the socket if the user gives no `--api`.
+const DEFAULT_DIRECTORY: &str = "/run/midge/";
 
 /// A path in up to four parts. Unused parts are empty.
 #[derive(Clone, Copy, Debug)]
@@ -197,6 +192,15 @@ pub(crate) struct SocketPath([&'static str; 4]);
 impl SocketPath {
     /// Stands for "no API socket", and is displayed as `none`.
     pub(crate) const NONE: Self = Self(["none", "", "", ""]);
+
+    /// The directory that the agent creates if it is missing. `None` with `--api PATH`: there, a missing directory may
+    /// be a typing error, so the agent reports it instead.
+    pub(crate) fn own_directory(self) -> Option<CPath> {
+        // The default path has several parts, and a path from `--api` has only one.
+        let [directory, cluster, ..] = self.0;
+        let is_default = directory == DEFAULT_DIRECTORY && !cluster.is_empty();
+        is_default.then(|| self.c_path()).flatten().map(|path| directory_of(&path))
+    }
 
     /// The joined path, or `None` if it is too long for a socket.
     pub(crate) fn c_path(self) -> Option<CPath> {

@@ -3,7 +3,7 @@
 use log::Level;
 use midge::{Address, Duration, Instant};
 
-use super::api_socket::ApiListener;
+use super::api_socket::{self, ApiListener};
 use super::{API, CAPACITY, StartError, fill_random, log_lines};
 use crate::api::events::Events;
 use crate::api::{About, Api, Counters};
@@ -11,6 +11,7 @@ use crate::http::{BindError, Buffers, LISTENERS, Server};
 use crate::logger::say;
 use crate::os;
 use crate::poll::{Event, Poll};
+use crate::socket::SocketPath;
 
 /// The shortest time between two lines in the log about refused clients.
 const REFUSALS_INTERVAL: Duration = Duration::from_secs(60);
@@ -41,6 +42,7 @@ pub(super) struct ApiServer<'m> {
     pub(super) is_ready: bool,
     /// The number of refused clients in the last log line about them, and when the next such line may follow.
     refusals_logged: (u64, Instant),
+    socket_path: SocketPath,
     /// When to check next whether the file of the socket is still there.
     socket_check_at: Instant,
     /// The log has said that the socket is missing.
@@ -50,7 +52,7 @@ pub(super) struct ApiServer<'m> {
 impl<'m> ApiServer<'m> {
     #[inline(never)]
     pub(super) fn new(
-        listeners: [Option<ApiListener>; LISTENERS],
+        (listeners, socket_path): ([Option<ApiListener>; LISTENERS], SocketPath),
         (buffers, events): (&'m mut Buffers, &'m mut Events),
         poll: &Poll,
         bound: Address,
@@ -68,6 +70,7 @@ impl<'m> ApiServer<'m> {
             counters: Counters::default(),
             is_ready: false,
             refusals_logged: (0, Instant::ZERO),
+            socket_path,
             socket_check_at: Instant::ZERO,
             has_lost_socket: false,
         })
@@ -96,7 +99,7 @@ impl<'m> ApiServer<'m> {
             return;
         }
         self.socket_check_at = now + SOCKET_CHECK_INTERVAL;
-        let restored = match socket.renew() {
+        let restored = match api_socket::renew(socket, self.socket_path) {
             Ok(None) => return,
             Ok(Some(new)) => self
                 .server
@@ -112,7 +115,7 @@ impl<'m> ApiServer<'m> {
             Err(error) => say(
                 Level::Warn,
                 format_args!(
-                    "api=missing note=\"its socket was removed; the agent keeps trying: {error}\""
+                    "api=missing note=\"its socket was removed, so midge lead runs no job here; the agent keeps trying: {error}\""
                 ),
             ),
         }

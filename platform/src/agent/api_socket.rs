@@ -1,7 +1,6 @@
 //! The sockets on which the API listens, and the choice of a path for the Unix socket.
 
 use core::fmt;
-use std::ffi::CStr;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use midge::Address;
@@ -97,7 +96,7 @@ pub(super) fn bind(
     paths: &SocketPaths,
     access: Access,
 ) -> Result<(UnixSocket, SocketPath), StartError> {
-    let made = paths.own_directory().map_or(Ok(()), make_directory);
+    let made = make_own_directory(paths.first).map_err(NoSocket::Obstacle);
     let error = match made.and_then(|()| bind_at(&paths.first, access)) {
         Ok(socket) => return Ok((socket, paths.first)),
         Err(error) => error,
@@ -114,10 +113,19 @@ pub(super) fn bind(
     Err(StartError::Api(paths.first, error))
 }
 
-fn make_directory(path: &CStr) -> Result<(), NoSocket> {
-    match mkdir(path, Mode::from_bits_truncate(0o755)) {
+/// Like [`UnixSocket::renew`], but also makes the default directory again.
+pub(super) fn renew(
+    socket: &UnixSocket,
+    path: SocketPath,
+) -> Result<Option<UnixSocket>, BindError> {
+    socket.renew().or_else(|_| make_own_directory(path).and_then(|()| socket.renew()))
+}
+
+fn make_own_directory(socket: SocketPath) -> Result<(), BindError> {
+    let Some(directory) = socket.own_directory() else { return Ok(()) };
+    match mkdir(directory.as_c_str(), Mode::from_bits_truncate(0o755)) {
         Ok(()) | Err(Errno::EEXIST) => Ok(()),
-        Err(error) => Err(NoSocket::Obstacle(BindError::Directory(error))),
+        Err(error) => Err(BindError::Directory(error)),
     }
 }
 

@@ -170,7 +170,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(!voting.is_durable());
     Ok(Driver {
         settings,
-        api: ApiServer::new(listeners, (buffers, events), &poll, bound)?,
+        api: ApiServer::new((listeners, api), (buffers, events), &poll, bound)?,
         poll,
         node,
         locks,

@@ -17,7 +17,7 @@ impl Silence {
         match self {
             Self::NoAnswer => "the agent does not answer",
             Self::OtherProgram => "this is no answer of a midge agent; check the path of --api",
-            Self::NoAgent => "the agent has ended",
+            Self::NoAgent => "the agent has ended, or its socket was removed",
             Self::NoAccess => "this user may not use the API of the agent",
             Self::NoConnection => "there is no connection to the agent",
         }

@@ -4,13 +4,15 @@ use std::fs;
 use std::io::Read;
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::unistd::geteuid;
 
 use crate::harness::{
-    Agent, Directory, Options, cluster, command, eventually, midge, request, stderr, stdout,
-    wait_for_one_view,
+    Agent, Directory, Options, Running, binary, cluster, command, eventually, midge, request, skip,
+    stderr, stdout, wait_for_one_view, without_variables,
 };
 
 /// Runs `midge agent` with these arguments until it ends. Returns its exit status, and what it wrote to stderr.
@@ -345,6 +347,23 @@ fn removed_socket_is_made_again_and_stays_locked() {
         assert_eq!(fs::metadata(api).unwrap().permissions(), mode);
         assert!(fs::File::open(&lock).unwrap().try_lock().is_err(), "{files:?}");
     }
+}
+
+/// A leader without its socket would run no job. The agent has a `/run` of its own.
+#[test]
+fn removed_default_directory_of_the_socket_is_made_again() {
+    if !geteuid().is_root() {
+        return skip("service-limits");
+    }
+    let script =
+        r#"mount -t tmpfs tmpfs /run && exec "$0" agent --bind 127.0.0.1:0 --cluster removed"#;
+    let mut unshare = without_variables("unshare");
+    unshare.args(["--mount", "sh", "-c", script]).arg(binary()).stderr(Stdio::null());
+    let agent = Running::start(&mut unshare);
+    let api = PathBuf::from(format!("/proc/{}/root/run/midge/removed.sock", agent.id()));
+    eventually("the agent answers", || request(&api, "GET", "/healthz"));
+    fs::remove_dir_all(api.parent().unwrap()).unwrap();
+    eventually("the agent answers again", || request(&api, "GET", "/healthz"));
 }
 
 #[test]
