@@ -466,6 +466,10 @@ impl Announcements {
             return;
         }
         self.led_at = now;
+        if council.announcement().is_some() {
+            // As for a member that hears a live leader, the committed constants replace a promise without a version.
+            self.told.promise_ms = 0;
+        }
         if council.committed() != self.latest.id
             && let Some(announcement) = council.announcement()
         {

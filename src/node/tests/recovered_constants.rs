@@ -309,3 +309,23 @@ fn leader_ignores_the_promise_of_a_member_that_knows_no_leader() {
         assert_eq!(planned.promise_ms, 3_000, "{seq}");
     }
 }
+
+/// A voter hears of a promise without a version while nobody leads, and is then elected.
+#[test]
+fn leader_forgets_a_promise_that_it_has_heard_of_before_its_election() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let mut outdated = cluster.hosts[0].node.announcement().clone();
+    (outdated.leader_id, outdated.promise_ms, outdated.id.seq) = (NOBODY, 45_000, 0);
+    cluster.remove(0);
+    cluster.walls.push([2, 3]);
+    cluster.run(30_000);
+    for (at, other) in [(0, address(3)), (1, address(2))] {
+        let told = Announcement { addresses: [other].into_iter().collect(), ..outdated.clone() };
+        cluster.hosts[at].node.handle_announcement(cluster.now, other, told, None);
+    }
+    cluster.walls.clear();
+    cluster.run(60_000);
+    let node = &cluster.hosts[cluster.leader().unwrap()].node;
+    assert_eq!(node.constants_for_recovery(Constants::DEFAULT).promise_ms, 3_000);
+}
