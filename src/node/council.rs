@@ -112,9 +112,14 @@ impl<const N: usize> Node<N> {
     /// `voter=never`.
     #[must_use]
     pub fn is_spare(&self) -> bool {
+        !self.protocols.council.has_vote() && self.knows_council() && !self.declines_vote()
+    }
+
+    /// Whether this node has the tag `voter=never`.
+    #[must_use]
+    pub fn declines_vote(&self) -> bool {
         let Protocols { council, swim, .. } = &self.protocols;
-        let declines = || swim.member(council.me().address).is_some_and(|it| must_not_vote(&it));
-        !council.has_vote() && self.knows_council() && !declines()
+        swim.member(council.me().address).is_some_and(|it| must_not_vote(&it))
     }
 
     /// The council as this node knows it.

@@ -7,6 +7,7 @@
 use core::fmt;
 
 use log::Level;
+use midge::council::Now;
 use midge::node::WithParts;
 use midge::{Address, Duration, Event, Instant, Node, lock};
 use nix::errno::Errno;
@@ -331,6 +332,7 @@ impl<E: Embedder> Driver<'_, E> {
             ready: *is_ready
                 && !voting.awaits_disk
                 && !voting.awaits_clock
+                && !voting.awaits_council
                 && !voting.awaits_replacement,
             now,
         };
@@ -478,6 +480,7 @@ impl<E: Embedder> Driver<'_, E> {
         let now = os::now();
         let former = self.joining.former_address();
         self.voting.run(now, &self.poll, self.joining.state_dir(), former, self.node);
+        self.voting.note_fitness(&Now { mono: now, window: self.clock.time.window() }, self.node);
         // A node that has moved may have a vote only at its former address. Then the disk keeps the record with that
         // vote. The node's new record stays in memory, and does not wait for the disk.
         let no_record_waits = self.node.poll_persist().is_none() || self.voting.is_away_from_vote();

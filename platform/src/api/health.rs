@@ -54,6 +54,9 @@ impl<const N: usize> Api<'_, N> {
             _ if status.seeds.is_empty() && self.seeds.is_waiting() => {
                 "not joined yet: waiting for --join-file or --join-cmd"
             }
+            _ if self.voting.awaits_council && status.joined => {
+                "this node may have to replace a voter, but has not found the council; see: midge status"
+            }
             _ => "not joined yet: no seed has accepted this node; see the log",
         };
         reply.error(StatusCode::NotReady, content, &why);

@@ -214,6 +214,7 @@ impl<const N: usize> Api<'_, N> {
     pub(super) fn write_council(&self, page: &mut TextBuffer<'_>, in_json: bool) {
         let council = self.node.council();
         let expects_council = self.node.is_founding()
+            || self.voting.awaits_council
             || council.ended().is_some()
             || self.node.remembering_member().is_some();
         if in_json && !self.node.knows_council() && !expects_council {

@@ -105,6 +105,10 @@ pub struct VotingStatus {
     pub awaits_disk: bool,
     /// This node has or may get a vote, and has not had the bounded clock that it needs since its start.
     pub awaits_clock: bool,
+    /// The constants by which `awaits_clock` judges the clock. Members may have told of a longer lease since.
+    pub clock_constants: Constants,
+    /// This node may get a vote, and has not found a council since its start, although its fleet should have one.
+    pub awaits_council: bool,
     /// This node was a voter before its restart, and the leader has not replaced that voter yet.
     pub awaits_replacement: bool,
     /// The agent has the option `--keep-vote`.
@@ -222,6 +226,9 @@ impl<const N: usize> fmt::Display for OldVoters<'_, N> {
 impl<const N: usize> Summary<'_, N> {
     /// The constants of this node's council, or of the one that it would found.
     fn constants(&self) -> Constants {
+        if self.voting.awaits_clock {
+            return self.voting.clock_constants;
+        }
         let stored = self.node.council().record().state.constants;
         if self.node.knows_council() { stored } else { self.voting.constants }
     }

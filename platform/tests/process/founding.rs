@@ -267,6 +267,35 @@ pub(crate) fn check_makes_no_founding_claim(agent: &Agent, claim: &Path) {
     assert!(!claim.exists());
 }
 
+/// Waits until the agent is unready only because it has not found its council.
+pub(crate) fn check_awaits_council(agent: &Agent) {
+    eventually("the node says why it is not ready", || {
+        let (code, why) = request(agent.api(), "GET", "/readyz")?;
+        if code == 503 && why.contains("has not found the council") { Ok(()) } else { Err(why) }
+    });
+    assert_eq!(agent.client(&["status", "--check"]).status.code(), Some(3));
+}
+
+/// Otherwise a rolling update with wrong seeds would end the cluster.
+#[test]
+fn node_with_a_claim_command_is_ready_only_when_it_has_found_the_council() {
+    let directory = Directory::new();
+    let (command, _) = founding_claim_command(&directory);
+    let more = ["--state-dir=STATE", &command, "--voter=never"];
+    let council = Council::start(vec![voter(&more[..2])]);
+    council.leader_after(0);
+    let others = Council::start(vec![voter(&more[..2]), voter(&more)]);
+    let new = &others.agents[0];
+    check_awaits_council(new);
+    run(new, &["join", council.agents[0].addr()]);
+    for agent in &others.agents {
+        eventually("the node is ready", || {
+            let (code, why) = request(agent.api(), "GET", "/readyz")?;
+            if code == 200 { Ok(()) } else { Err(why) }
+        });
+    }
+}
+
 /// All agents have the same options. The founding claim decides which of them founds the council.
 #[test]
 fn node_with_the_founding_claim_founds() {

@@ -10,6 +10,7 @@ use nix::sys::signal::Signal;
 
 use crate::claims::conflict;
 use crate::electing::{Council, hosts, voter, wait_for_probes};
+use crate::founding::check_awaits_council;
 use crate::harness::{
     Agent, Directory, Options, binary, command_with_default_signals, eventually, midge, released,
     request, skip, stdout, wait_for_one_view, write_program,
@@ -73,6 +74,24 @@ fn founder_without_the_key_says_why_it_waits() {
         let words: Vec<_> = status.split_whitespace().collect();
         if words.join(" ").contains(&why) { Ok(()) } else { Err(status) }
     });
+}
+
+/// Otherwise a rolling update would replace all voters by nodes that they cannot reach.
+#[test]
+fn new_node_with_a_wrong_key_is_not_ready_beside_another_one() {
+    let directory = Directory::new();
+    let (key, wrong_key) = (key_file(&directory, "key"), key_file(&directory, "wrong"));
+    let council = Council::found(1, &["--state-dir=STATE", &key, "--seal=require"]);
+    council.leader_after(0);
+    let start = |join| {
+        let more = vec![wrong_key.clone(), "--seal=require".into()];
+        Agent::start(&Options { join, more, ..Options::default() })
+    };
+    let first = start(vec![]);
+    let second = start(vec![council.agents[0].addr().into(), first.addr().into()]);
+    check_awaits_council(&second);
+    // The other cluster is no seed of this node, which may need no council.
+    assert_eq!(request(first.api(), "GET", "/readyz").unwrap().0, 200);
 }
 
 /// The voters run, and the network works.

@@ -1,14 +1,16 @@
 //! The agent's work for the council: it stores the record, and reads the clock.
 
+mod fitness;
 mod founding;
 mod moves;
 mod replacement;
 
 use log::Level;
-use midge::council::{Constants, Council, Past, Record, Term};
+use midge::council::{Constants, Council, Now, Past, Record, Term};
 use midge::node::FoundError;
-use midge::{Address, Duration, Instant, Node, node_id};
+use midge::{Address, Instant, Node, node_id};
 
+use self::fitness::Fitness;
 use self::moves::past_with_news;
 use self::replacement::Replacement;
 use super::clock::ClockWatch;
@@ -26,11 +28,6 @@ use crate::logger::say;
 use crate::os;
 use crate::poll::Poll;
 
-/// The lease decides which bound of the clock is small enough. A node without a vote may begin with a wrong lease: that
-/// of its file, of a member that has been away, or the default. It knows the present one this long after it has
-/// first heard of a leader.
-const TIME_TO_LEARN_LEASE: Duration = Duration::from_secs(60);
-
 pub(super) struct Voting {
     file: Option<CouncilFile>,
     /// The trouble with the disk that the last event has reported.
@@ -42,10 +39,7 @@ pub(super) struct Voting {
     provisional_id: u64,
     /// The node has seen a commit in its term since the agent's start.
     has_seen_commit: bool,
-    /// Since the agent's start, the node has had the clock that it needs in its council, or has needed none.
-    has_had_clock: bool,
-    /// See [`TIME_TO_LEARN_LEASE`].
-    knows_lease_at: Instant,
+    fitness: Fitness,
     replacement: Replacement,
     /// The node knew a council when [`run_claim`](Self::run_claim) last ran.
     had_council: bool,
@@ -100,8 +94,7 @@ impl Voting {
             new_id: None,
             provisional_id: 0,
             has_seen_commit: false,
-            has_had_clock: false,
-            knows_lease_at: Instant::FAR_FUTURE,
+            fitness: Fitness::new(),
             replacement: Replacement::new(os::now()),
             had_council: false,
             is_away: false,
@@ -242,9 +235,9 @@ impl Voting {
             keeps_vote: self.keeps_vote,
             disk: self.trouble(),
             awaits_disk: self.awaits_disk(now, node),
-            awaits_clock: !self.has_had_clock
-                && node.lacks_clock(now)
-                && (node.council().has_vote() || node.is_spare()),
+            awaits_clock: self.fitness.awaits_clock(now, node),
+            clock_constants: self.fitness.constants,
+            awaits_council: self.fitness.awaits_council(node, self.claim.is_used),
             awaits_replacement: self.replacement.is_awaited(now, node),
             new_id,
             founding_claim,
@@ -268,16 +261,11 @@ impl Voting {
         self.file.as_ref().is_some_and(|file| !file.has_written() && needs_write() || awaits_lease)
     }
 
-    /// Notes whether the clock and the disk let this node vote.
-    fn note_fitness<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
-        let lacks_clock = node.lacks_clock(now);
-        if self.knows_lease_at == Instant::FAR_FUTURE && node.leader(now, None).leader.is_some() {
-            self.knows_lease_at = now + TIME_TO_LEARN_LEASE;
-        }
-        let knows_lease = node.council().has_vote() || now >= self.knows_lease_at;
-        self.has_had_clock |= !lacks_clock && knows_lease;
-        if lacks_clock || self.trouble().is_some_and(|it| it != Trouble::Slow) {
-            self.replacement.note_fault(now);
+    /// Notes whether this node could vote. An agent with an API calls this after each input of the node.
+    pub(super) fn note_fitness<const N: usize>(&mut self, now: &Now, node: &Node<N>) {
+        self.fitness.note(now, node);
+        if node.lacks_clock(now.mono) || self.trouble().is_some_and(|it| it != Trouble::Slow) {
+            self.replacement.note_fault(now.mono);
         }
     }
 
@@ -302,7 +290,6 @@ impl Voting {
     ) {
         self.log_raised_lease(node.council());
         self.warn_of_low_drift_limit(node.council());
-        self.note_fitness(now, node);
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
