@@ -171,6 +171,15 @@ impl<const N: usize> Node<N> {
         signs.next().map(Sign::outsider)
     }
 
+    /// Whether a key or a filter keeps this node apart from a seed that may know a council. A seed of the first release
+    /// does not say whether it knows one, so it counts in any case.
+    #[must_use]
+    pub fn is_kept_from_seed(&self) -> bool {
+        let swim = &self.protocols.swim;
+        self.outsiders.has_seed_with_council(swim, self.now)
+            || self.plain_council_source().is_some_and(|it| swim.seeds().contains(&it))
+    }
+
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no
     /// other council is founded, except [by a new founding claim](Self::found_by_claim). If several members remember
     /// the council, this method prefers one on which an operator can recover the council.

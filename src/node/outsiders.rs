@@ -163,6 +163,19 @@ impl Outsiders {
         self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(Sign::outsider)
     }
 
+    /// Whether a seed is an outsider that may know a council.
+    pub(super) fn has_seed_with_council<const N: usize>(
+        &self,
+        swim: &Swim<N>,
+        now: Instant,
+    ) -> bool {
+        self.signs.iter().any(|it| {
+            (it.standing >= Some(Standing::Council) || it.is_unknown())
+                && swim.seeds().contains(&it.source)
+                && it.stops_founding(swim, now)
+        })
+    }
+
     /// The news of the outsiders that have lately shown at least this standing.
     pub(super) fn with_standing<const N: usize>(
         &self,

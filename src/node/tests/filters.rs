@@ -64,6 +64,20 @@ fn mutant_that_sends_no_notice_about_a_filter_is_found() {
 }
 
 #[test]
+fn node_is_kept_from_a_seed_while_any_filtered_one_knows_a_council() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    cluster.filter(&[8], &[1, 2, 3]);
+    let new = cluster.start_with_keys(8, &[], &[1, 2, 3]);
+    for seed in 1..=3 {
+        cluster.run(10_000);
+        assert!(cluster.hosts[new].node.is_kept_from_seed(), "seeds from {seed} on");
+        cluster.hosts[new].node.drop_seed(address(seed));
+    }
+    assert!(!cluster.hosts[new].node.is_kept_from_seed());
+}
+
+#[test]
 fn two_groups_of_founders_that_filter_each_other_wait() {
     let mut cluster = Cluster::new();
     cluster.filter(&[1, 2], &[3, 4]);
@@ -91,6 +105,7 @@ fn second_addresses_of_members_stop_neither_a_founding_nor_a_recovery() {
     assert!(cluster.leader().is_some());
     assert!(cluster.hosts[0].node.stats().rejects[Reject::NotAllowed.index()] > 0);
     assert!(cluster.hosts.iter().all(|host| host.node.outsider_with_leader().is_none()));
+    assert!(!cluster.hosts.iter().any(|host| host.node.is_kept_from_seed()));
     cluster.hosts.truncate(1);
     cluster.run(30_000);
     assert_eq!(cluster.hosts[0].node.check_recovery(cluster.now), Ok(()));

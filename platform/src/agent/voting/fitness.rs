@@ -2,7 +2,30 @@
 //! would replace all voters by such nodes. A later fault does not count: it must not take a fleet out of service.
 
 use midge::council::{Constants, Now, Version};
-use midge::{Instant, Node, TimeWindow};
+use midge::{Duration, Instant, Node, TimeWindow};
+
+/// A node may begin with an outdated lease, and without news of its seeds. It has learned of both after this time.
+const TRIAL_TIME: Duration = Duration::from_secs(60);
+
+/// A condition that is met for good once it has held for [`TRIAL_TIME`].
+#[derive(Debug)]
+struct Trial {
+    failed_at: Instant,
+    is_passed: bool,
+}
+
+impl Trial {
+    const fn new(now: Instant) -> Self {
+        Self { failed_at: now, is_passed: false }
+    }
+
+    fn note(&mut self, now: Instant, holds: bool) {
+        if !holds {
+            self.failed_at = now;
+        }
+        self.is_passed = now.since(self.failed_at) >= TRIAL_TIME;
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Fitness {
@@ -10,32 +33,46 @@ pub(super) struct Fitness {
     best_window: Option<TimeWindow>,
     /// The versions of the known constants and of the record.
     versions: [Version; 2],
-    /// The constants with the shortest lease that the node has had with these versions. Members that know no leader
-    /// may tell of a longer lease than a version has, but never of a shorter one.
+    /// The constants with the shortest lease that the node has had with these versions. Members that know no leader may
+    /// tell of a longer lease than a version has, but never of a shorter one.
     pub(super) constants: Constants,
+    /// The node knows a leader, and `best_window` fits the lease.
+    clock: Trial,
+    /// The node has joined, and nothing keeps it apart from a council.
+    network: Trial,
     /// Since the agent's start, the node has known a council, or a member that remembers one.
     has_found_council: bool,
 }
 
 impl Fitness {
-    pub(super) const fn new() -> Self {
+    pub(super) const fn new(now: Instant) -> Self {
         Self {
             best_window: None,
             versions: [Version::ZERO; 2],
             constants: Constants::NONE,
+            clock: Trial::new(now),
+            network: Trial::new(now),
             has_found_council: false,
         }
     }
 
     /// Call this after each input of the node.
-    pub(super) fn note<const N: usize>(&mut self, now: &Now, node: &Node<N>) {
-        // The council does not use a window that begins before 1970.
-        let window = now.window.filter(|window| window.earliest_ns() > 0);
-        let windows = [self.best_window, window].into_iter().flatten();
-        self.best_window = windows.min_by_key(|window| window.width_ns());
-        let state = &node.council().record().state;
-        self.note_constants([node.past().constants.id, state.id], state.constants);
+    pub(super) fn note<const N: usize>(&mut self, clocks: &Now, node: &Node<N>) {
+        let now = clocks.mono;
+        if !self.clock.is_passed {
+            // The council does not use a window that begins before 1970.
+            let window = clocks.window.filter(|window| window.earliest_ns() > 0);
+            let windows = [self.best_window, window].into_iter().flatten();
+            self.best_window = windows.min_by_key(|window| window.width_ns());
+            let state = &node.council().record().state;
+            self.note_constants([node.past().constants.id, state.id], state.constants);
+            let knows_leader = node.leader(now, None).leader.is_some();
+            self.clock.note(now, knows_leader && !self.lacks_clock(now, node));
+        }
         self.has_found_council |= node.knows_council() || node.remembering_member().is_some();
+        if !self.has_found_council && !self.network.is_passed {
+            self.network.note(now, node.status().joined && !is_kept_apart(node));
+        }
     }
 
     fn note_constants(&mut self, versions: [Version; 2], constants: Constants) {
@@ -45,11 +82,15 @@ impl Fitness {
         }
     }
 
+    /// A passed trial freezes the window and the constants, so the result then stays `false`.
+    fn lacks_clock<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
+        let best = Now { mono: now, window: self.best_window };
+        node.council().lacks_clock_for(&best, &self.constants)
+    }
+
     /// See [`VotingStatus::awaits_clock`](crate::api::VotingStatus::awaits_clock).
     pub(super) fn awaits_clock<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
-        let best = Now { mono: now, window: self.best_window };
-        let council = node.council();
-        council.lacks_clock_for(&best, &self.constants) && (council.has_vote() || node.is_spare())
+        self.lacks_clock(now, node) && (node.council().has_vote() || node.is_spare())
     }
 
     /// See [`VotingStatus::awaits_council`](crate::api::VotingStatus::awaits_council). `has_claim_command` = the agent
@@ -59,17 +100,16 @@ impl Fitness {
         node: &Node<N>,
         has_claim_command: bool,
     ) -> bool {
-        if self.has_found_council || node.declines_vote() {
-            return false;
-        }
-        if node.is_founding() && (node.awaited_outsider().is_some() || node.has_plain_council()) {
-            return true;
-        }
-        // A cluster may need no council, and have the name of another one. So only its own seeds count.
-        let sources =
-            [node.outsider_with_leader().map(|it| it.source), node.plain_council_source()];
-        has_claim_command || sources.iter().flatten().any(|it| node.status().seeds.contains(it))
+        !self.has_found_council
+            && !node.declines_vote()
+            && (has_claim_command || !self.network.is_passed && is_kept_apart(node))
     }
+}
+
+/// A cluster may need no council, and have the name of another one. So only its seeds count, unless this node founds.
+fn is_kept_apart<const N: usize>(node: &Node<N>) -> bool {
+    node.is_kept_from_seed()
+        || node.is_founding() && (node.awaited_outsider().is_some() || node.has_plain_council())
 }
 
 #[cfg(test)]
@@ -79,7 +119,7 @@ mod tests {
     #[test]
     fn longer_lease_counts_only_with_another_version() {
         let version = |seq| [Version { seq, ..Version::ZERO }, Version::ZERO];
-        let mut fitness = Fitness::new();
+        let mut fitness = Fitness::new(Instant::ZERO);
         for (seq, lease_ms, expected_ms) in [
             (0, 2_000, 2_000),
             (1, 4_000, 4_000),
@@ -89,6 +129,17 @@ mod tests {
         ] {
             fitness.note_constants(version(seq), Constants { lease_ms, ..Constants::DEFAULT });
             assert_eq!(fitness.constants.lease_ms, expected_ms, "{lease_ms} ms in version {seq}");
+        }
+    }
+
+    #[test]
+    fn trial_begins_anew_after_a_failure_or_a_pause_that_ends_with_one() {
+        let mut trial = Trial::new(Instant::ZERO);
+        for (seconds, holds, is_passed) in
+            [(59, true, false), (200, false, false), (259, true, false), (260, true, true)]
+        {
+            trial.note(Instant::ZERO + Duration::from_secs(seconds), holds);
+            assert_eq!(trial.is_passed, is_passed, "after {seconds} s");
         }
     }
 }

@@ -94,7 +94,7 @@ impl Voting {
             new_id: None,
             provisional_id: 0,
             has_seen_commit: false,
-            fitness: Fitness::new(),
+            fitness: Fitness::new(os::now()),
             replacement: Replacement::new(os::now()),
             had_council: false,
             is_away: false,
