@@ -107,7 +107,7 @@ pub struct VotingStatus {
     pub awaits_clock: bool,
     /// The constants by which `awaits_clock` judges the clock. Members may have told of a longer lease since.
     pub clock_constants: Constants,
-    /// This node may get a vote, and has not found a council since its start, although its fleet should have one.
+    /// This node has or may get a vote, and has not reached the council that its fleet seems to have since its start.
     pub awaits_council: bool,
     /// This node was a voter before its restart, and the leader has not replaced that voter yet.
     pub awaits_replacement: bool,

@@ -9,11 +9,11 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 
 use crate::claims::conflict;
-use crate::electing::{Council, hosts, voter, wait_for_probes};
+use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
 use crate::founding::check_awaits_council;
 use crate::harness::{
     Agent, Directory, Options, binary, command_with_default_signals, eventually, midge, released,
-    request, skip, stdout, wait_for_one_view, write_program,
+    request, run, skip, stdout, wait_for_one_view, write_program,
 };
 use crate::mixed_cluster::Clients;
 
@@ -92,6 +92,28 @@ fn new_node_with_a_wrong_key_is_not_ready_beside_another_one() {
     check_awaits_council(&second);
     // The other cluster is no seed of this node, which may need no council.
     assert_eq!(request(first.api(), "GET", "/readyz").unwrap().0, 200);
+}
+
+/// These nodes know the council from their disks, and find each other.
+#[test]
+fn members_that_restart_with_a_wrong_key_are_not_ready() {
+    let directory = Directory::new();
+    let key = key_file(&directory, "key");
+    let mut council = Council::found(1, &["--state-dir=STATE", &key, "--seal=require"]);
+    council.leader_after(0);
+    run(&council.agents[0], &["config", "set", "voters=1"]);
+    let (hosts, seed) = (hosts(2), council.agents[0].addr().to_string());
+    let join = format!("--join={seed},{}", hosts.join(","));
+    council.join(voters_at(&hosts, &["--state-dir=STATE", &key, "--seal=require", &join]));
+    for agent in &council.agents[1..] {
+        eventually("the member has stored the council", || {
+            let (code, why) = request(agent.api(), "GET", "/readyz?leader=1")?;
+            if code == 200 { Ok(()) } else { Err(why) }
+        });
+    }
+    key_file(&directory, "key");
+    council.restart(&[1, 2]);
+    check_awaits_council(&council.agents[1]);
 }
 
 /// The voters run, and the network works.

@@ -38,7 +38,8 @@ pub(super) struct Fitness {
     pub(super) constants: Constants,
     /// The node knows a leader, and `best_window` fits the lease.
     clock: Trial,
-    /// The node has joined, and nothing keeps it apart from a council.
+    /// The node has joined, and nothing keeps it apart from a council. A known leader proves that at once. A known
+    /// council does not, because it may be from the disk.
     network: Trial,
     /// Since the agent's start, the node has known a council, or a member that remembers one.
     has_found_council: bool,
@@ -59,6 +60,7 @@ impl Fitness {
     /// Call this after each input of the node.
     pub(super) fn note<const N: usize>(&mut self, clocks: &Now, node: &Node<N>) {
         let now = clocks.mono;
+        let knows_leader = || node.leader(now, None).leader.is_some();
         if !self.clock.is_passed {
             // The council does not use a window that begins before 1970.
             let window = clocks.window.filter(|window| window.earliest_ns() > 0);
@@ -66,12 +68,12 @@ impl Fitness {
             self.best_window = windows.min_by_key(|window| window.width_ns());
             let state = &node.council().record().state;
             self.note_constants([node.past().constants.id, state.id], state.constants);
-            let knows_leader = node.leader(now, None).leader.is_some();
-            self.clock.note(now, knows_leader && !self.lacks_clock(now, node));
+            self.clock.note(now, knows_leader() && !self.lacks_clock(now, node));
         }
         self.has_found_council |= node.knows_council() || node.remembering_member().is_some();
-        if !self.has_found_council && !self.network.is_passed {
+        if !self.network.is_passed {
             self.network.note(now, node.status().joined && !is_kept_apart(node));
+            self.network.is_passed |= knows_leader();
         }
     }
 
@@ -100,9 +102,8 @@ impl Fitness {
         node: &Node<N>,
         has_claim_command: bool,
     ) -> bool {
-        !self.has_found_council
-            && !node.declines_vote()
-            && (has_claim_command || !self.network.is_passed && is_kept_apart(node))
+        let lacks_council = has_claim_command && !self.has_found_council;
+        (lacks_council || !self.network.is_passed && is_kept_apart(node)) && !node.declines_vote()
     }
 }
 
