@@ -16,9 +16,6 @@ CLOCKLESS := $(TARGET_DIR)/clockless
 PEERS := $(TARGET_DIR)/peers
 FIRMWARE := $(TARGET_DIR)/$(THUMB)/release/firmware
 
-# With this flag, symbols say which crate a function belongs to, for the size report. The code stays the same.
-SYMBOLS := -Csymbol-mangling-version=v0
-
 # Chooses the portable code for encryption, instead of that for vector instructions.
 PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft\"
 
@@ -34,7 +31,7 @@ PORTABLE_CIPHER := --cfg chacha20_backend=\"soft\" --cfg poly1305_backend=\"soft
 # - The portable code for encryption is the smallest, and fast enough.
 # - `no_io_statics` removes the messages of std::io::Error, which the agent never prints.
 NO_UNWIND := $(TARGET_DIR)/no-unwind
-TINY_FLAGS := $(SYMBOLS) -Zunstable-options -Cpanic=immediate-abort -Zlocation-detail=none \
+TINY_FLAGS := -Zunstable-options -Cpanic=immediate-abort -Zlocation-detail=none \
 	--cfg no_io_statics -Zfmt-debug=none -Cforce-unwind-tables=no -Crelocation-model=static \
 	-Clinker=musl-gcc -Clink-self-contained=no -Lnative=$(NO_UNWIND) \
 	-Clink-arg=-Wl,-z,noseparate-code -Clink-arg=-Wl,-z,norelro -Clink-arg=-Wl,--build-id=none \
@@ -47,9 +44,9 @@ BUILD_STD := -Zbuild-std=std,panic_abort -Zbuild-std-features=optimize_for_size
 
 # Builds PROGRAM with these flags.
 define BUILD_TINY
-@.ci/setup base nightly
+@.ci/setup base tiny
 @mkdir -p $(NO_UNWIND) && ar rc $(NO_UNWIND)/libunwind.a
-RUSTFLAGS="$(TINY_FLAGS)" .ci/cargo nightly rustc --profile tiny $(BUILD_STD) --target $(MUSL) \
+RUSTFLAGS="$(TINY_FLAGS)" .ci/cargo unstable rustc --profile tiny $(BUILD_STD) --target $(MUSL) \
 	--package midge-agent --bin $(notdir $(PROGRAM)) -- -Clink-arg=-Wl,-Map=$(PROGRAM).map
 @ls -l $(PROGRAM)
 endef
@@ -122,14 +119,14 @@ bench: ## measure agents, API, decoders and clock reader
 
 ##@ To install
 
-static: ## one static binary, with the stable toolchain
+static: ## one static binary
 	@.ci/setup base musl
-	RUSTFLAGS="$(SYMBOLS)" .ci/cargo target $(MUSL) rustc --release --package midge-agent \
+	.ci/cargo target $(MUSL) rustc --release --package midge-agent \
 		--bin midge -- -Clink-arg=-Wl,-Map=$(STATIC).map
 	@ls -l $(STATIC)
 
 tiny: PROGRAM := $(TINY)
-tiny: ## the smallest static binary, with the nightly toolchain
+tiny: ## the smallest static binary, with unstable flags
 	$(BUILD_TINY)
 
 .PHONY: mini
@@ -166,7 +163,7 @@ model: ## explore all states of three voters (MODEL_INCIDENTS, MODEL_STEPS)
 		-- --nocapture --test-threads=1
 
 fuzz: ## fuzz the decoders and a whole node (FUZZ_SECONDS, FUZZ_RUNS)
-	@.ci/setup base nightly fuzz
+	@.ci/setup base fuzz
 	.ci/fuzz
 
 miri: ## the core's unit tests under Miri: 10 minutes
@@ -230,7 +227,7 @@ nightly: sim model miri test-32 fuzz test-clockbound test-api size-embedded stat
 
 size: tiny static mini clockless firmware ## check bytes, memory and stacks against their budgets (BASELINE=write)
 	@# With the flags and the features of `static`, cargo finds the compiled core.
-	RUSTFLAGS="$(SYMBOLS)" .ci/cargo target $(MUSL) build --release --package midge-agent --package size-report \
+	.ci/cargo target $(MUSL) build --release --package midge-agent --package size-report \
 		--bin size-report
 	$(dir $(STATIC))size-report $(if $(filter write,$(BASELINE)),--write) \
 		size-report/budget.toml size-report/baseline.toml $(TINY) \
@@ -243,7 +240,7 @@ size-embedded: ## check how many bytes an agent adds to a Rust program
 
 firmware: ## a Cortex-M4 image with membership only, for make size
 	@.ci/setup base thumb
-	RUSTFLAGS="$(SYMBOLS)" .ci/cargo target $(THUMB) build --release \
+	.ci/cargo target $(THUMB) build --release \
 		--manifest-path size-report/firmware/Cargo.toml --target-dir $(TARGET_DIR)
 
 clockless: tiny ## the smallest binary without the ClockBound reader, for make size
@@ -255,7 +252,7 @@ clockless: tiny ## the smallest binary without the ClockBound reader, for make s
 	@# With another version, cargo can tell the two packages apart.
 	@sed -i 's/^version.workspace = true$$/version = "0.0.0"/' $(CLOCKLESS)/platform/Cargo.toml
 	@sed -i 's/^\(name\|default-run\) = "midge"$$/\1 = "clockless"/' $(CLOCKLESS)/platform/Cargo.toml
-	RUSTFLAGS="$(TINY_FLAGS)" .ci/cargo nightly rustc --profile tiny $(BUILD_STD) --target $(MUSL) \
+	RUSTFLAGS="$(TINY_FLAGS)" .ci/cargo unstable rustc --profile tiny $(BUILD_STD) --target $(MUSL) \
 		--manifest-path $(CLOCKLESS)/Cargo.toml --target-dir $(TARGET_DIR) --package midge-agent --bin clockless
 
 bench-peers: tiny ## compare with serf and foca, and update docs/peers.md and the README (root; QUICK=1)
@@ -277,7 +274,7 @@ bench-locks: tiny ## compare locks with etcd, and update docs/peers.md and the R
 		$(TARGET_DIR)/sim/locks $(if $(QUICK),--quick)
 
 numbers: ## measure all figures of the documentation: a night (root; PARTS="size bench")
-	@.ci/setup base tests bench nightly chaos peers etcd
+	@.ci/setup base tests bench tiny chaos peers etcd
 	.ci/measure $(PARTS)
 
 ##@ Other
@@ -292,7 +289,7 @@ page: ## compress the status page, after a change of page.html
 	sed -E 's/^ +//; /^\/\/ /d' platform/src/api/page.html | gzip -9nc > platform/src/api/page.html.gz
 
 setup: ## install what most targets need
-	@.ci/setup base tests clients lint musl thumb board aarch64 nightly fuzz
+	@.ci/setup base tests clients lint musl thumb board aarch64 tiny fuzz
 
 clean: ## remove what was built
 	cargo clean

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// A client of the midge agent on this host. Copy this file: it needs Node.js 18, and no packages.
+// A client of the midge agent on this host. Copy this file: it needs Node.js 26, and no packages.
 //
 //   midge.mjs members                    prints the live members
 //   midge.mjs watch                      prints them again after each change
@@ -9,11 +9,10 @@
 //   midge.mjs lead COMMAND ARG...        runs a command while this node leads
 
 import { spawn } from 'node:child_process'
-import { readFileSync, realpathSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import { buffer, json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 
 const socketPath = process.env.MIDGE_API ?? '/run/midge/default.sock'
 
@@ -46,18 +45,16 @@ export async function* events() {
   const answer = await begin('GET', '/v1/events', silent.signal).finally(() => clearTimeout(timer))
   // The agent sends an empty line every 5 s.
   answer.setEncoding('utf8').setTimeout(10000, () => answer.destroy(Error('the agent is silent')))
-  try {
-    yield null
-    let rest = ''
-    for await (const text of answer) {
-      const lines = (rest + text).split('\n')
-      rest = lines.pop()
-      for (const line of lines) yield line ? JSON.parse(line) : null
-    }
-    throw Error('the agent has ended')
-  } finally {
-    answer.destroy()
+  using cleanUp = new DisposableStack()
+  cleanUp.defer(() => answer.destroy())
+  yield null
+  let rest = ''
+  for await (const text of answer) {
+    const lines = (rest + text).split('\n')
+    rest = lines.pop()
+    for (const line of lines) yield line ? JSON.parse(line) : null
   }
+  throw Error('the agent has ended')
 }
 
 // Yields the members, and yields them again after each event.
@@ -184,7 +181,7 @@ async function main(command, ...args) {
   }
 }
 
-if (process.argv[1] && realpathSync(process.argv[1]) == fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   await main(...process.argv.slice(2)).catch(error => {
     console.error(error.message)
     process.exitCode = 1

@@ -68,7 +68,7 @@ fn split_line(text: &[u8], utf_16: Option<ByteOrder>) -> (&[u8], &[u8]) {
 /// Writes a UTF-16 line into `space` as UTF-8, without its comment.
 fn to_utf8<'s>(line: &[u8], order: ByteOrder, space: &'s mut [u8; UTF_16_LINE_BYTES]) -> &'s str {
     let mut len = 0;
-    for character in char::decode_utf16(line.chunks_exact(2).map(|two| order([two[0], two[1]]))) {
+    for character in char::decode_utf16(line.as_chunks().0.iter().copied().map(order)) {
         let character = character.unwrap_or('?');
         if character == '#' {
             break;

@@ -195,8 +195,8 @@ impl Image {
 }
 
 fn place<'a>(section: &impl ObjectSection<'a>) -> Place {
-    let SectionFlags::Elf { sh_flags } = section.flags() else { return Place::Unloaded };
-    let has = |flag: u32| sh_flags & u64::from(flag) != 0;
+    let SectionFlags::Elf { sh_flags, .. } = section.flags() else { return Place::Unloaded };
+    let has = |flag| sh_flags.contains(flag);
     let zeros =
         matches!(section.kind(), SectionKind::UninitializedData | SectionKind::UninitializedTls);
     if !has(elf::SHF_ALLOC) {

@@ -316,7 +316,7 @@ impl Council {
         // The record does not name the leader that proposed its version, so this node may have been that leader.
         let voters = &record.state.configuration;
         let may_have_removed_itself = !voters.is_empty() && !voters.contains(settings.me.id);
-        let promise = Some(record.state.constants.promise()).filter(|_| !voters.is_empty());
+        let promise = (!voters.is_empty()).then(|| record.state.constants.promise());
         let mut council = Self::with(settings, record, seed);
         council.participation.has_removed_itself = may_have_removed_itself;
         council.participation.awaits_lease_until =

@@ -1,8 +1,10 @@
-//! Encodes and decodes fields in the format of [postcard](https://postcard.jamesmunns.com/wire-format). The decoder is
+//! Encodes and decodes fields in the format of [postcard](https://postcard.rs/wire/1.1/). The decoder is
 //! strict: it accepts only bytes that this code would write.
 //!
 //! The crate `postcard` is used only for varints. The code that it derives for whole structures is not strict, and
 //! would add 4 kB to the binary.
+
+use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 
 use super::kind::bit_of;
 use crate::address::{Address, is_host_v4};
@@ -196,7 +198,7 @@ impl<'a> Reader<'a> {
     fn long_varint(&mut self, max: u64) -> u64 {
         let (value, rest) = match postcard::take_from_bytes::<u64>(self.rest) {
             Ok((value, rest)) if value <= max => (value, rest),
-            Err(postcard::Error::DeserializeUnexpectedEnd) => {
+            Err(DeserializerError::Decode(DecodeError::Pop(UnexpectedEnd))) => {
                 self.fail(Flaw::Cut);
                 return 0;
             }

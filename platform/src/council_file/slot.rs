@@ -215,7 +215,7 @@ impl StoredVoters {
     }
 
     fn encode(&self, bytes: &mut [u8]) {
-        for (place, voter) in bytes.chunks_exact_mut(VOTER_BYTES).zip(&self.0) {
+        for (place, voter) in bytes.as_chunks_mut::<VOTER_BYTES>().0.iter_mut().zip(&self.0) {
             place[..8].copy_from_slice(&voter.id.to_le_bytes());
             put_address(&mut place[8..], voter.address);
         }

@@ -108,7 +108,7 @@ impl Query {
 
 /// Returns a set with only the first nameserver of `set`.
 fn first(set: Set) -> Set {
-    set & set.wrapping_neg()
+    set.isolate_lowest_one()
 }
 
 /// Looks up one name at a time.

@@ -165,6 +165,7 @@ struct Task {
     _owned: Lost,
 }
 
+#[expect(clippy::manual_noop_waker, reason = "the waker has to own the task")]
 impl Wake for Task {
     fn wake(self: Arc<Self>) {}
 }

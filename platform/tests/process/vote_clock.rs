@@ -137,9 +137,9 @@ fn node_leads_without_a_bounded_clock_if_none_is_required() {
     let clocks = Clocks::start();
     let council = Council::found(3, &["--state-dir=STATE", &clocks.option()]);
     for status in [ClockStatus::Unknown, ClockStatus::FreeRunning, ClockStatus::Synchronized] {
-        for agent in 0..3 {
-            clocks.set(agent, status, HOUR_NS);
-            wait_for_clock(&council.agents[agent], status.name());
+        for (at, agent) in council.agents.iter().enumerate() {
+            clocks.set(at, status, HOUR_NS);
+            wait_for_clock(agent, status.name());
         }
         council.leader_after(0);
     }

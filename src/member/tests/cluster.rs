@@ -31,9 +31,9 @@ fn two_nodes_join_and_know_each_other() {
 #[test]
 fn nodes_that_join_through_one_seed_know_all_details() {
     let world = World::cluster(12);
-    for at in 0..12 {
+    for (at, peer) in world.peers.iter().enumerate() {
         for host in 1..=12 {
-            let member = world.peers[at].node.member(address(host)).unwrap();
+            let member = peer.node.member(address(host)).unwrap();
             assert_eq!(member.name, std::format!("node-{host}"), "details at {at}");
         }
     }
@@ -181,8 +181,8 @@ fn node_without_a_clock_is_known_by_its_new_details_even_if_no_member_gets_its_h
         world.start_with(4, 0, |config| config.tags = tags);
         world.run_ms(10_000);
         assert!(world.is_one_view(4));
-        for at in 0..3 {
-            let member = world.peers[at].node.member(address(4)).unwrap();
+        for (at, peer) in world.peers[..3].iter().enumerate() {
+            let member = peer.node.member(address(4)).unwrap();
             assert_eq!((member.tags, member.state), (tags, State::Alive), "at {at}");
         }
     }
@@ -210,14 +210,10 @@ fn member_that_has_left_is_not_declared_failed_when_it_stops() {
 #[test]
 fn nodes_that_pause_until_others_declare_them_failed_become_alive_again() {
     let mut world = World::cluster(6);
-    for at in 3..6 {
-        world.peers[at].up = false;
-    }
+    world.peers[3..].iter_mut().for_each(|peer| peer.up = false);
     world.run_ms(60_000);
     assert!((0..3).all(|at| world.view(at).len() == 3));
-    for at in 3..6 {
-        world.peers[at].up = true;
-    }
+    world.peers[3..].iter_mut().for_each(|peer| peer.up = true);
     world.run_ms(10_000);
     assert!(world.is_one_view(6));
     assert_eq!(world.peers[0].node.status().suspect, 0);
@@ -285,8 +281,8 @@ fn node_that_was_paused_for_long_does_not_bring_back_members_that_have_left() {
 fn both_sides_of_a_partition_merge_after_each_has_forgotten_the_other() {
     let mut world = World::cluster(6);
     for (running, silent) in [(0..3, 3..6), (3..6, 0..3)] {
-        for at in 0..6 {
-            world.peers[at].up = running.contains(&at);
+        for (at, peer) in world.peers.iter_mut().enumerate() {
+            peer.up = running.contains(&at);
         }
         world.run_ms(60_000);
         let now = world.now;
@@ -372,7 +368,7 @@ fn second_forget_marks_the_member_as_left_on_a_node_that_missed_the_first() {
     world.run_ms(40_000);
     for at in [0, 1] {
         assert_eq!(world.state(2, 4), Some(State::Failed));
-        world.cut_off = Some(address(3)).filter(|_| at == 0);
+        world.cut_off = (at == 0).then(|| address(3));
         let now = world.now;
         assert_eq!(world.peers[at].node.forget(now, address(4)), Ok(()));
         world.run_ms(900);

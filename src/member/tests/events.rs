@@ -46,8 +46,8 @@ fn member_with_another_protocol_period_is_kept_and_reported() {
     world.run_ms(10_000);
     assert!(world.is_one_view(4));
     let expected = Event::ParameterMismatch { address: address(4), period_ms: 500 };
-    for at in 0..3 {
-        assert!(world.peers[at].events.contains(&expected), "{at}");
+    for (at, peer) in world.peers[..3].iter().enumerate() {
+        assert!(peer.events.contains(&expected), "{at}");
     }
     let mismatch =
         |event: &&Event| matches!(event, Event::ParameterMismatch { period_ms: 1_000, .. });

@@ -103,7 +103,7 @@ fn voters_without_their_votes_recover_their_council_and_found_none() {
         let mut cluster = Cluster::founded(others);
         cluster.run(10_000);
         let last = cluster.hosts[0].node.leader(cluster.now, None).term;
-        let old_hosts: List<Host> = cluster.hosts.drain(..).collect();
+        let old_hosts = core::mem::take(&mut cluster.hosts);
         for (host, old) in (11..).zip(old_hosts) {
             let record = old.disk.unwrap().without_vote(host.into()).unwrap();
             let at = cluster.start(host, Some(&record));
@@ -143,7 +143,7 @@ fn recovery_on_the_node_with_the_newest_version_waits_for_all_leases() {
     }
     assert!(cluster.hosts[0].node.grant_client_lease(cluster.now, None, 50_000).is_some());
     let client_lease_end = cluster.now + Duration::from_millis(50_000);
-    let old_hosts: List<Host> = cluster.hosts.drain(..).collect();
+    let old_hosts = core::mem::take(&mut cluster.hosts);
     for (host, old) in (11..).zip(old_hosts) {
         cluster.start(host, old.disk.unwrap().without_vote(host.into()).as_ref());
     }

@@ -12,7 +12,7 @@ impl Cluster {
     }
 
     fn move_all(&mut self, to: &[u8], tag: &str) {
-        let hosts: List<Host> = self.hosts.drain(..).collect();
+        let hosts = core::mem::take(&mut self.hosts);
         for (stopped, to) in hosts.iter().zip(to) {
             self.move_host(stopped, *to, tag);
         }

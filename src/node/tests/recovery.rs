@@ -559,7 +559,7 @@ fn node_that_restarts_while_it_recovers_a_council_makes_no_rival() {
 fn new_voter_recovers_the_council_when_the_only_old_voter_is_lost() {
     let mut cluster = Cluster::founded(3);
     cluster.run(10_000);
-    let stopped: List<Host> = cluster.hosts.drain(..).collect();
+    let stopped = core::mem::take(&mut cluster.hosts);
     let voters = stopped[0].disk.as_ref().unwrap().state.configuration.old_set().clone();
     let first = voters.iter().filter(|voter| voter.address == address(1)).copied().collect();
     let mut state = stopped[0].disk.as_ref().unwrap().state.clone();

@@ -27,7 +27,7 @@ impl Cluster {
 
     /// Restarts all nodes at once. Only the voters keep their records.
     pub(super) fn restart_all(&mut self) {
-        let lives: List<Host> = self.hosts.drain(..).collect();
+        let lives = core::mem::take(&mut self.hosts);
         for life in lives {
             let host = life.number();
             let record = life.disk.filter(|record| record.state.id.term > Term::ZERO);

@@ -47,7 +47,7 @@ fn ended_council_does_not_come_back() {
     for down_ms in [0, 1_000, 20_000] {
         let mut cluster = Cluster::new();
         cluster.found([1, 2, 3], &[4]);
-        let mut first: List<Host> = cluster.hosts.drain(..).collect();
+        let mut first = core::mem::take(&mut cluster.hosts);
         cluster.found([5, 6, 7], &[8]);
         cluster.hosts.splice(0..0, first.drain(..));
         cluster.keep_councils_apart();
@@ -367,7 +367,7 @@ fn node_that_joined_another_council_and_restarted_can_become_a_voter() {
 fn members_of_two_councils_without_leaders_stay_in_their_own_council() {
     let mut cluster = Cluster::new();
     cluster.found([1, 2, 3], &[4, 9]);
-    let mut first: List<Host> = cluster.hosts.drain(..).collect();
+    let mut first = core::mem::take(&mut cluster.hosts);
     cluster.found([5, 6, 7], &[8, 10]);
     cluster.hosts.append(&mut first);
     cluster.keep_councils_apart();

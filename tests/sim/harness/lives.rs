@@ -102,8 +102,8 @@ impl World {
             config.record = Some(record);
         }
         let mut entropy = [0; 32];
-        for chunk in entropy.chunks_exact_mut(8) {
-            chunk.copy_from_slice(&self.rng.next().to_le_bytes());
+        for chunk in entropy.as_chunks_mut().0 {
+            *chunk = self.rng.next().to_le_bytes();
         }
         let node_seed = self.rng.next();
         // A monotonic clock starts at any value, and often at 0.

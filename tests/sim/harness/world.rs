@@ -172,8 +172,8 @@ impl World {
         let first = self.hosts.len();
         self.hosts.resize_with(first + count, Host::default);
         if let Some(equipment) = self.rules.council {
-            for host in first..first + count {
-                self.hosts[host].disk = equipment.disk(host);
+            for (id, host) in self.hosts.iter_mut().enumerate().skip(first) {
+                host.disk = equipment.disk(id);
             }
         }
         first

@@ -125,7 +125,7 @@ fn rows_with_unusual_names_are_escaped_and_fit_into_a_page() {
     let awkward = ["\"\\/", "\u{0}\u{1f}\u{7f}\n\r\t", "\u{1b}[2J", "zürich-\u{1f40d}\u{2028}", ""];
     let longest = "\"".repeat(midge::limits::NAME_BYTES);
     for name in awkward.into_iter().chain([longest.as_str()]) {
-        let tags = format!("k={}", &"\"".repeat(midge::limits::TAGS_BYTES - 2));
+        let tags = format!("k={}", "\"".repeat(midge::limits::TAGS_BYTES - 2));
         let member = Member { name, tags: &tags, ..largest() };
         let mut space = [0; BODY_ROOM];
         let mut page = TextBuffer::new(&mut space);

@@ -30,6 +30,13 @@ const fn longest(write: Micros) -> Micros {
     write * 6 / 5
 }
 
+/// Each write of the first `count` hosts takes between `write` and its [`longest`] time.
+fn slow_down(world: &mut World, count: usize, write: Micros) {
+    for host in &mut world.hosts[..count] {
+        host.disk.write_us = Some((write, longest(write)));
+    }
+}
+
 /// After a crash of the leader, there must be a new one within this time. `write` is the shortest duration of a write.
 ///
 /// The voters notice the crash within a lease. An election then takes two writes, one after another: the votes, and the
@@ -51,9 +58,7 @@ fn slow(params: Params) -> Outcome {
     let (write, figure) = WRITES[params.seed as usize % WRITES.len()];
     let mut world = cluster_with_council(params, council_rules(Equipment::default()))?;
     let mut report = Report::default();
-    for host in 0..cluster_size(params) {
-        world.hosts[host].disk.write_us = Some((write, longest(write)));
-    }
+    slow_down(&mut world, cluster_size(params), write);
     for _ in 0..3 {
         let host = crash_leader(&mut world)?;
         report.figure(figure, ms(world.await_leader("slow disks", led_within(write))?));
@@ -108,9 +113,7 @@ fn short_lease(params: Params) -> Outcome {
     let lease_ms = [400, 500, 1_000][params.seed as usize % 3];
     let mut world = three_voters(params, Constants::of_lease(lease_ms))?;
     let mut report = Report::default();
-    for host in 0..params.nodes {
-        world.hosts[host].disk.write_us = Some((WRITE, longest(WRITE)));
-    }
+    slow_down(&mut world, params.nodes, WRITE);
     for _ in 0..3 {
         let host = crash_leader(&mut world)?;
         report.figure("leader_ms", ms(world.await_leader("slow disks", 2 * led_within(WRITE))?));
@@ -175,9 +178,7 @@ pub(crate) const REPLACED: Scenario =
 fn replaced(params: Params) -> Outcome {
     let mut world = cluster_with_council(params, council_rules(Equipment::default()))?;
     let mut report = Report::default();
-    for host in 0..cluster_size(params) {
-        world.hosts[host].disk.write_us = Some((2 * SECOND, longest(2 * SECOND)));
-    }
+    slow_down(&mut world, cluster_size(params), 2 * SECOND);
     let leader = world.leader().ok_or_else(|| world.council_violation("there is no leader"))?;
     let own = world.processes[leader].host;
     let other = world.voters(leader).into_iter().find(|host| *host != own);
@@ -239,9 +240,7 @@ fn leaves(params: Params) -> Outcome {
         world.start(host, &Start::with_seeds(&[0]));
     }
     world.run_for(60 * SECOND)?;
-    for host in 0..5 {
-        world.hosts[host].disk.write_us = Some((write, longest(write)));
-    }
+    slow_down(&mut world, 5, write);
     world.leave(first);
     let silence = longest_time_without_leader(&mut world, 60 * SECOND)?;
     if silence > led_within(write) || world.leader().is_none() {
@@ -333,8 +332,7 @@ fn founders_stall(params: Params) -> Outcome {
     }
     let pause = world.between(0, 2 * SECOND);
     world.run_for(pause)?;
-    for host in 0..2 {
-        let disk = &mut world.hosts[host].disk;
+    for disk in world.hosts[..2].iter_mut().map(|host| &mut host.disk) {
         match params.seed % 3 {
             0 => disk.stalled_until = Micros::MAX / 2,
             _ => disk.write_us = Some((12 * SECOND, 20 * SECOND)),
