@@ -171,15 +171,15 @@ impl core::error::Error for ConfigError {}
 
 /// Checks a cluster name.
 pub fn validate_cluster(cluster: &str) -> Result<(), ConfigError> {
-    if names::is_cluster(cluster) { Ok(()) } else { Err(ConfigError::Cluster) }
+    names::is_cluster(cluster).ok_or(ConfigError::Cluster)
 }
 
 /// Checks a node's name.
 pub fn validate_name(name: &str) -> Result<(), ConfigError> {
-    if names::is_name(name) { Ok(()) } else { Err(ConfigError::Name) }
+    names::is_name(name).ok_or(ConfigError::Name)
 }
 
 /// Checks a node's tags: see [`are_tags`].
 pub fn validate_tags(tags: &str) -> Result<(), ConfigError> {
-    if are_tags(tags) { Ok(()) } else { Err(ConfigError::Tags) }
+    are_tags(tags).ok_or(ConfigError::Tags)
 }

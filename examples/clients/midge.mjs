@@ -130,7 +130,7 @@ async function keep(token, end, confirm, work) {
       // With this code, another client may have the lock already. Any other error is like silence.
       if (next.code == 'lost') return lost.abort()
       if (next.token == token) end = Math.max(end, next.end)
-      await sleep((end - now()) / 4, null, { ref: false })
+      await sleep(Math.max(end - now(), 0) / 4, null, { ref: false })
     }
   }
   renew()

@@ -79,7 +79,7 @@ fn lines(text: &[u8]) -> Vec<String> {
         let lines = lines.map(|line| line.split(|byte| *byte == b'#').next().unwrap_or_default());
         return lines.map(|line| String::from_utf8(line.to_vec()).unwrap_or_default()).collect();
     };
-    let units: Vec<u16> = text.chunks_exact(2).map(|two| order([two[0], two[1]])).collect();
+    let units: Vec<u16> = text.as_chunks().0.iter().copied().map(order).collect();
     // A surrogate without its partner becomes `?`.
     let to_text = |line: &[u16]| -> String {
         char::decode_utf16(line.iter().copied()).map(|c| c.unwrap_or('?')).collect()

@@ -197,7 +197,7 @@ fn looks_like_name(host: &str) -> bool {
 
 /// Whether a host name is ASCII and within the length limits of RFC 1035 section 2.3.4.
 fn is_host(name: &str) -> bool {
-    let name = name.strip_suffix('.').unwrap_or(name);
+    let name = name.trim_suffix('.');
     let fits = |label: &str| (1..=63).contains(&label.len());
     name.len() <= HOST_BYTES && name.is_ascii() && parts(name, b'.').all(fits)
 }

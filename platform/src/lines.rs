@@ -108,7 +108,7 @@ pub(crate) fn next_word<'a>(line: &mut &'a str) -> &'a str {
 /// The items of a list with commas between them. One more comma may follow the last item.
 pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
     let list = trim(list);
-    parts(list.strip_suffix(',').unwrap_or(list), b',').map(trim)
+    parts(list.trim_suffix(','), b',').map(trim)
 }
 
 #[cfg(test)]

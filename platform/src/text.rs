@@ -153,8 +153,7 @@ impl fmt::Display for Excerpt<'_> {
         if self.0.len() <= BYTES {
             return f.write_str(self.0);
         }
-        let end = (0..=BYTES).rev().find(|end| self.0.is_char_boundary(*end));
-        write!(f, "{}...", &self.0[..end.unwrap_or(0)])
+        write!(f, "{}...", &self.0[..self.0.floor_char_boundary(BYTES)])
     }
 }
 

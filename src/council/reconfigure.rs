@@ -156,7 +156,7 @@ impl Council {
 
     pub(super) fn check_may_propose(&self, now: &Now) -> Result<(), ChangeError> {
         self.check_may_change(now)?;
-        if self.has_committed_all() { Ok(()) } else { Err(ChangeError::Busy) }
+        self.has_committed_all().ok_or(ChangeError::Busy)
     }
 
     /// Like [`check_may_propose`](Self::check_may_propose), but the newest version need not be committed yet.

@@ -24,8 +24,7 @@ fn log2_q16(n: u32) -> u32 {
 pub(crate) fn transmit_limit(live: u32) -> u8 {
     // 3 log2(m) is log2(m^3). Rounded up, this is the number of bits of m^3 - 1.
     let m = u64::from(live) + 1;
-    let ceiling = u64::BITS - (m * m * m - 1).leading_zeros();
-    ceiling.max(1) as u8
+    (m * m * m - 1).bit_width().max(1) as u8
 }
 
 /// The number of confirmations that shorten a suspicion to its minimum: `min(3, n - 2)`, for `n` live members.

@@ -174,7 +174,7 @@ impl<const N: usize> Table<N> {
     pub(crate) fn has_texts(&self, slot: Slot, name: &str, [first, rest]: [&str; 2]) -> bool {
         let (held_name, held_tags) = self.texts(slot);
         let held_rest = held_tags.strip_prefix(first.as_bytes());
-        let held_rest = held_rest.map(|held| held.strip_prefix(b",").unwrap_or(held));
+        let held_rest = held_rest.map(|held| held.trim_prefix(b","));
         held_name == name.as_bytes()
             && held_tags.len() == len_of_parts([first, rest])
             && held_rest == Some(rest.as_bytes())

@@ -482,7 +482,7 @@ impl<const N: usize> Node<N> {
         self.check_recovery_without(now, unrelated)?;
         let has_begun = recovery::recover(&mut self.protocols, &self.announcements, now, constants);
         self.follow_council(now);
-        if has_begun { Ok(()) } else { Err(RecoveryRefusal::Council(RecoverError::Unknown)) }
+        has_begun.ok_or(RecoveryRefusal::Council(RecoverError::Unknown))
     }
 }
 

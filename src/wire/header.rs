@@ -164,7 +164,7 @@ pub(super) fn check(cluster: ClusterCrc, bytes: &[u8]) -> Result<(), Reject> {
     if *version != VERSION {
         return Err(Reject::Version);
     }
-    if has_checksum(cluster, bytes) { Ok(()) } else { Err(Reject::Checksum) }
+    has_checksum(cluster, bytes).ok_or(Reject::Checksum)
 }
 
 /// Whether a datagram has the right checksum for this cluster, whatever its first byte is.

@@ -171,7 +171,7 @@ impl<'a> LongDetails<'a> {
         let (first, rest) = tags
             .split_at_checked(first_tags(tags.as_bytes(), SHORT_TAGS_BYTES).len())
             .unwrap_or_default();
-        (first, Self { name, tags: rest.strip_prefix(',').unwrap_or(rest), is_diskless: false })
+        (first, Self { name, tags: rest.trim_prefix(','), is_diskless: false })
     }
 }
 
@@ -185,8 +185,7 @@ pub fn shortened<const MAX: usize>(name: &str) -> String<MAX, u8> {
         return short;
     }
     let room = MAX.saturating_sub(1 + CRC_DIGITS);
-    let end = (0..=room).rev().find(|end| name.is_char_boundary(*end));
-    let _ = short.push_str(name.get(..end.unwrap_or(0)).unwrap_or_default());
+    let _ = short.push_str(name.get(..name.floor_char_boundary(room)).unwrap_or_default());
     let _ = short.push('~');
     let crc = crc_32c(name.as_bytes());
     for digit in (0..CRC_DIGITS).rev() {

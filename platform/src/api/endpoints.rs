@@ -65,8 +65,7 @@ impl<A> Endpoint<A> {
         };
         let (before, after) = self.path.split_at(at);
         let after = after.trim_start_matches(|letter: char| letter.is_ascii_uppercase());
-        let name = path.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
-        name.is_some_and(|name| cut(name, b'/').is_none())
+        path.strip_circumfix(before, after).is_some_and(|name| cut(name, b'/').is_none())
     }
 }
 

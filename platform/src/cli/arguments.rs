@@ -141,11 +141,7 @@ impl Reader {
 
     /// Reads the next one-letter option.
     fn read_letter(&mut self) -> Option<Argument> {
-        let mut end = 1;
-        while !self.letters.is_char_boundary(end) {
-            end += 1;
-        }
-        let (letter, rest) = self.letters.split_at(end);
+        let (letter, rest) = self.letters.split_at(self.letters.ceil_char_boundary(1));
         self.letters = rest;
         match self.find(&|option| option.letter == letter.bytes().next()) {
             Some(option) => Some((Some(option), ON)),

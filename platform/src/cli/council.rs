@@ -20,7 +20,7 @@ pub(super) fn leader(options: &Options) -> Result<(), Failure> {
     }
     let mut space = [0; PAGE_BYTES];
     let answer = get(options, &request, &mut space)?;
-    if says_yes(answer) { Ok(()) } else { Err(Failure::No) }
+    says_yes(answer).ok_or(Failure::No)
 }
 
 /// A time such as `2s` or `500ms`.

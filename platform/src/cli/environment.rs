@@ -41,7 +41,7 @@ impl Iterator for Variables {
         loop {
             let entry = self.0.next()?.to_bytes();
             // If an environment file begins with a byte order mark, the name of its first variable may, too.
-            let entry = entry.strip_prefix(b"\xef\xbb\xbf").unwrap_or(entry);
+            let entry = entry.trim_prefix(b"\xef\xbb\xbf");
             if let Some(entry) = entry.strip_prefix(PREFIX.as_bytes())
                 && let Some(end) = entry.iter().position(|byte| *byte == b'=')
                 && let Ok(name) = str::from_utf8(&entry[..end])

@@ -142,7 +142,7 @@ impl Input<'_> {
                 self.start = end + 1;
                 let line = core::str::from_utf8(&self.buffer[start..end]);
                 let line = line.map_err(|_| Broken::Nonsense)?;
-                return Ok(line.strip_suffix('\r').unwrap_or(line));
+                return Ok(line.trim_suffix('\r'));
             }
             searched = unread.len();
             if !self.fill()? {

@@ -7,7 +7,7 @@ use crate::text::same_word;
 
 /// Adds the addresses of `host` to `found`. `text` is the content of the file.
 pub fn find(text: &[u8], host: &str, found: &mut Addresses) {
-    let host = host.strip_suffix('.').unwrap_or(host);
+    let host = host.trim_suffix('.');
     each_line(text, &mut |_, mut line| {
         let address = parse_ip(next_word(&mut line));
         loop {

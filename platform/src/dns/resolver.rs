@@ -202,9 +202,7 @@ impl Resolver {
         let is_plain_first = complete.is_some() || dots as u64 >= self.config.ndots;
         let mut domain = if is_plain_first { "" } else { next_word(&mut search) };
         for at in 0.. {
-            if at >= self.next_name
-                && self.question.set(host, domain.strip_suffix('.').unwrap_or(domain))
-            {
+            if at >= self.next_name && self.question.set(host, domain.trim_suffix('.')) {
                 self.next_name = at + 1;
                 self.attempt = 0;
                 self.queries =

@@ -257,7 +257,7 @@ fn take_line<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
     let Some(end) = rest.iter().position(|&byte| byte == b'\n') else { return &[] };
     let (line, after) = rest.split_at(end);
     *rest = &after[1..];
-    line.strip_suffix(b"\r").unwrap_or(line)
+    line.trim_suffix(b"\r")
 }
 
 impl Header<'_> {

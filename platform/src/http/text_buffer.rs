@@ -1,6 +1,6 @@
 //! Text in a buffer of fixed size.
 
-use core::fmt;
+use core::fmt::{self, NumBuffer};
 
 /// A text that is being written. When a part does not fit, the buffer drops that part and all later ones, until
 /// [`keep`](Self::keep) or [`clear`](Self::clear) is called.
@@ -62,18 +62,8 @@ impl<'a> TextBuffer<'a> {
 
     /// Appends a number in decimal.
     #[inline(never)]
-    pub fn number(&mut self, mut number: u64) {
-        let mut digits = [0; 20];
-        let mut at = digits.len();
-        loop {
-            at -= 1;
-            digits[at] = b'0' + (number % 10) as u8;
-            number /= 10;
-            if number == 0 {
-                break;
-            }
-        }
-        self.push(&digits[at..]);
+    pub fn number(&mut self, number: u64) {
+        self.push(number.format_into(&mut NumBuffer::new()).as_bytes());
     }
 
     /// Appends the lowest `digits` hexadecimal digits of a number, in lower case.

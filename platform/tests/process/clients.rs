@@ -28,6 +28,10 @@ const LOG: &str = "CLIENT_LOG";
 /// The environment variable that says for how many milliseconds [`command_of_clients`] writes.
 const LENGTH: &str = "CLIENT_LENGTH";
 
+/// A shell command that fails without the Node.js that `midge.mjs` needs.
+const HAS_NODE_26: &str =
+    "node --eval 'process.exitCode = +(parseInt(process.versions.node) < 26)'";
+
 /// The command that the clients run while they hold a lock or lead. They start this test program, with the name of this
 /// function as the test to run.
 #[test]
@@ -60,7 +64,8 @@ impl Client {
     /// `None` if this machine lacks one of these programs.
     fn new(programs: &[&str], words: &[&str]) -> Option<Self> {
         let missing = programs.iter().find(|program| {
-            let found = Command::new("sh").args(["-c", "command -v \"$0\"", program]).output();
+            let check = if **program == "node" { HAS_NODE_26 } else { "command -v \"$0\"" };
+            let found = Command::new("sh").args(["-c", check, program]).output();
             !found.is_ok_and(|found| found.status.success())
         });
         if let Some(missing) = missing {

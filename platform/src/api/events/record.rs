@@ -154,7 +154,7 @@ impl Kind {
 
     fn name_and_note(self) -> (&'static str, &'static str) {
         let line = line(LINES, self as usize);
-        let line = line.strip_prefix('!').unwrap_or(line);
+        let line = line.trim_prefix('!');
         cut(line, b' ').unwrap_or((line, ""))
     }
 
