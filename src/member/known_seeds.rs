@@ -31,6 +31,11 @@ impl<const N: usize> Swim<N> {
         seeds.filter(|at| self.is_silent(*at)).map(|at| self.joining.seeds[at])
     }
 
+    /// Whether this address is a seed on the operator's list, and not only a remembered member.
+    pub(crate) fn is_listed_seed(&self, address: &Address) -> bool {
+        self.listed_seeds().any(|at| self.joining.seeds[at] == *address)
+    }
+
     /// The indexes of the seeds on the operator's list. If the list has an address of this node's family, the other
     /// family does not count: a name may have addresses of both, and nodes may listen at only one.
     fn listed_seeds(&self) -> impl Iterator<Item = usize> {

@@ -172,12 +172,16 @@ impl<const N: usize> Node<N> {
     }
 
     /// Whether a key or a filter keeps this node apart from a seed that may know a council. A seed of the first release
-    /// does not say whether it knows one, so it counts in any case.
+    /// does not say whether it knows one, so it counts in any case. A [remembered](Self::describe_seeds) seed counts
+    /// only if this node knows of a council, because another cluster may have got its address.
     #[must_use]
     pub fn is_kept_from_seed(&self) -> bool {
         let swim = &self.protocols.swim;
-        self.outsiders.has_seed_with_council(swim, self.now)
-            || self.plain_council_source().is_some_and(|it| swim.seeds().contains(&it))
+        let has_council = self.knows_council() || self.remembering_member().is_some();
+        let counts =
+            |it: &Address| swim.is_listed_seed(it) || has_council && swim.seeds().contains(it);
+        self.outsiders.has_seed_with_council(swim, self.now, counts)
+            || self.plain_council_source().is_some_and(|it| counts(&it))
     }
 
     /// A live member, perhaps this node, that remembers a council without a known leader. While that member is live, no

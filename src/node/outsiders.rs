@@ -163,15 +163,23 @@ impl Outsiders {
         self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(Sign::outsider)
     }
 
-    /// Whether a seed is an outsider that may know a council.
+    /// Whether one of the seeds that `counts` accepts is an outsider that may know a council.
     pub(super) fn has_seed_with_council<const N: usize>(
         &self,
         swim: &Swim<N>,
         now: Instant,
+        counts: impl Fn(&Address) -> bool,
     ) -> bool {
         self.signs.iter().any(|it| {
-            (it.standing >= Some(Standing::Council) || it.is_unknown())
-                && swim.seeds().contains(&it.source)
+            let has_council = it.standing >= Some(Standing::Council);
+            // A seed that seems silent may have sent from another address.
+            let may_be_seed = || {
+                now < it.until
+                    && !swim.seeds().contains(&it.source)
+                    && swim.silent_seeds().any(|seed| counts(&seed))
+            };
+            let is_seed = counts(&it.source);
+            (has_council && (is_seed || may_be_seed()) || it.is_unknown() && is_seed)
                 && it.stops_founding(swim, now)
         })
     }

@@ -77,6 +77,31 @@ fn node_is_kept_from_a_seed_while_any_filtered_one_knows_a_council() {
     assert!(!cluster.hosts[new].node.is_kept_from_seed());
 }
 
+/// Another cluster may have got the address of a former member. The other seed is silent.
+#[test]
+fn node_without_a_council_is_not_kept_from_a_remembered_seed() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    cluster.filter(&[8], &[1]);
+    let new = cluster.start_with_keys(8, &[], &[1, 9]);
+    cluster.run(10_000);
+    let node = &mut cluster.hosts[new].node;
+    assert!(node.is_kept_from_seed());
+    node.describe_seeds(&|seed| *seed == address(1), false);
+    assert!(!node.is_kept_from_seed());
+}
+
+#[test]
+fn node_is_kept_from_a_seed_that_answers_from_another_address() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(10_000);
+    cluster.other_sources.push((1, 100));
+    cluster.filter(&[1], &[8]);
+    let new = cluster.start_with_keys(8, &[], &[1]);
+    cluster.run(10_000);
+    assert!(cluster.hosts[new].node.is_kept_from_seed());
+}
+
 #[test]
 fn two_groups_of_founders_that_filter_each_other_wait() {
     let mut cluster = Cluster::new();

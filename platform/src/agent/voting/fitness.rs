@@ -7,6 +7,9 @@ use midge::{Duration, Instant, Node, TimeWindow};
 /// A node may begin with an outdated lease, and without news of its seeds. It has learned of both after this time.
 const TRIAL_TIME: Duration = Duration::from_secs(60);
 
+/// News of other outsiders can displace that of a seed. So a node still counts as kept apart for this long.
+const NEWS_GAP: Duration = Duration::from_secs(10);
+
 /// A condition that is met for good once it has held for [`TRIAL_TIME`].
 #[derive(Debug)]
 struct Trial {
@@ -41,6 +44,8 @@ pub(super) struct Fitness {
     /// The node has joined, and nothing keeps it apart from a council. A known leader proves that at once. A known
     /// council does not, because it may be from the disk.
     network: Trial,
+    /// Until then, the node counts as kept apart from a council.
+    apart_until: Instant,
     /// Since the agent's start, the node has known a council, or a member that remembers one.
     has_found_council: bool,
 }
@@ -53,6 +58,7 @@ impl Fitness {
             constants: Constants::NONE,
             clock: Trial::new(now),
             network: Trial::new(now),
+            apart_until: Instant::ZERO,
             has_found_council: false,
         }
     }
@@ -72,7 +78,10 @@ impl Fitness {
         }
         self.has_found_council |= node.knows_council() || node.remembering_member().is_some();
         if !self.network.is_passed {
-            self.network.note(now, node.status().joined && !is_kept_apart(node));
+            if is_kept_apart(node) {
+                self.apart_until = now + NEWS_GAP;
+            }
+            self.network.note(now, node.status().joined && now >= self.apart_until);
             self.network.is_passed |= knows_leader();
         }
     }
@@ -99,11 +108,13 @@ impl Fitness {
     /// has `--bootstrap-cmd`, so its fleet is meant to have a council.
     pub(super) fn awaits_council<const N: usize>(
         &self,
+        now: Instant,
         node: &Node<N>,
         has_claim_command: bool,
     ) -> bool {
         let lacks_council = has_claim_command && !self.has_found_council;
-        (lacks_council || !self.network.is_passed && is_kept_apart(node)) && !node.declines_vote()
+        (lacks_council || !self.network.is_passed && now < self.apart_until)
+            && !node.declines_vote()
     }
 }
 

@@ -237,7 +237,7 @@ impl Voting {
             awaits_disk: self.awaits_disk(now, node),
             awaits_clock: self.fitness.awaits_clock(now, node),
             clock_constants: self.fitness.constants,
-            awaits_council: self.fitness.awaits_council(node, self.claim.is_used),
+            awaits_council: self.fitness.awaits_council(now, node, self.claim.is_used),
             awaits_replacement: self.replacement.is_awaited(now, node),
             new_id,
             founding_claim,

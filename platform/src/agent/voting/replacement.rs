@@ -51,6 +51,9 @@ impl Replacement {
             was_this_node(it) || it.state.is_some_and(|it| !it.is_live()) || node.has_lost_vote(it)
         };
         let voters = node.voters(now);
-        voters.iter().any(was_this_node) && voters.iter().filter(is_lost).count() * 2 < voters.len()
+        // Beside a leader, the voters only seem lost: a filter may keep this node from them.
+        let may_have_quorum = voters.iter().filter(is_lost).count() * 2 < voters.len()
+            || node.leader(now, None).leader.is_some();
+        voters.iter().any(was_this_node) && may_have_quorum
     }
 }
