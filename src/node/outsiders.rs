@@ -163,7 +163,8 @@ impl Outsiders {
         self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(Sign::outsider)
     }
 
-    /// Whether one of the seeds that `counts` accepts is an outsider that may know a council.
+    /// Whether one of the seeds that `counts` accepts is an outsider that may know a council. A silent seed may have
+    /// sent from another address, but that looks like a dead seed beside a node of another cluster.
     pub(super) fn has_seed_with_council<const N: usize>(
         &self,
         swim: &Swim<N>,
@@ -171,15 +172,8 @@ impl Outsiders {
         counts: impl Fn(&Address) -> bool,
     ) -> bool {
         self.signs.iter().any(|it| {
-            let has_council = it.standing >= Some(Standing::Council);
-            // A seed that seems silent may have sent from another address.
-            let may_be_seed = || {
-                now < it.until
-                    && !swim.seeds().contains(&it.source)
-                    && swim.silent_seeds().any(|seed| counts(&seed))
-            };
-            let is_seed = counts(&it.source);
-            (has_council && (is_seed || may_be_seed()) || it.is_unknown() && is_seed)
+            (it.standing >= Some(Standing::Council) || it.is_unknown())
+                && counts(&it.source)
                 && it.stops_founding(swim, now)
         })
     }

@@ -89,17 +89,8 @@ fn node_without_a_council_is_not_kept_from_a_remembered_seed() {
     assert!(node.is_kept_from_seed());
     node.describe_seeds(&|seed| *seed == address(1), false);
     assert!(!node.is_kept_from_seed());
-}
-
-#[test]
-fn node_is_kept_from_a_seed_that_answers_from_another_address() {
-    let mut cluster = Cluster::founded(0);
-    cluster.run(10_000);
-    cluster.other_sources.push((1, 100));
-    cluster.filter(&[1], &[8]);
-    let new = cluster.start_with_keys(8, &[], &[1]);
-    cluster.run(10_000);
-    assert!(cluster.hosts[new].node.is_kept_from_seed());
+    node.drop_seed(address(1));
+    assert!(!node.is_kept_from_seed(), "an outsider that is no seed");
 }
 
 #[test]
