@@ -463,7 +463,7 @@ mod tests {
     #[test]
     fn random_choices_follow_the_rules() {
         let mut rng = crate::rng::Rng::new(5);
-        for _ in 0..20_000 {
+        for _ in 0..20_000 / crate::MIRI_DIVISOR {
             let count = 1 + rng.below(9) as u64;
             let all: List<PossibleVoter> = (1..=count)
                 .map(|id| PossibleVoter {
