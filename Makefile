@@ -166,7 +166,7 @@ fuzz: ## fuzz the decoders and a whole node (FUZZ_SECONDS, FUZZ_RUNS)
 	@.ci/setup base fuzz
 	.ci/fuzz
 
-miri: ## the core's unit tests under Miri: 10 minutes
+miri: ## the core's unit tests under Miri, which takes long
 	@.ci/setup base miri
 	.ci/miri
 
