@@ -69,9 +69,9 @@ fn listed_founders_with_the_same_id_never_lead_and_report_the_conflict() {
         cluster.hosts[at].node.found_with(cluster.now, &list, Constants::DEFAULT).unwrap();
     }
     cluster.run_without_leader(10_000);
-    for host in &cluster.hosts[..3] {
+    for (number, host) in (1..).zip(&cluster.hosts[..3]) {
         let [own, _] = host.node.id_conflict().unwrap();
-        assert_eq!(own, host.address);
+        assert_eq!(own, address(number));
     }
     cluster.hosts[0].cut = true;
     cluster.run_without_leader(20_000);
