@@ -177,7 +177,7 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn is_kept_from_seed(&self) -> bool {
         let swim = &self.protocols.swim;
-        let has_council = self.knows_council() || self.remembering_member().is_some();
+        let has_council = self.has_heard_of_council();
         let counts =
             |it: &Address| swim.is_listed_seed(it) || has_council && swim.seeds().contains(it);
         self.outsiders.has_seed_with_council(swim, self.now, counts)
@@ -394,6 +394,13 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn knows_council(&self) -> bool {
         founding::knows_council(&self.protocols, &self.announcements)
+    }
+
+    /// Whether this node [knows a council](Self::knows_council), or a member that [remembers](Self::remembering_member)
+    /// one.
+    #[must_use]
+    pub fn has_heard_of_council(&self) -> bool {
+        self.knows_council() || self.remembering_member().is_some()
     }
 
     /// Whether this node still has to found a council.

@@ -247,7 +247,7 @@ impl<const N: usize> Node<N> {
     fn standing(&self, now: Instant) -> Standing {
         if self.may_have_leader(now) {
             Standing::Leader
-        } else if self.knows_council() || self.remembering_member().is_some() {
+        } else if self.has_heard_of_council() {
             Standing::Council
         } else if self.is_founding() && !self.protocols.needs_an_answer() {
             Standing::Founder

@@ -345,7 +345,7 @@ impl FoundingClaim {
         let was_lost = self.known.former_voters.is_council_lost();
         self.known.former_voters.update(now, node);
         let is_newly_lost = self.known.former_voters.is_council_lost() && !was_lost;
-        let remembers = node.knows_council() || node.remembering_member().is_some();
+        let remembers = node.has_heard_of_council();
         let is_leaderless = remembers && !node.may_have_leader(now);
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =

@@ -76,7 +76,7 @@ impl Fitness {
             self.note_constants([node.past().constants.id, state.id], state.constants);
             self.clock.note(now, knows_leader() && !self.lacks_clock(now, node));
         }
-        self.has_found_council |= node.knows_council() || node.remembering_member().is_some();
+        self.has_found_council |= node.has_heard_of_council();
         if !self.network.is_passed {
             if is_kept_apart(node) {
                 self.apart_until = now + NEWS_GAP;
