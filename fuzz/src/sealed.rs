@@ -6,6 +6,7 @@ use midge::Address;
 use midge::limits::MTU_BYTES;
 use midge::seal::{Cipher, Key, Keyring, SESSION_BYTES, XChaCha20Poly1305};
 use midge::wire::key_notice::{self, KeyNotice};
+use midge::wire::source_probe::SourceProbe;
 use midge::wire::{Header, Section, Token, VERSION, open};
 
 use crate::CLUSTER;
@@ -27,10 +28,10 @@ pub fn keyring() -> Keyring {
     Keyring::new(&XChaCha20Poly1305, Key::new(KEY))
 }
 
-/// Whether this is a key notice or a key probe. Section 1.13 of `docs/wire.md` has these two, which no node seals.
+/// Whether this is a key notice or a probe. Section 1.13 of `docs/wire.md` has these datagrams, which no node seals.
 pub fn needs_no_key(bytes: &[u8]) -> bool {
-    let is_notice = KeyNotice::read(bytes).is_some() && key_notice::is_of(CLUSTER, bytes);
-    is_notice
+    let has_no_header = KeyNotice::read(bytes).is_some() || SourceProbe::read(bytes).is_some();
+    has_no_header && key_notice::is_of(CLUSTER, bytes)
         || open(CLUSTER, bytes).is_ok_and(|it| {
             it.header == Header::default() && it.sections().eq([Section::Ping(Token(*b"key?"))])
         })

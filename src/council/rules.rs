@@ -315,6 +315,8 @@ pub enum Rule {
     SendFilterNotice,
     /// A node that requires sealing sends plain pings to its silent seeds.
     SendKeyProbe,
+    /// A node asks its silent seeds whether one of them is an outsider that sends from another address.
+    SendSourceProbe,
     /// A founder waits while an outsider knows a council, or may found one.
     AwaitOutsider,
     /// The members of a node with a key notice wait, too.

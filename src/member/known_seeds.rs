@@ -2,6 +2,7 @@
 
 use super::swim::Swim;
 use crate::address::Address;
+use crate::wire::Token;
 
 impl<const N: usize> Swim<N> {
     /// Whether this node's application has found all seeds, and enough of them are not [silent](Self::silent_seeds).
@@ -29,6 +30,11 @@ impl<const N: usize> Swim<N> {
             .filter(move |at| !has_list && self.joining.is_remembered(*at));
         let seeds = self.listed_seeds().chain(remembered);
         seeds.filter(|at| self.is_silent(*at)).map(|at| self.joining.seeds[at])
+    }
+
+    /// The [silent seed](Self::silent_seeds) to which this node has sent the token.
+    pub(crate) fn silent_seed_of_token(&self, token: Option<Token>) -> Option<Address> {
+        self.silent_seeds().find(|seed| self.is_token_of(token, seed))
     }
 
     /// Whether this address is a seed on the operator's list, and not only a remembered member.

@@ -239,7 +239,7 @@ impl<const N: usize> Swim<N> {
     }
 
     /// The token for a node at this address. It becomes invalid when `contact_number` changes.
-    pub(super) fn token_for(&self, address: &Address) -> Token {
+    pub(crate) fn token_for(&self, address: &Address) -> Token {
         self.random.token_for(self.now, address, self.contact_number(address))
     }
 

@@ -12,16 +12,17 @@ use crate::reject::Reject;
 use crate::seal::{Sealing, VERSION_SEALED};
 use crate::time::{Duration, Instant};
 use crate::wire::key_notice::{IdHash, KeyNotice, Standing, encode_probe};
-use crate::wire::{Form, Outgoing, Received, VERSION, header};
+use crate::wire::source_probe::SourceProbe;
+use crate::wire::{Form, Outgoing, Received, VERSION, header, is_sealed};
 
 /// How many notices can wait to be sent. Further ones are dropped, and the other node asks again.
-const QUEUED: usize = 4;
+pub(super) const QUEUED: usize = 4;
 
 /// A member gets no notice for this long after a datagram that this node has accepted. It may send each hello in several
 /// forms.
 const TIME_WITHOUT_NOTICE: Duration = Duration::from_secs(1);
 
-/// The average time between two key probes, and the shortest one between two rounds of them.
+/// The average time between two probes of one kind, and the shortest one between two rounds of them.
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
 /// The same for a founder.
 const FOUNDER_PROBE_PAUSE: Duration = Duration::from_millis(250);
@@ -66,7 +67,7 @@ impl<const N: usize> Node<N> {
     /// [counts](Self::note_not_allowed) it. The filter may be wrong, and one of the two nodes may be about to found or
     /// recover a second council. So a seed, a voter, an address in the member table, or a node that knows the cluster
     /// name gets a [key notice](crate::wire::key_notice). Only the notices of seeds and voters count, and no datagram
-    /// changes a member.
+    /// changes a member. A seed also counts if it [sends from another address](crate::wire::source_probe).
     pub fn handle_not_allowed(&mut self, now: Instant, from: Address, bytes: &[u8]) {
         self.note_not_allowed();
         let swim = &self.protocols.swim;
@@ -76,9 +77,21 @@ impl<const N: usize> Node<N> {
         {
             return;
         }
-        let is_known =
-            swim.seeds().contains(&from) || is_voter_at(&self.protocols, &self.announcements, from);
         let is_own = swim.envelope().has_checksum(bytes);
+        let answering_seed = match SourceProbe::read(bytes) {
+            Some(probe) => match is_own.then(|| self.receive_source_probe(from, probe)).flatten() {
+                None => return,
+                seed => seed,
+            },
+            None => self.challenging_seed(bytes),
+        };
+        let is_seed =
+            answering_seed.is_some() || self.outsiders.is_seed(&self.protocols.swim, &from);
+        if !is_seed && (is_own || is_sealed(bytes)) {
+            self.probe_silent_seeds(now);
+        }
+        let swim = &self.protocols.swim;
+        let is_known = is_seed || is_voter_at(&self.protocols, &self.announcements, from);
         let notice = KeyNotice::read(bytes);
         // A sealed datagram does not show the cluster name.
         let may_belong = is_known || is_own || swim.member(from).is_some();
@@ -100,11 +113,11 @@ impl<const N: usize> Node<N> {
             None => (None, None),
         };
         let (filtered, until) = (hash.or(Some(IdHash::UNKNOWN)), now + swim.wait_for_other_key());
-        let sign = Sign { source: from, filtered, standing, at: now, until };
+        let sign = Sign { source: from, seed: answering_seed, filtered, standing, at: now, until };
         self.outsiders.record(swim, sign, is_own && notice.is_some());
     }
 
-    /// Handles a datagram if it is a key notice or a key probe.
+    /// Handles a datagram if it is a key notice, a key probe or a source probe.
     ///
     /// # Errors
     /// [`Reject::Unproven`] for such a datagram of this cluster, because it does not verify its sender.
@@ -117,6 +130,13 @@ impl<const N: usize> Node<N> {
         let swim = &mut self.protocols.swim;
         if received.seal.is_some() || !swim.listens_to(&from) {
             return Ok(());
+        }
+        if let Some(probe) = SourceProbe::read(received.bytes)
+            && swim.envelope().has_checksum(received.bytes)
+        {
+            let seed = self.receive_source_probe(from, probe);
+            self.outsiders.note_seed(&from, seed);
+            return Err(self.protocols.swim.reject_unproven());
         }
         let Some(notice) = KeyNotice::read(received.bytes) else {
             // The sealed hellos of the sender get a notice if they need one.
@@ -141,10 +161,17 @@ impl<const N: usize> Node<N> {
             }
         };
         let (filtered, standing) = (notice.filtered, Some(standing));
-        let sign = Sign { source, filtered, standing, at: now, until: now + time };
+        let sign = Sign { source, seed: None, filtered, standing, at: now, until: now + time };
         // A damaged notice looks like one of another cluster.
-        self.outsiders.record(swim, sign, is_own && notice.relayed.is_none());
-        if is_own { Err(swim.reject_unproven()) } else { Ok(()) }
+        let is_own_word = is_own && notice.relayed.is_none();
+        self.outsiders.record(swim, sign, is_own_word);
+        if is_own_word
+            && notice.standing >= Standing::Council
+            && !self.outsiders.is_seed(swim, &from)
+        {
+            self.probe_silent_seeds(now);
+        }
+        if is_own { Err(self.protocols.swim.reject_unproven()) } else { Ok(()) }
     }
 
     /// Answers a datagram that membership has rejected, if a key is the reason.
@@ -175,7 +202,7 @@ impl<const N: usize> Node<N> {
             }
             _ => return,
         };
-        let sign = Sign { source: from, filtered: None, standing, at: now, until };
+        let sign = Sign { source: from, seed: None, filtered: None, standing, at: now, until };
         self.outsiders.record(swim, sign, false);
     }
 
@@ -195,8 +222,7 @@ impl<const N: usize> Node<N> {
     /// Sends key probes to the seeds that are no live members, because they may run the first release, or
     /// have a filter. Only a node that requires sealing does so, and only while it knows no leader.
     pub(super) fn send_key_probes(&mut self, now: Instant) {
-        // Only a founder is in a hurry.
-        let pause = if self.is_founding() { FOUNDER_PROBE_PAUSE } else { PROBE_PAUSE };
+        let pause = self.probe_pause();
         let pauses = now.since(self.key_notices.last_probe_at).as_millis() / pause.as_millis();
         if pauses == 0
             || self.protocols.swim.envelope().sealing() != Some(Sealing::Require)
@@ -220,7 +246,12 @@ impl<const N: usize> Node<N> {
         notices.next_turn = first + due;
     }
 
-    /// Encodes the next notice or probe. Returns `false` if there is none.
+    /// Only a founder is in a hurry.
+    pub(super) fn probe_pause(&self) -> Duration {
+        if self.is_founding() { FOUNDER_PROBE_PAUSE } else { PROBE_PAUSE }
+    }
+
+    /// Encodes the next notice or key probe. Returns `false` if there is none.
     pub(super) fn encode_key_notice(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
         while let Some((to, reason)) = self.key_notices.queue.pop_front() {
             out.builder.clear();

@@ -15,7 +15,7 @@
 //! - `ending`: how the last node ends the council
 //! - `claim`, `forgetting`: what the founding claim means for a council, and how a node forgets one
 //! - `end_news`, `told_ends`: how voters that return learn of an end from other nodes
-//! - `key_notices`, `outsiders`: how nodes that a key or a filter keeps apart avoid a second council
+//! - `key_notices`, `source_probes`, `outsiders`: how nodes that a key or a filter keeps apart avoid a second council
 //! - `links`: which followers reach each other
 //! - `removal_news`: how a leader learns that the founding claim was removed
 //! - `predecessor_news`: how the members learn which council has given the claim back before theirs
@@ -65,6 +65,7 @@ pub mod requests;
 mod seed_wait;
 mod sending;
 mod shutdown;
+mod source_probes;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -106,6 +107,7 @@ pub use recovery::{RecoverError, RecoveryObstacle, RecoveryRefusal, VoterCounts}
 use removal_news::RemovalNews;
 use reports::Reports;
 use requests::Requests;
+use source_probes::SourceProbes;
 use tasks::Tasks;
 
 /// A new leader checks whether the leases of earlier leaders have ended. This is the shortest time between two checks.
@@ -142,6 +144,7 @@ pub struct Node<const N: usize> {
     reports: Reports,
     id_conflicts: IdConflicts,
     key_notices: KeyNotices,
+    source_probes: SourceProbes,
     outsiders: Outsiders,
     /// When a new leader checks again whether earlier leases have ended.
     lease_check_at: Instant,
@@ -176,6 +179,7 @@ impl<const N: usize> Node<N> {
         reports: Reports::EMPTY,
         id_conflicts: IdConflicts::NONE,
         key_notices: KeyNotices::NONE,
+        source_probes: SourceProbes::NONE,
         outsiders: Outsiders::NONE,
         lease_check_at: Instant::ZERO,
         first_term: Term::ZERO,
@@ -233,6 +237,7 @@ impl<const N: usize> Node<N> {
         self.reports.note_persisted();
         self.id_conflicts = IdConflicts::NONE;
         self.key_notices = KeyNotices::new(now);
+        self.source_probes = SourceProbes::NONE;
         self.outsiders = Outsiders::NONE;
         self.lease_check_at = Instant::FAR_FUTURE;
         self.refused_sections = 0;
@@ -313,7 +318,9 @@ impl<const N: usize> Node<N> {
             return Some(self.protocols.swim.close(out));
         }
         if !self.protocols.swim.encode_next(now, &mut out) {
-            return self.encode_key_notice(now, &mut out).then(|| self.protocols.swim.close(out));
+            let has_next =
+                self.encode_key_notice(now, &mut out) || self.encode_source_probe(&mut out);
+            return has_next.then(|| self.protocols.swim.close(out));
         }
         self.relay_key_notice(now, out.to);
         self.protocols.swim.note_family(&out.to);

@@ -48,6 +48,8 @@ impl Barrier {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sign {
     pub(super) source: Address,
+    /// The outsider has answered a datagram that this node has sent to this seed.
+    pub(super) seed: Option<Address>,
     /// As in [`KeyNotice::filtered`].
     pub(super) filtered: Option<IdHash>,
     /// `None` = the node has not answered the notice of this node yet.
@@ -61,6 +63,12 @@ pub(super) struct Sign {
 impl Sign {
     pub(super) fn outsider(&self) -> Outsider {
         Outsider { source: self.source, barrier: Barrier::of(self.filtered) }
+    }
+
+    /// The address by which this node may list the outsider. A seed that is no longer silent is another node by now.
+    fn listed_address<const N: usize>(&self, swim: &Swim<N>) -> Address {
+        let is_silent = |seed: &Address| swim.silent_seeds().any(|it| it == *seed);
+        self.seed.filter(is_silent).unwrap_or(self.source)
     }
 
     /// Whether the outsider has shown this node id. Only a notice about a filter shows one.
@@ -111,7 +119,7 @@ impl Sign {
                 let is_old =
                     |(_, it): (_, Member<'_>)| it.is_live() && swim.runs_first_release(it.address);
                 now < self.until
-                    && swim.seeds().contains(&self.source)
+                    && swim.seeds().contains(&self.listed_address(swim))
                     && !swim.members(0).any(is_old)
             }
             // The sender may not receive the notices of this node. It may be a seed with another source address, or a
@@ -163,8 +171,7 @@ impl Outsiders {
         self.strongest(swim, now).filter(|it| !has_claim || shows_leader(it)).map(Sign::outsider)
     }
 
-    /// Whether one of the seeds that `counts` accepts is an outsider that may know a council. A silent seed may have
-    /// sent from another address, but that looks like a dead seed beside a node of another cluster.
+    /// Whether one of the seeds that `counts` accepts is an outsider that may know a council.
     pub(super) fn has_seed_with_council<const N: usize>(
         &self,
         swim: &Swim<N>,
@@ -173,9 +180,22 @@ impl Outsiders {
     ) -> bool {
         self.signs.iter().any(|it| {
             (it.standing >= Some(Standing::Council) || it.is_unknown())
-                && counts(&it.source)
+                && counts(&it.listed_address(swim))
                 && it.stops_founding(swim, now)
         })
+    }
+
+    /// Whether a seed sends from this address, as far as this node knows.
+    pub(super) fn is_seed<const N: usize>(&self, swim: &Swim<N>, source: &Address) -> bool {
+        let sign = self.signs.iter().find(|it| it.source == *source);
+        swim.seeds().contains(&sign.map_or(*source, |it| it.listed_address(swim)))
+    }
+
+    /// Notes which `seed` sends from this address, if that is known, and if the address is that of an outsider.
+    pub(super) fn note_seed(&mut self, source: &Address, seed: Option<Address>) {
+        if let Some(sign) = self.signs.iter_mut().find(|it| it.source == *source) {
+            sign.seed = seed.or(sign.seed);
+        }
     }
 
     /// The news of the outsiders that have lately shown at least this standing.
@@ -220,6 +240,8 @@ impl Outsiders {
         new.clear_if_member(swim);
         let now = new.at;
         if let Some(known) = self.signs.iter_mut().find(|it| it.source == new.source) {
+            new.seed = new.seed.or(known.seed);
+            known.seed = new.seed;
             if is_own_word || new.standing >= known.standing && new.until >= known.until {
                 *known = new;
             }

@@ -25,6 +25,7 @@ mod distant_voters;
 mod ended_councils;
 mod failed_disks;
 mod filters;
+mod floating_seeds;
 mod founders;
 mod hidden_memories;
 mod inferred_ends;
@@ -165,6 +166,8 @@ struct Cluster {
     filters: List<[u8; 2]>,
     /// Hosts that also receive at the address of the host plus this number, and use it for other such addresses.
     second_addresses: List<(u8, u8)>,
+    /// Pairs of a floating address and the host that has it. The host receives there, but sends from its own address.
+    floating: List<(u8, u8)>,
     /// Datagrams that have not arrived yet: time of arrival, sender, receiver, bytes.
     travelling: List<(Instant, Address, Address, List<u8>)>,
     /// The hosts whose nodes speak only the protocol of the first release.
@@ -193,6 +196,7 @@ impl Cluster {
             other_sources: List::new(),
             filters: List::new(),
             second_addresses: List::new(),
+            floating: List::new(),
             travelling: List::new(),
             first_release: List::new(),
             diskless: List::new(),
@@ -329,8 +333,14 @@ impl Cluster {
                 let (from, to) = second.map_or((from, to), |(host, distance)| {
                     (address(ends[0] + distance), address(*host))
                 });
+                let holder = self.floating.iter().find(|(floating, _)| *floating == ends[1]);
+                let to = holder.map_or(to, |(_, host)| address(*host));
                 let is_receiver = |host: &&mut Host| host.address == to && !host.cut;
                 let Some(host) = self.hosts.iter_mut().find(is_receiver) else { continue };
+                // The first release knows neither key notices nor source probes.
+                if self.first_release.contains(&host.number()) && bytes[0] != wire::VERSION {
+                    continue;
+                }
                 if self.filters.contains(&[to, from].map(|address| address.octets()[15])) {
                     host.node.handle_not_allowed(now, from, &bytes);
                 } else {

@@ -183,7 +183,7 @@ pub(crate) enum Form {
     Sealed {
         key_offset: u8,
     },
-    /// Plain, even if the node requires sealing. Only key notices and key probes have this form.
+    /// Plain, even if the node requires sealing. Only key notices, key probes and source probes have this form.
     NeverSealed,
 }
 

@@ -113,7 +113,7 @@ impl KeyNotice {
     }
 }
 
-/// Whether a notice has the right checksum for the cluster with this name.
+/// Whether a notice or a [source probe](super::source_probe) has the right checksum for the cluster with this name.
 #[must_use]
 pub fn is_of(cluster: &str, bytes: &[u8]) -> bool {
     header::has_checksum(ClusterCrc::of(cluster), bytes)

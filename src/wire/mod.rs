@@ -18,6 +18,7 @@ mod read;
 pub mod reconcile;
 pub mod rumour;
 mod section;
+pub mod source_probe;
 #[cfg(test)]
 pub(crate) mod tests;
 

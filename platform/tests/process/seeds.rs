@@ -9,7 +9,8 @@ use nix::unistd::mkfifo;
 
 use crate::electing::{Council, voter};
 use crate::harness::{
-    Agent, Directory, Options, eventually, midge, stderr, wait_for_one_view, wait_for_seeds,
+    Agent, Directory, Options, eventually, midge, request, stderr, wait_for_one_view,
+    wait_for_seeds,
 };
 
 fn with(more: &[String]) -> Options {
@@ -204,4 +205,27 @@ fn founder_names_the_seed_with_a_council_whichever_of_them_has_the_wrong_filter(
             if answer.contains(&why) { Ok(()) } else { Err(answer) }
         });
     }
+}
+
+/// The seed receives at all loopback addresses, but sends from 127.0.0.1. The filter allows only the other new node.
+#[test]
+fn founder_with_a_wrong_filter_waits_for_a_seed_that_answers_from_another_address() {
+    let founder = |more: &[&str]| voter(&[&["--state-dir=STATE", "--bootstrap"], more].concat());
+    let everywhere = Options { bind: "0.0.0.0:0".into(), ..founder(&["--advertise=127.0.0.1"]) };
+    let cluster = Council::start(vec![everywhere]);
+    cluster.leader_after(0);
+    let (seed, port) = (cluster.agents[0].addr(), cluster.agents[0].port());
+    let other = Agent::start(&voter(&[]));
+    let filter = format!("--allow-cidr={}/32", other.addr().split(':').next().unwrap());
+    let join = vec![format!("127.0.0.50:{port}"), other.addr().into()];
+    let waiting = Council::start(vec![Options { join, ..founder(&[&filter]) }]);
+    let waiting = &waiting.agents[0];
+    // A founder that takes the seed for silent waits for 5 s.
+    waiting.wait_for_uptime(7_000);
+    let why = format!("{seed} knows one or may found one, but a filter keeps it apart");
+    eventually("the founder names the seed", || {
+        let answer = waiting.get("/v1/leader")?.to_string();
+        if answer.contains(&why) { Ok(()) } else { Err(answer) }
+    });
+    assert_eq!(request(waiting.api(), "GET", "/readyz").unwrap().0, 503);
 }

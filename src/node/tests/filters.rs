@@ -6,7 +6,7 @@ use crate::wire::key_notice::KeyNotice;
 
 impl Cluster {
     /// The drivers of the first hosts drop the datagrams of the second ones.
-    fn filter(&mut self, hosts: &[u8], dropped: &[u8]) {
+    pub(super) fn filter(&mut self, hosts: &[u8], dropped: &[u8]) {
         let pairs = hosts.iter().flat_map(|host| dropped.iter().map(|other| [*host, *other]));
         self.filters.extend(pairs);
     }

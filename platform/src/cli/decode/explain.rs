@@ -4,6 +4,7 @@ use midge::limits::MTU_BYTES;
 use midge::seal::VERSION_SEALED;
 use midge::wire::key_notice::{KeyNotice, Standing};
 use midge::wire::kind::{LOCK_REQUEST, MESSAGE_CONNECT, PRE_VOTE};
+use midge::wire::source_probe::SourceProbe;
 use midge::wire::{
     self, Details, Flaw, Header, LongDetails, Malformed, Rumours, Section, Token, VERSION,
 };
@@ -45,8 +46,7 @@ pub(super) fn datagram(
         // The caller has found an error already. Any other error would only follow from that one.
     } else if bytes.len() > MTU_BYTES {
         error = "longer than 1200 bytes";
-    } else if let Some(notice) = KeyNotice::read(bytes) {
-        key_notice(output, &notice);
+    } else if without_header(output, bytes) {
         if cluster.is_none_or(|name| wire::key_notice::is_of(name, bytes)) {
             return "";
         }
@@ -92,6 +92,19 @@ pub(super) fn datagram(
         }
     }
     error
+}
+
+/// Writes the fields of a key notice or a source probe. Returns `false` for any other datagram.
+fn without_header(output: &mut Output<'_>, bytes: &[u8]) -> bool {
+    if let Some(notice) = KeyNotice::read(bytes) {
+        key_notice(output, &notice);
+    } else if let Some(probe) = SourceProbe::read(bytes) {
+        output.token("source_probe", probe.token);
+        output.flag("answer", probe.is_answer);
+    } else {
+        return false;
+    }
+    true
 }
 
 fn key_notice(output: &mut Output<'_>, notice: &KeyNotice) {

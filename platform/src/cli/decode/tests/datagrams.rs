@@ -202,6 +202,14 @@ fn key_notice_is_no_error() {
 }
 
 #[test]
+fn source_probe_is_no_error() {
+    let text = format!("7e00000000010a0b0c0d{}", "00".repeat(7));
+    let (outcome, out) = run(text.as_bytes(), None, false);
+    assert_eq!(outcome, Ok(()));
+    assert!(out.contains("source_probe 0a0b0c0d") && out.contains("answer"), "{out}");
+}
+
+#[test]
 fn decoding_fails_without_the_key_and_for_overlong_or_empty_input() {
     // The highest bit of the first byte marks a sealed datagram.
     let sealed = PING.replacen("01", "81", 1);
