@@ -58,8 +58,20 @@ pub(crate) enum Unusable {
     CouncilFile(Refusal),
 }
 
-const PEERS_REMEDY: &str =
-    "give another directory. If midge wrote the file, you can remove it: the node keeps its vote";
+const PEERS_REMEDY: &str = "If midge wrote the file, you can remove it: the node keeps its vote";
+
+/// The last remedy in a message, with its consequences.
+const OTHER_DIRECTORY: &str = "You can give another directory, but only if this one has no file `council` of this node. \
+                               Otherwise the node loses its vote, so the cluster may have no leader, or the node may \
+                               found a second one";
+
+/// What to do about an error of the system.
+const fn repair(error: Errno) -> &'static str {
+    match error {
+        Errno::EACCES => "give the agent's user the directory with all its files (chown -R)",
+        _ => "repair it",
+    }
+}
 
 impl fmt::Display for Unusable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -67,15 +79,15 @@ impl fmt::Display for Unusable {
             Self::Other(owner) => owner.fmt(f),
             Self::InUse => f.write_str("another agent uses it; give each agent its own directory"),
             Self::System(what, error) => {
-                let reason = Reason(*error);
-                write!(
-                    f,
-                    "cannot {what} it: {reason}; give another directory, or repair this one if it has the node's vote"
-                )
+                let (reason, repair) = (Reason(*error), repair(*error));
+                write!(f, "cannot {what} it: {reason}; {repair}. {OTHER_DIRECTORY}")
             }
             Self::Peers(error) => {
-                let reason = Reason(*error);
-                write!(f, "cannot read the file `peers` in it: {reason}; {PEERS_REMEDY}")
+                let (reason, repair) = (Reason(*error), repair(*error));
+                write!(
+                    f,
+                    "cannot read the file `peers` in it: {reason}; {repair}. {PEERS_REMEDY}. {OTHER_DIRECTORY}"
+                )
             }
             Self::CouncilFile(refusal) => refusal.fmt(f),
         }
@@ -96,7 +108,8 @@ impl fmt::Display for OtherOwner {
             Self::Program => {
                 return write!(
                     f,
-                    "its file `peers` is not from midge, or is damaged, and midge would overwrite it; {PEERS_REMEDY}"
+                    "its file `peers` is not from midge, or is damaged, and midge would overwrite it. {PEERS_REMEDY}. \
+                     {OTHER_DIRECTORY}"
                 );
             }
             Self::Cluster => {
@@ -104,13 +117,12 @@ impl fmt::Display for OtherOwner {
                  both are right, its file `peers` is damaged: remove this file, and the node keeps its vote"
             }
             Self::Machine => {
-                "it belongs to another machine. If the disk was cloned, remove the file `peers`: the \
-                 agent then starts a new node of the same cluster, without a vote. For another cluster, it needs an \
-                 empty directory. If the old node was the only voter and \
-                 is gone, there is no leader until you run `midge recover --force`, which no midge-mini can do. If the \
-                 directory has only moved, or this machine has a new id, you can give --keep-vote instead; \
-                 but then no agent may ever use a copy of the directory. If none of this has happened, `peers` is \
-                 damaged: remove it, and the node keeps its vote"
+                "it belongs to another machine. If the directory has only moved, or this machine has a new id, give \
+                 --keep-vote; but then no agent may ever use a copy of the directory. If the disk was cloned, remove the \
+                 file `peers`: the agent then starts a new node of the same cluster, and erases the vote for good. If \
+                 that was the only voter, or most voters lose their votes, there is no leader until you run `midge \
+                 recover --force`, which no midge-mini can do. For another cluster, the agent needs an empty directory. \
+                 If none of this has happened, `peers` is damaged: remove it, and the node keeps its vote"
             }
         })
     }

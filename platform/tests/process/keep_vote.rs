@@ -74,6 +74,16 @@ fn agent_with_the_state_directory_of_another_machine_keeps_its_vote() {
 }
 
 #[test]
+fn agent_that_erases_the_vote_of_another_machine_does_not_advise_the_option() {
+    let mut council = Council::found(1, &["--state-dir=STATE"]);
+    council.leader_after(0);
+    council.agents[0].crash();
+    council.edit_slots(0, |slot| slot[12] ^= 1);
+    council.restart(&[0]);
+    council.agents[0].wait_for_log(&["from another machine", "--keep-vote cannot bring that back"]);
+}
+
+#[test]
 fn keep_vote_needs_a_state_directory() {
     let output = midge(&["agent", "--api=/proc/none", "--keep-vote"]);
     assert_eq!(output.status.code(), Some(2));

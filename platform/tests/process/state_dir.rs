@@ -121,7 +121,11 @@ fn directory_of_another_cluster_machine_or_agent_is_refused() {
     assert_eq!(machine != "0", has_id);
     if has_id {
         fs::write(&file, text.replace(machine, "1234")).unwrap();
-        refused(&state, &["--cluster=test"], &["another machine", "cloned", "remove the file"]);
+        refused(
+            &state,
+            &["--cluster=test"],
+            &["another machine", "cloned", "remove the file", "erases the vote for good"],
+        );
         fs::remove_file(&file).unwrap();
     }
     Agent::start(&with_state_dir(&state));
@@ -132,18 +136,24 @@ fn unusable_directory_is_refused() {
     let directory = Directory::new();
     let file = directory.path("file");
     fs::write(&file, "precious").unwrap();
-    refused(&file, &[], &["cannot open it: Not a directory", "give another directory"]);
+    // A node that follows this advice with a good file `council` loses its vote, so each message has to say that.
+    let advice = "give another directory, but only if this one has no file `council` of this node";
+    refused(&file, &[], &["cannot open it: Not a directory", advice]);
     refused(&directory.path("none/state"), &[], &["cannot make it: No such file"]);
     refused(&directory.path(&"x".repeat(300)), &[], &["cannot make it: File name too long"]);
     let unreadable = directory.path("state");
     fs::create_dir(&unreadable).unwrap();
     fs::create_dir(unreadable.join("peers")).unwrap();
-    refused(&unreadable, &[], &["cannot read the file `peers` in it: Is a directory", "remove it"]);
+    refused(
+        &unreadable,
+        &[],
+        &["cannot read the file `peers` in it: Is a directory", "remove it", advice],
+    );
     assert_eq!(fs::read(&file).unwrap(), b"precious");
     let other = directory.path("other");
     fs::create_dir(&other).unwrap();
     fs::write(other.join("peers"), "precious").unwrap();
-    refused(&other, &[], &["`peers` is not from midge", "give another directory"]);
+    refused(&other, &[], &["`peers` is not from midge", advice]);
     assert_eq!(fs::read(other.join("peers")).unwrap(), b"precious");
     let output = midge(&["agent", "--state-dir", ""]);
     assert_eq!(output.status.code(), Some(2));

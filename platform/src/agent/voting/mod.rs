@@ -148,8 +148,12 @@ impl Voting {
         voting.claim.known.restore_offer(Offer { only_gives, ..offer });
         if let Some(why) = why {
             let advice = match why {
-                NewId::OtherAddress | NewId::OtherMachine if is_voter => {
+                NewId::OtherAddress if is_voter => {
                     ", so this node has no vote. It keeps its vote with --keep-vote, but then no copy of the directory may run"
+                }
+                NewId::OtherMachine if is_voter => {
+                    ", so this node erases the vote in it, and --keep-vote cannot bring that back. If no node leads, see: \
+                     midge recover --plan"
                 }
                 _ => "",
             };
