@@ -10,12 +10,12 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use nix::unistd::{Pid, read, setsid, write};
+use nix::unistd::{Pid, getpgid, read, setsid, write};
 
 use super::lifeline::Lifeline;
 use super::priority::Priority;
 use super::shared::Shared;
-use super::signals::ENDING_SIGNALS;
+use super::signals::{ENDING_SIGNALS, FOR_GROUP};
 use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, wait};
 use crate::child::{next_ended, pipe, reap};
@@ -291,20 +291,29 @@ impl Guard<'_> {
                 self.end_at = now;
             }
             Ok(len) => {
-                for signal in signals[..len].iter().copied().map(i32::from) {
+                for byte in &signals[..len] {
+                    let signal = i32::from(byte & !FOR_GROUP);
                     self.has_got_sigterm |= signal == libc::SIGTERM;
                     // While there is no outcome, the command is not reaped, so no other process can have its PID.
                     if self.shared.outcome().is_none() {
-                        tree::signal(self.command, signal);
+                        let receiver = self.receiver(byte & FOR_GROUP != 0);
+                        tree::signal(receiver, signal);
                         // A stopped command reacts only after SIGCONT. It must not wake up when its time is over.
                         if ENDING_SIGNALS.contains(&signal) && now < self.certificate.sigterm_at() {
-                            tree::signal(self.command, libc::SIGCONT);
+                            tree::signal(receiver, libc::SIGCONT);
                         }
                     }
                 }
             }
             Err(_) => {}
         }
+    }
+
+    /// The argument of kill(2) for a forwarded signal. A terminal signals a whole process group: a shell would not
+    /// react to Ctrl-C until its present command has ended.
+    fn receiver(&self, is_for_group: bool) -> Pid {
+        let reaches_group = is_for_group && getpgid(Some(self.command)) == Ok(self.command);
+        if reaches_group { Pid::from_raw(-self.command.as_raw()) } else { self.command }
     }
 }
 

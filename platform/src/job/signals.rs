@@ -46,6 +46,9 @@ impl Signals {
 pub(super) const ENDING_SIGNALS: [i32; 5] =
     [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGALRM, libc::SIGTERM];
 
+/// The wrapper sends each signal to the guard as one byte. This bit marks a signal of the terminal.
+pub(super) const FOR_GROUP: u8 = 0x80;
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Received {
     pub(crate) signal: i32,

@@ -52,7 +52,7 @@ pub(super) fn become_subreaper() {
     unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) };
 }
 
-/// Sends a signal to a process that has not been reaped.
+/// Sends a signal to a process that has not been reaped. A negative `pid` means the group of such a process.
 pub(super) fn signal(pid: Pid, signal: i32) {
     // SAFETY: all arguments of this system call are numbers.
     unsafe { libc::syscall(libc::SYS_kill, pid.as_raw(), signal) };

@@ -11,7 +11,7 @@ use nix::unistd::{Pid, getpgid, write};
 use super::lifeline::Lifeline;
 use super::priority::Priority;
 use super::shared::Shared;
-use super::signals::{Received, Signals};
+use super::signals::{FOR_GROUP, Received, Signals};
 use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Certificate, Command, Lease, Loss, Outcome, guard, wait};
 use crate::child::{Ended, next_ended, pipe};
@@ -141,9 +141,10 @@ impl Wrapper {
                 // as timeout(1) does.
                 let has_command_got_it = is_for_group && getpgid(Some(command)) == getpgid(None);
                 if guard_reads && signal != libc::SIGCHLD && !has_command_got_it {
+                    let byte = signal as u8 | if is_for_group { FOR_GROUP } else { 0 };
                     // If the pipe is full, the guard is late and will be killed. If the guard has ended, the write
                     // causes a SIGPIPE in this process. To forward that signal would only cause another SIGPIPE.
-                    guard_reads = write(to_guard, &[signal as u8]) != Err(Errno::EPIPE);
+                    guard_reads = write(to_guard, &[byte]) != Err(Errno::EPIPE);
                 }
             }
             let mut guard_ended = None;

@@ -358,4 +358,11 @@ fn ctrl_c_and_ctrl_z_in_a_terminal_work_as_with_any_program() {
     until("int\r\n");
     keys.write_all(b"\x1c").unwrap();
     until("Quit");
+    // The outer shell handles SIGINT only when the inner one has ended, so the signal has to reach both.
+    let nested = r#"trap "echo int" INT; sh -c "echo ready; exec sleep 30"; echo status $?"#;
+    writeln!(keys, "{}", inner.replace("-- sh", "-- setsid sh").replace(job, nested)).unwrap();
+    until("ready\r\n");
+    keys.write_all(b"\x03").unwrap();
+    let screen = until("int\r\nstatus ");
+    assert!(screen.contains("status 130"), "{screen}");
 }
