@@ -64,12 +64,13 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// Parses a time such as `2.5`. Its unit is `unit_us` microseconds long: 1,000,000 for seconds. Returns `None` if the
+/// Parses a time such as `2.5` or `.5`. Its unit is `unit_us` microseconds long: 1,000,000 for seconds. Returns `None` if the
 /// time is longer than 366 days.
 pub(crate) fn parse_decimal(text: &str, unit_us: u64) -> Option<Duration> {
     const YEAR_US: u64 = 366 * 86_400 * 1_000_000;
     let (whole, fraction) = cut(text, b'.').unwrap_or((text, "0"));
-    let mut us = parse_number(whole.as_bytes())?.saturating_mul(unit_us);
+    let whole = if text.starts_with('.') { 0 } else { parse_number(whole.as_bytes())? };
+    let mut us = whole.saturating_mul(unit_us);
     let mut place_us = unit_us;
     // Returns `None` unless the fraction consists of digits. The parsed number is not needed.
     parse_number(fraction.as_bytes())?;
@@ -234,7 +235,9 @@ mod tests {
             ("31622401", 1_000_000, None),
             ("99999999999999999999", 1_000_000, None),
             ("", 1_000_000, None),
-            (".5", 1_000_000, None),
+            (".5", 1_000_000, Some(500_000)),
+            ("1.5", 60_000_000, Some(90_000_000)),
+            (".", 1_000_000, None),
             ("5.", 1_000_000, None),
             ("1.x", 1_000_000, None),
             ("-1", 1_000_000, None),

@@ -409,16 +409,44 @@ impl<const N: usize> Variable<N> {
     }
 }
 
+/// The units of timeout(1), and milliseconds. Each has its length in microseconds. `ms` has to come before `s`.
+const UNITS: [(&str, u64); 5] = [
+    ("ms", 1_000),
+    ("s", 1_000_000),
+    ("m", 60_000_000),
+    ("h", 3_600_000_000),
+    ("d", 86_400_000_000),
+];
+
 /// Parses a time such as `2.5s` or `500ms`. A number without a unit is in seconds.
 pub(super) fn parse_duration(value: &Value) -> Result<Duration, Failure> {
     let text = value.text;
-    let (number, unit_us) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
-        (Some(number), _) => (number, 1_000),
-        (None, number) => (number.unwrap_or(text), 1_000_000),
-    };
+    let with_unit = UNITS.iter().find_map(|(unit, us)| Some((text.strip_suffix(unit)?, *us)));
+    let (number, unit_us) = with_unit.unwrap_or((text, 1_000_000));
     parse_decimal(number, unit_us).ok_or_else(|| {
         Failure::usage(format_args!(
-            "{value} is no time such as 30, 2.5s or 500ms (a year at most)"
+            "{value} is no time such as 30, 2.5s, 500ms, 10m, 2h or 1d (a year at most)"
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_have_the_units_of_timeout() {
+        for (text, ms) in [
+            ("30", 30_000),
+            (".5", 500),
+            ("500ms", 500),
+            ("2.5s", 2_500),
+            ("1.5m", 90_000),
+            ("2h", 7_200_000),
+            ("1d", 86_400_000),
+        ] {
+            let time = parse_duration(&Value::new("wait", text, false)).ok();
+            assert_eq!(time, Some(Duration::from_millis(ms)), "{text}");
+        }
+    }
 }
