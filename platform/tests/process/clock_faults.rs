@@ -7,6 +7,7 @@
 use std::path::Path;
 use std::process::Command;
 use std::thread;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::libc;
 use nix::sys::signal::Signal;
@@ -134,5 +135,23 @@ fn agent_notices_a_step_of_its_clock() {
         assert_eq!(answer["valid"], "no", "{step_ms} ms: {answer}");
         agent.wait_for_log(&["warn disruption=slept"]);
         council.leader_after(leader.token);
+    }
+}
+
+#[test]
+fn founder_warns_of_low_tokens_only_if_its_clock_is_not_set() {
+    let directory = Directory::new();
+    let preload = preload_clocks(&directory);
+    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() as i64;
+    // The clocks show the present time, the first minute of 1970, and the year 2096.
+    for (shown_s, warnings) in [(now_s, 0), (10, 1), (4_000_000_000, 1)] {
+        let council = Council::start(vec![Options {
+            program: env!("CARGO_BIN_EXE_midge").into(),
+            environment: vec![preload.clone(), ("BEHIND_S", (now_s - shown_s).to_string())],
+            ..voter(&["--state-dir=STATE", "--bootstrap"])
+        }]);
+        council.agents[0].wait_for_log(&["event=leader "]);
+        let log = council.agents[0].log();
+        assert_eq!(log.matches("warn low_token=").count(), warnings, "{log}");
     }
 }

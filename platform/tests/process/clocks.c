@@ -2,6 +2,7 @@
  *
  * SLEW_PPM=N    CLOCK_REALTIME, CLOCK_MONOTONIC and CLOCK_BOOTTIME run faster by N parts per million from
  *               the first reading on, as if a time service slewed them. CLOCK_MONOTONIC_RAW does not.
+ * BEHIND_S=N    CLOCK_REALTIME is behind by N seconds.
  * PAUSE_AFTER=N after a request that contains "pause", the process stops itself (SIGSTOP) as soon as it has
  *               read the clock with this id. The next reading of CLOCK_REALTIME_COARSE repeats the last one, as if
  *               the pause had come after it.
@@ -39,6 +40,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     if (result) return result;
     long long ns = slewed(clock, time->tv_sec * 1000000000LL + time->tv_nsec);
     if (clock == CLOCK_BOOTTIME || clock == CLOCK_REALTIME_COARSE) ns += slept;
+    if (clock == CLOCK_REALTIME) ns -= number("BEHIND_S") * 1000000000;
     if (clock == CLOCK_MONOTONIC_RAW) ns += steps * number("STEP_MS") * 1000000;
     if (clock == CLOCK_REALTIME_COARSE) {
         ns = tick = repeats_tick ? tick : ns + steps * 1000000000;

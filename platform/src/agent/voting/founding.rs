@@ -1,6 +1,7 @@
 //! The agent founds a council if the options say so.
 
 use log::Level;
+use midge::council::{Council, Term};
 use midge::{Duration, Instant, Node};
 
 use super::Voting;
@@ -11,6 +12,9 @@ use crate::logger::say;
 
 /// How often the agent checks whether the founders in `--bootstrap-members` have new addresses.
 const FOUNDERS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The term of 1 January 2026. A founder whose clock is right takes a greater one.
+const LEAST_USUAL_TERM: Term = Term::at_unix_secs(1_767_225_600);
 
 impl Voting {
     /// Whether `--bootstrap-cmd` has to run.
@@ -51,6 +55,18 @@ impl Voting {
         self.provisional_id = 0;
         self.claim.has_begun = true;
         self.claim.known.note_offer(id);
+    }
+
+    /// A founder takes its first fencing token from its clock. A wrong clock does not prevent the founding.
+    pub(super) fn warn_of_low_tokens(&mut self, council: &Council) {
+        let term = council.record().term;
+        let is_low = council.is_founding() && Term::ZERO < term && term < LEAST_USUAL_TERM;
+        if is_low && !self.has_low_tokens {
+            let note = "the clock of the founder shows a year before 2026 or after 2088, or the founder runs the first \
+                        release. A resource that has seen the fencing tokens of an earlier cluster may refuse this one";
+            say(Level::Warn, format_args!("low_token={} note=\"{note}\"", term.token()));
+        }
+        self.has_low_tokens = is_low;
     }
 
     pub(in crate::agent) fn awaits_founders(&self) -> bool {

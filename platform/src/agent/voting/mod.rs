@@ -67,6 +67,8 @@ pub(super) struct Voting {
     has_unchosen_lease: bool,
     /// The council allows for less drift than `constants`.
     has_low_drift_limit: bool,
+    /// This node is founding a council, and has warned of its low fencing tokens.
+    has_low_tokens: bool,
     pub(super) claim: FoundingClaim,
     /// Why this node did not begin to found a council.
     not_founding: Option<FoundError>,
@@ -108,6 +110,7 @@ impl Voting {
             constants: settings.council.constants,
             has_unchosen_lease: false,
             has_low_drift_limit: false,
+            has_low_tokens: false,
             claim: FoundingClaim::new(settings.council.bootstrap == Bootstrap::FoundingClaim),
             not_founding: None,
             was_founding: false,
@@ -294,6 +297,7 @@ impl Voting {
     ) {
         self.log_raised_lease(node.council());
         self.warn_of_low_drift_limit(node.council());
+        self.warn_of_low_tokens(node.council());
         let former = former.filter(|former| self.has_vote_at(*former, node.council().record()));
         if self.is_away && !self.may_stay_away(node) {
             self.forget_away_voter();
