@@ -413,6 +413,11 @@ impl Council {
         self.failed_learners.have_all_answered(now)
     }
 
+    /// Whether no learner has lately failed for another reason than that it was leaving.
+    pub(crate) fn have_all_failed_learners_left(&self) -> bool {
+        self.failed_learners.have_all_left()
+    }
+
     /// Whether a node has failed to become a voter from `since` on, but may succeed later.
     pub(crate) fn may_learners_recover(&self, now: Instant, since: Instant) -> bool {
         self.failed_learners.may_recover(now, since)

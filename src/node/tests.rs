@@ -68,6 +68,7 @@ mod restarts;
 mod restored_disks;
 mod restored_tokens;
 mod returning_councils;
+mod returning_leavers;
 mod returning_voters;
 mod returns_after_end;
 mod scale_in;

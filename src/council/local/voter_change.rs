@@ -240,6 +240,11 @@ impl FailedLearners {
         !self.is_empty(now) && !self.has_silent
     }
 
+    /// Whether none of them has failed for another reason than that it was leaving.
+    pub(crate) fn have_all_left(&self) -> bool {
+        !self.has_silent && self.timed_out_at.max(self.declined_at) == Instant::ZERO
+    }
+
     /// Notes that a learner has failed because it could not vote now. Call this after [`add`](Self::add).
     pub(crate) const fn note_decline(&mut self, now: Instant) {
         self.declined_at = now;

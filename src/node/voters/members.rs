@@ -30,15 +30,19 @@ pub(in crate::node) fn possible_voter<const N: usize>(
 ) -> PossibleVoter {
     let council = &protocols.council;
     let mut possible = describe_member(protocols, id_conflicts, watch, now, (member, since));
-    // A member that could not become a voter because it was leaving may have returned. A voter that leaves has no time
-    // to wait until the leader forgets that failure. A member that is not alive may still return.
+    let is_urgent = council.is_any_voter_leaving();
+    // A member that could not become a voter because it was leaving may have returned. If learners have also failed for
+    // other reasons, it may be one of those, but a voter that leaves has no time to wait. A member that is not alive may
+    // still return.
     let may_be_back = member.state != State::Alive
-        || since > council.last_failed_learner_at() && council.is_any_voter_leaving();
+        || since > council.last_failed_learner_at()
+            && (is_urgent || council.have_all_failed_learners_left());
+    // A voter that the leader has just removed is still alive, and would fail as a learner.
+    let would_fail = !is_urgent && protocols.swim.condition(member.address).is_leaving();
     let is_passed_over = !council.record().state.configuration.contains(member.id)
-        && !may_be_back
-        && council.has_failed_to_join(now, member.id);
+        && (would_fail || !may_be_back && council.has_failed_to_join(now, member.id));
     possible.is_suitable &= !(member.own && is_leaving || is_passed_over);
-    if council.is_any_voter_leaving() && council.follows(Rule::PreferReadyLearner) {
+    if is_urgent && council.follows(Rule::PreferReadyLearner) {
         // A disk that is writing may have stalled. Its member is the first choice again when the write has ended.
         let is_unready = protocols.swim.condition(member.address).is_unready();
         // A member of the first release never says that it is writing, and must not gain by that.
