@@ -5,6 +5,7 @@
 #
 # Dockerfile builds the image. Never restore a volume from a snapshot, and before `kubectl delete pod --force`, make
 # sure that the machine of the pod is off: two pods with the same state can make two leaders.
+# Before you scale down, roll out MIDGE_ON_TERM=leave. Otherwise the pods that go may keep most votes, and nobody leads.
 apiVersion: v1
 kind: Service
 metadata: {name: midge}
