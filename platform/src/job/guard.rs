@@ -10,7 +10,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use nix::unistd::{Pid, getpgid, read, setsid, write};
+use nix::unistd::{Pid, getsid, read, setsid, write};
 
 use super::lifeline::Lifeline;
 use super::priority::Priority;
@@ -310,9 +310,10 @@ impl Guard<'_> {
     }
 
     /// The argument of kill(2) for a forwarded signal. A terminal signals a whole process group: a shell would not
-    /// react to Ctrl-C until its present command has ended.
+    /// react to Ctrl-C until its present command has ended. So does the guard after setsid(1). A command that only makes
+    /// a group of its own, as timeout(1) does, passes signals on by itself.
     fn receiver(&self, is_for_group: bool) -> Pid {
-        let reaches_group = is_for_group && getpgid(Some(self.command)) == Ok(self.command);
+        let reaches_group = is_for_group && getsid(Some(self.command)) == Ok(self.command);
         if reaches_group { Pid::from_raw(-self.command.as_raw()) } else { self.command }
     }
 }
