@@ -50,6 +50,8 @@ const NEW_NAME: &CStr = c"peers.new";
 pub(crate) enum Unusable {
     Other(OtherOwner),
     InUse,
+    /// The directory does not exist, and cannot be made.
+    Missing(Errno),
     /// The system refuses this step, such as `open`.
     System(&'static str, Errno),
     /// The file `peers` cannot be read.
@@ -78,6 +80,12 @@ impl fmt::Display for Unusable {
         match self {
             Self::Other(owner) => owner.fmt(f),
             Self::InUse => f.write_str("another agent uses it; give each agent its own directory"),
+            Self::Missing(error) => write!(
+                f,
+                "cannot make it: {}; if its disk is not mounted, mount it: the node's vote may be there. Otherwise \
+                 create the directory for the agent's user, or give another one",
+                Reason(*error)
+            ),
             Self::System(what, error) => {
                 let (reason, repair) = (Reason(*error), repair(*error));
                 write!(f, "cannot {what} it: {reason}; {repair}. {OTHER_DIRECTORY}")
@@ -326,10 +334,10 @@ impl StateDir {
 /// one that holds the lock.
 fn open_locked(path: &str) -> Result<[OwnedFd; 2], Unusable> {
     let mut space = [0; PATH_BYTES];
-    let c_path = c_path(path, &mut space).map_err(|error| Unusable::System("make", error))?;
+    let c_path = c_path(path, &mut space).map_err(Unusable::Missing)?;
     match mkdir(c_path, Mode::S_IRWXU) {
         Ok(()) | Err(Errno::EEXIST) => {}
-        Err(error) => return Err(Unusable::System("make", error)),
+        Err(error) => return Err(Unusable::Missing(error)),
     }
     let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
     let opened = open(c_path, flags, Mode::empty());

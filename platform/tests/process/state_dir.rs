@@ -139,7 +139,7 @@ fn unusable_directory_is_refused() {
     // A node that follows this advice with a good file `council` loses its vote, so each message has to say that.
     let advice = "give another directory, but only if this one has no file `council` of this node";
     refused(&file, &[], &["cannot open it: Not a directory", advice]);
-    refused(&directory.path("none/state"), &[], &["cannot make it: No such file"]);
+    refused(&directory.path("none/state"), &[], &["cannot make it: No such file", "mount it"]);
     refused(&directory.path(&"x".repeat(300)), &[], &["cannot make it: File name too long"]);
     let unreadable = directory.path("state");
     fs::create_dir(&unreadable).unwrap();
