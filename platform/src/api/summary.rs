@@ -484,8 +484,8 @@ impl<const N: usize> Summary<'_, N> {
             write!(
                 f,
                 "{source} knows one or may found one, but {}. If it belongs to another cluster, give the clusters \
-                 different names with --cluster, or remove it from the seeds. If this message stays after that, or \
-                 when it is gone, restart all agents that show it, and wait for a minute",
+                 different names with --cluster, or remove the address that leads to it from the seeds. If this \
+                 message stays after that, or when it is gone, restart all agents that show it, and wait for a minute",
                 barrier_text(barrier)
             )
         } else if let Some(member) = self.node.remembering_member() {

@@ -106,6 +106,27 @@ fn node_is_no_longer_kept_from_a_floating_seed_when_a_member_has_taken_the_addre
     assert!(!cluster.hosts[new].node.is_kept_from_seed());
 }
 
+/// The old cluster is shut down, and its floating address moves to a node that lists it.
+#[test]
+fn founders_go_on_when_one_of_them_has_taken_the_floating_address() {
+    for (keys, dropped) in [(&[1][..], &[][..]), (&[], OLD), (&[], &[1, 2, 3, 4, 8])] {
+        let mut cluster = cluster_with_a_floating_address(false);
+        cluster.filter(&[8], dropped);
+        cluster.filter(&[9], &dropped[..dropped.len().min(OLD.len())]);
+        cluster.start_founder_with_keys(8, keys, &[FLOATING, 9]);
+        cluster.start_founder_with_keys(9, keys, &[FLOATING, 8]);
+        cluster.run(30_000);
+        cluster.hosts.drain(..4);
+        cluster.run(200_000);
+        assert!(!cluster.has_council_from(0), "the cluster of a silent seed may live on");
+        cluster.floating = std::vec![(FLOATING, 8)];
+        cluster.run(10_000);
+        assert!(!cluster.hosts.iter().any(|host| host.node.is_kept_from_seed()), "{dropped:?}");
+        cluster.run(70_000);
+        assert!(cluster.leader().is_some(), "{keys:?} {dropped:?}");
+    }
+}
+
 /// The other cluster has the same name, and host 8 as a seed. The seed of host 8 is off.
 #[test]
 fn filtered_stranger_is_not_taken_for_a_silent_seed() {
