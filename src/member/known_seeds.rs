@@ -37,13 +37,6 @@ impl<const N: usize> Swim<N> {
         self.silent_seeds().find(|seed| self.is_token_of(token, seed))
     }
 
-    /// Datagrams to this seed reach this node itself, so the seed is no longer silent.
-    pub(crate) fn note_own_seed(&mut self, seed: &Address) {
-        if let Some(at) = self.joining.seeds.iter().position(|it| it == seed) {
-            self.joining.record_reply(at);
-        }
-    }
-
     /// Whether this address is a seed on the operator's list, and not only a remembered member.
     pub(crate) fn is_listed_seed(&self, address: &Address) -> bool {
         self.listed_seeds().any(|at| self.joining.seeds[at] == *address)

@@ -149,7 +149,7 @@ impl<const N: usize> Swim<N> {
         self.stats = Stats::ZERO;
     }
 
-    pub(crate) fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         matches!(self.phase, Phase::Member | Phase::Leaving)
     }
 

@@ -71,7 +71,7 @@ impl<const N: usize> Node<N> {
     pub fn handle_not_allowed(&mut self, now: Instant, from: Address, bytes: &[u8]) {
         self.note_not_allowed();
         let swim = &self.protocols.swim;
-        if !swim.is_running()
+        if !swim.listens_to(&from)
             || bytes.len() < header::BYTES_MIN
             || !self.protocols.council.follows(Rule::SendFilterNotice)
         {
@@ -85,9 +85,6 @@ impl<const N: usize> Node<N> {
             },
             None => self.challenging_seed(bytes),
         };
-        if !self.protocols.swim.listens_to(&from) {
-            return;
-        }
         let is_seed =
             answering_seed.is_some() || self.outsiders.is_seed(&self.protocols.swim, &from);
         if !is_seed && (is_own || is_sealed(bytes)) {
@@ -131,7 +128,7 @@ impl<const N: usize> Node<N> {
         received: &Received<'_>,
     ) -> Result<(), Reject> {
         let swim = &mut self.protocols.swim;
-        if received.seal.is_some() || !swim.is_running() {
+        if received.seal.is_some() || !swim.listens_to(&from) {
             return Ok(());
         }
         if let Some(probe) = SourceProbe::read(received.bytes)
@@ -140,9 +137,6 @@ impl<const N: usize> Node<N> {
             let seed = self.receive_source_probe(from, probe);
             self.outsiders.note_seed(&from, seed);
             return Err(self.protocols.swim.reject_unproven());
-        }
-        if !swim.listens_to(&from) {
-            return Ok(());
         }
         let Some(notice) = KeyNotice::read(received.bytes) else {
             // The sealed hellos of the sender get a notice if they need one.

@@ -265,9 +265,6 @@ impl<const N: usize> Node<N> {
         self.protocols.notice_pause(now);
         self.protocols.update_least_term(now);
         self.outsiders.handle_timeout(&self.protocols.swim, now);
-        if self.outsiders.has_expired(now) {
-            self.probe_silent_seeds(now);
-        }
         self.send_key_probes(now);
         self.review_abstention(now);
         if self.protocols.council.handle_doubt_timeout(now) {

@@ -158,11 +158,6 @@ impl Outsiders {
         });
     }
 
-    /// Whether this node still remembers an outsider of which it has had no news for long.
-    pub(super) fn has_expired(&self, now: Instant) -> bool {
-        self.signs.iter().any(|it| now >= it.until)
-    }
-
     /// The outsider because of which this node founds no council. The founding claim says that earlier councils have
     /// ended, so only a leader shows its holder that the claim is wrong.
     pub(super) fn awaited<const N: usize>(

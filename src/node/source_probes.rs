@@ -33,18 +33,11 @@ impl<const N: usize> Node<N> {
         from: Address,
         probe: SourceProbe,
     ) -> Option<Address> {
-        let swim = &mut self.protocols.swim;
-        let seed = swim.silent_seed_of_token(Some(probe.token));
         if probe.is_answer {
-            return seed;
+            return self.protocols.swim.silent_seed_of_token(Some(probe.token));
         }
-        if let Some(seed) = seed {
-            // This node has sent the probe itself, so the floating address has moved to its machine.
-            swim.note_own_seed(&seed);
-        } else if swim.listens_to(&from) {
-            // If the queue is full, the other node asks again.
-            let _ = self.source_probes.answers.push_back((from, probe.token));
-        }
+        // If the queue is full, the other node asks again.
+        let _ = self.source_probes.answers.push_back((from, probe.token));
         None
     }
 
@@ -59,8 +52,8 @@ impl<const N: usize> Node<N> {
         })
     }
 
-    /// Begins a round of probes to the silent seeds, unless this node knows a leader. Call this for a datagram of a
-    /// possible outsider that is not known to be a seed, and while an outsider that is gone still counts.
+    /// Call this for a datagram of a possible outsider that is not known to be a seed. Begins a round of probes to the
+    /// silent seeds, unless this node knows a leader.
     pub(super) fn probe_silent_seeds(&mut self, now: Instant) {
         if now >= self.source_probes.next_round_at
             && !self.may_have_leader(now)
