@@ -179,8 +179,10 @@ impl Outsiders {
         counts: impl Fn(&Address) -> bool,
     ) -> bool {
         self.signs.iter().any(|it| {
+            // A floating address may have moved to this machine. Then it stays silent for good.
+            let address = if now < it.until { it.listed_address(swim) } else { it.source };
             (it.standing >= Some(Standing::Council) || it.is_unknown())
-                && counts(&it.listed_address(swim))
+                && counts(&address)
                 && it.stops_founding(swim, now)
         })
     }

@@ -106,24 +106,21 @@ fn node_is_no_longer_kept_from_a_floating_seed_when_a_member_has_taken_the_addre
     assert!(!cluster.hosts[new].node.is_kept_from_seed());
 }
 
-/// The old cluster is shut down, and its floating address moves to a node that lists it.
+/// The old cluster still runs, but no new node sends to it any more.
 #[test]
-fn founders_go_on_when_one_of_them_has_taken_the_floating_address() {
-    for (keys, dropped) in [(&[1][..], &[][..]), (&[], OLD), (&[], &[1, 2, 3, 4, 8])] {
+fn founders_go_on_waiting_when_one_of_them_has_taken_the_floating_address() {
+    for (keys, dropped) in [(&[1][..], &[][..]), (&[], OLD)] {
         let mut cluster = cluster_with_a_floating_address(false);
-        cluster.filter(&[8], dropped);
-        cluster.filter(&[9], &dropped[..dropped.len().min(OLD.len())]);
+        cluster.filter(NEW, dropped);
         cluster.start_founder_with_keys(8, keys, &[FLOATING, 9]);
         cluster.start_founder_with_keys(9, keys, &[FLOATING, 8]);
         cluster.run(30_000);
-        cluster.hosts.drain(..4);
-        cluster.run(200_000);
-        assert!(!cluster.has_council_from(0), "the cluster of a silent seed may live on");
+        assert!(cluster.hosts[4].node.is_kept_from_seed());
         cluster.floating = std::vec![(FLOATING, 8)];
-        cluster.run(10_000);
-        assert!(!cluster.hosts.iter().any(|host| host.node.is_kept_from_seed()), "{dropped:?}");
-        cluster.run(70_000);
-        assert!(cluster.leader().is_some(), "{keys:?} {dropped:?}");
+        cluster.run(300_000);
+        assert!(!cluster.has_council_from(4), "{keys:?} {dropped:?}");
+        // A node that founds nothing is ready again.
+        assert!(!cluster.hosts[4..].iter().any(|host| host.node.is_kept_from_seed()));
     }
 }
 
