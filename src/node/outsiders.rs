@@ -65,10 +65,10 @@ impl Sign {
         Outsider { source: self.source, barrier: Barrier::of(self.filtered) }
     }
 
-    /// The address by which this node may list the outsider. A seed that is no longer silent is another node by now.
+    /// The address by which this node may list the outsider. If a floating address has moved on, the outsider may still
+    /// run, so the address goes on counting for it.
     fn listed_address<const N: usize>(&self, swim: &Swim<N>) -> Address {
-        let is_silent = |seed: &Address| swim.silent_seeds().any(|it| it == *seed);
-        self.seed.filter(is_silent).unwrap_or(self.source)
+        self.seed.filter(|seed| swim.seeds().contains(seed)).unwrap_or(self.source)
     }
 
     /// Whether the outsider has shown this node id. Only a notice about a filter shows one.
@@ -133,7 +133,7 @@ impl Sign {
             // The council of a seed may live on without it. A seed that seems silent may have sent from another address.
             Some(Standing::Council | Standing::Leader) => {
                 now < self.until
-                    || swim.seeds().contains(&self.source)
+                    || swim.seeds().contains(&self.listed_address(swim))
                     || swim.silent_seeds().next().is_some()
             }
         };
@@ -179,10 +179,8 @@ impl Outsiders {
         counts: impl Fn(&Address) -> bool,
     ) -> bool {
         self.signs.iter().any(|it| {
-            // A floating address may have moved to this machine. Then it stays silent for good.
-            let address = if now < it.until { it.listed_address(swim) } else { it.source };
             (it.standing >= Some(Standing::Council) || it.is_unknown())
-                && counts(&address)
+                && counts(&it.listed_address(swim))
                 && it.stops_founding(swim, now)
         })
     }

@@ -94,33 +94,26 @@ fn node_with_a_wrong_key_is_kept_from_a_floating_seed() {
     }
 }
 
-#[test]
-fn node_is_no_longer_kept_from_a_floating_seed_when_a_member_has_taken_the_address() {
-    let mut cluster = cluster_with_a_floating_address(true);
-    let new = cluster.start_with_keys(8, &[1], &[FLOATING, 9, 77]);
-    cluster.start_with_keys(9, &[1], &[8]);
-    cluster.run(10_000);
-    assert!(cluster.hosts[new].node.is_kept_from_seed());
-    cluster.floating = std::vec![(FLOATING, 9)];
-    cluster.run(30_000);
-    assert!(!cluster.hosts[new].node.is_kept_from_seed());
-}
-
 /// The old cluster still runs, but no new node sends to it any more.
 #[test]
-fn founders_go_on_waiting_when_one_of_them_has_taken_the_floating_address() {
+fn founders_go_on_waiting_wherever_the_floating_address_moves() {
     for (keys, dropped) in [(&[1][..], &[][..]), (&[], OLD)] {
         let mut cluster = cluster_with_a_floating_address(false);
         cluster.filter(NEW, dropped);
         cluster.start_founder_with_keys(8, keys, &[FLOATING, 9]);
         cluster.start_founder_with_keys(9, keys, &[FLOATING, 8]);
         cluster.run(30_000);
-        assert!(cluster.hosts[4].node.is_kept_from_seed());
-        cluster.floating = std::vec![(FLOATING, 8)];
-        cluster.run(300_000);
-        assert!(!cluster.has_council_from(4), "{keys:?} {dropped:?}");
-        // A node that founds nothing is ready again.
-        assert!(!cluster.hosts[4..].iter().any(|host| host.node.is_kept_from_seed()));
+        // Host 77 is off.
+        for holder in [77, 8, 9] {
+            cluster.floating = std::vec![(FLOATING, holder)];
+            cluster.run(150_000);
+            assert!(!cluster.has_council_from(4), "{keys:?} {dropped:?} {holder}");
+            assert!(cluster.hosts[4..].iter().all(|host| host.node.is_kept_from_seed()));
+        }
+        cluster.hosts.drain(..4);
+        cluster.hosts.iter_mut().for_each(|host| host.node.drop_seed(address(FLOATING)));
+        cluster.run(130_000);
+        assert!(cluster.leader().is_some(), "{keys:?} {dropped:?}");
     }
 }
 
