@@ -160,7 +160,7 @@ impl fmt::Display for Refusal {
         f.write_str("the file `council` in it ")?;
         match self {
             Self::OtherCluster => {
-                f.write_str("belongs to another cluster; check --cluster, and give each cluster a directory of its own")
+                f.write_str("belongs to another cluster; give each cluster a directory of its own, and check --cluster")
             }
             Self::OtherFormat => {
                 f.write_str("is from a later version of midge; run that version here")
