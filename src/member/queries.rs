@@ -5,7 +5,6 @@ use super::row::{Arrival, Flags, Row, Slot};
 use super::swim::{Phase, Swim};
 use super::view::{Member, Stats, Status};
 use crate::address::Address;
-use crate::names::tag;
 use crate::time::{Duration, Instant};
 use crate::wire::{LOCKS_PROTOCOL, LONG_DETAILS_PROTOCOL};
 
@@ -133,8 +132,8 @@ impl<const N: usize> Swim<N> {
     /// See [`Node::lacks_locks`](crate::Node::lacks_locks).
     #[must_use]
     pub fn lacks_locks(&self, address: Address) -> bool {
-        let has_none = |member: Member<'_>| tag(member.tags, "locks") == Some("no");
-        self.is_known_to_lack(address, LOCKS_PROTOCOL) || self.member(address).is_some_and(has_none)
+        self.is_known_to_lack(address, LOCKS_PROTOCOL)
+            || self.member(address).is_some_and(|it| it.refuses_locks())
     }
 
     /// See [`Node::reads_short_details`](crate::Node::reads_short_details).

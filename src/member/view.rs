@@ -4,6 +4,7 @@ use core::fmt;
 
 use super::{Incarnation, State};
 use crate::address::Address;
+use crate::names::tag;
 use crate::reject::Reject;
 use crate::words::line;
 
@@ -33,6 +34,12 @@ impl Member<'_> {
     #[must_use]
     pub fn is_live(&self) -> bool {
         self.state.is_live()
+    }
+
+    /// Whether the member has the tag `locks=no`, as each `midge-mini` does. It handles neither locks nor messages.
+    #[must_use]
+    pub fn refuses_locks(&self) -> bool {
+        tag(self.tags, "locks") == Some("no")
     }
 }
 

@@ -16,6 +16,10 @@ use crate::text::printable;
 const DOUBT: &str = "no leader: a member has said that this cluster has ended. If this lasts, start a node with \
                      --bootstrap-cmd that reaches the store";
 
+/// A `midge-mini` may be elected after a crash, and leads until an operator transfers the leadership.
+const LEADER_WITHOUT_LOCKS: &str = "\
+; this leader grants no locks, and as a midge-mini it runs no job of midge lead. If you use these, run: midge transfer";
+
 /// What to do if the members belong to two councils.
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
 Unless they merge, keep the one with the only leader or the greater token; kill all agents \
@@ -279,6 +283,9 @@ impl<const N: usize> Summary<'_, N> {
             write!(f, ", live: {live}")?;
         }
         f.write_str(if is_tolerant { "" } else { ", not fault tolerant" })?;
+        if self.node.member(leader).is_some_and(|it| it.refuses_locks()) {
+            f.write_str(LEADER_WITHOUT_LOCKS)?;
+        }
         let me = self.node.council().me().id;
         let is_useless = |it: &&VoterStatus| {
             it.answers && it.id != me && self.node.is_voter_useless(self.now.mono, it.id)

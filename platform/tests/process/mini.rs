@@ -189,6 +189,25 @@ fn mini_keeps_its_vote_after_a_restart_and_leads_when_the_agents_have_left() {
     assert_eq!(conflict(&claims), None, "{claims:#?}");
 }
 
+#[test]
+fn status_of_an_agent_warns_while_a_mini_leads() {
+    let council = two_agents(&[]);
+    let mini = Mini::start(&council, &[]);
+    council.wait_for_voters(3);
+    let agent = &council.agents[0];
+    for (leader, warns) in [(mini.addr(), true), (agent.addr(), false)] {
+        eventually(&format!("{leader} leads"), || {
+            let output = agent.client(&["transfer", leader]);
+            output.status.success().then_some(()).ok_or(stderr(&output))
+        });
+        eventually("the status is up to date", || {
+            let status = stdout(&agent.client(&["status"]));
+            let is_right = status.contains(" leads ") && status.contains("runs no job") == warns;
+            is_right.then_some(()).ok_or(status)
+        });
+    }
+}
+
 /// On a machine with a read-only `/etc`, systemd may make a new machine id at each boot.
 #[test]
 fn mini_with_keep_vote_is_the_same_voter_after_the_machine_id_has_changed() {

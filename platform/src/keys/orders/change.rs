@@ -7,7 +7,6 @@
 //! Of two changes at the same time, the one with the later version wins. Section 2.15 of `docs/wire.md` has the rules.
 
 use heapless::Vec;
-use midge::config::tag;
 use midge::limits::KEYS;
 use midge::message::Failure;
 use midge::seal::Fingerprint;
@@ -33,8 +32,7 @@ pub(crate) struct Excluded {
 
 impl Excluded {
     pub(super) fn contains(&self, member: &Member<'_>) -> bool {
-        let lacks_locks = || tag(member.tags, "locks") == Some("no");
-        self.members.contains(&member.address) || self.without_locks && lacks_locks()
+        self.members.contains(&member.address) || self.without_locks && member.refuses_locks()
     }
 }
 
