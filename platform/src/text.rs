@@ -64,8 +64,8 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// Parses a time such as `2.5` or `.5`. Its unit is `unit_us` microseconds long: 1,000,000 for seconds. Returns `None` if the
-/// time is longer than 366 days.
+/// Parses a time such as `2.5` or `.5`. Its unit is `unit_us` microseconds long: 1,000,000 for seconds. Returns `None`
+/// if the time is longer than 366 days.
 pub(crate) fn parse_decimal(text: &str, unit_us: u64) -> Option<Duration> {
     const YEAR_US: u64 = 366 * 86_400 * 1_000_000;
     let (whole, fraction) = cut(text, b'.').unwrap_or((text, "0"));

@@ -78,13 +78,15 @@ impl<const N: usize> Node<N> {
             return;
         }
         let is_own = swim.envelope().has_checksum(bytes);
-        let answering_seed = match SourceProbe::read(bytes) {
-            Some(probe) => match is_own.then(|| self.receive_source_probe(from, probe)).flatten() {
-                None => return,
-                seed => seed,
-            },
+        let probe = SourceProbe::read(bytes);
+        let answering_seed = match probe {
+            Some(probe) if is_own => self.receive_source_probe(from, probe),
+            Some(_) => None,
             None => self.challenging_seed(bytes),
         };
+        if probe.is_some() && answering_seed.is_none() {
+            return;
+        }
         let is_seed =
             answering_seed.is_some() || self.outsiders.is_seed(&self.protocols.swim, &from);
         if !is_seed && (is_own || is_sealed(bytes)) {
