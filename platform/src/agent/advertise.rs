@@ -5,7 +5,7 @@ use core::fmt;
 use midge::Address;
 use nix::errno::Errno;
 
-use super::interfaces::{OwnAddress, first_address};
+use super::interfaces::{OwnAddress, first_address, main_address};
 use super::udp;
 use crate::address::{is_link_local, is_wildcard};
 use crate::os::Reason;
@@ -118,7 +118,14 @@ impl fmt::Display for NoChoice {
 /// # Errors
 /// A [`NoChoice`].
 pub(super) fn choose(known: &Known<'_>) -> Result<Choice, NoChoice> {
-    choose_with(known, &udp::source_address, &first_address)
+    choose_with(known, &source_for, &first_address)
+}
+
+/// The address from which this machine sends to `target`. The route to an address of the machine itself starts at that
+/// address, which may be a floating one. A voter that advertised it would lose its vote when the address moves.
+fn source_for(target: Address) -> Result<Address, Errno> {
+    let source = udp::source_address(target)?;
+    Ok(if source.ip() == target.ip() { main_address(source) } else { source })
 }
 
 fn choose_with(

@@ -9,6 +9,7 @@ use super::address_watch::AddressWatch;
 use super::advertise::{self, Choice, Known, NoChoice};
 use super::former_addresses::FormerAddresses;
 use super::join_file::{Answer, JoinFile};
+use super::moved_seeds::MovedSeeds;
 use super::name_lookup::{NameLookup, Pace, Resolvers};
 use super::pauses::SHORTEST_PAUSE;
 use super::search::{Need, Search, Sender};
@@ -66,6 +67,7 @@ pub(super) struct Joining<'s> {
     watch: Option<AddressWatch>,
     is_leaving: bool,
     search: Search,
+    moved_seeds: MovedSeeds,
 }
 
 impl<'s> Joining<'s> {
@@ -120,6 +122,7 @@ impl<'s> Joining<'s> {
             watch: settings.network.advertise.is_none().then_some(AddressWatch::NEW),
             is_leaving,
             search: Search::new(os::now()),
+            moved_seeds: MovedSeeds::NEW,
             token,
         };
         joining.take_voting_address();
@@ -396,6 +399,7 @@ impl<'s> Joining<'s> {
             self.search.run(now, node, self.seeds, self.spares, need, &sender);
         }
         self.seeds.sync(node, now, &is_own);
+        self.moved_seeds.run(now, node, self.seeds, &is_own);
     }
 
     pub(super) fn state_dir(&self) -> Option<state_dir::Parts<'_>> {

@@ -41,6 +41,7 @@ mod known_claim;
 mod log_lines;
 mod memory;
 mod mini;
+mod moved_seeds;
 mod name_lookup;
 mod networks;
 mod pauses;

@@ -1,4 +1,4 @@
-//! The networks of `--allow-cidr`. The agent accepts datagrams only from addresses in these networks.
+//! IP networks, such as those of `--allow-cidr`, from which alone the agent accepts datagrams.
 
 use heapless::Vec;
 use midge::Address;
@@ -21,12 +21,18 @@ pub(crate) struct Network {
 }
 
 impl Network {
+    /// The network of `address` with a prefix of this length, which is at most 32 for IPv4, and 128 for IPv6.
+    pub(super) fn new(address: Address, prefix: u32) -> Self {
+        let is_v4 = address.is_v4();
+        let bits = if is_v4 { prefix + 96 } else { prefix };
+        Self { ip: u128::from_be_bytes(*address.octets()), bits, is_v4 }
+    }
+
     /// Reads `10.0.0.0/8` or `fd00::/8`. An address without a prefix length is a network of one host.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (host, bits) = cut(text, b'/').map_or((text, None), |(host, bits)| (host, Some(bits)));
         let address = parse_ip(host)?;
-        let is_v4 = address.octets_v4().is_some();
-        let longest = if is_v4 { 32 } else { 128 };
+        let longest = if address.is_v4() { 32 } else { 128 };
         let bits = match bits {
             Some(digits) => match parse_number(digits.as_bytes())? {
                 bits if bits <= longest => bits,
@@ -36,13 +42,16 @@ impl Network {
             },
             None => longest,
         };
-        let bits = (128 - longest + bits) as u32;
-        Some(Self { ip: u128::from_be_bytes(*address.octets()), bits, is_v4 })
+        Some(Self::new(address, bits as u32))
     }
 
-    fn has(&self, address: Address) -> bool {
+    pub(super) const fn is_one_host(&self) -> bool {
+        self.bits == u128::BITS
+    }
+
+    pub(super) fn has(&self, address: Address) -> bool {
         let differing = u128::from_be_bytes(*address.octets()) ^ self.ip;
-        address.octets_v4().is_some() == self.is_v4 && differing.leading_zeros() >= self.bits
+        address.is_v4() == self.is_v4 && differing.leading_zeros() >= self.bits
     }
 }
 

@@ -418,6 +418,16 @@ impl Seeds {
         add_seeds(node, true);
     }
 
+    /// The addresses that [`sync`](Self::sync) has left out, and for which `is_own` no longer returns `true`.
+    pub(crate) fn no_longer_own<const N: usize>(
+        &self,
+        node: &Node<N>,
+        is_own: &dyn Fn(Address, bool) -> bool,
+    ) -> Vec<Address, SEEDS> {
+        let left_out = self.found.iter().filter(|it| !node.seeds().contains(&it.address));
+        left_out.filter(|it| !is_own(it.address, it.name != 0)).map(|it| it.address).collect()
+    }
+
     /// Makes the next [`sync`](Self::sync) give all seeds to the node again. Call this after the node has started with
     /// a new address, because it has lost its seeds.
     pub(crate) fn sync_all(&mut self) {

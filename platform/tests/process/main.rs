@@ -18,6 +18,7 @@ mod exhaustion;
 mod failing_store;
 mod failure;
 mod families;
+mod floating_address;
 mod flood;
 mod form;
 mod founding;
