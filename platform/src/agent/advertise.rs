@@ -5,7 +5,7 @@ use core::fmt;
 use midge::Address;
 use nix::errno::Errno;
 
-use super::interfaces::{OwnAddress, first_address, main_address};
+use super::interfaces::{OwnAddress, first_address, is_second_address};
 use super::udp;
 use crate::address::{is_link_local, is_wildcard};
 use crate::os::Reason;
@@ -24,6 +24,9 @@ const ANYWHERE: [Address; 2] = [
     Address::v4([192, 0, 2, 1], 1),
     Address::v6([0x20, 0x01, 0x0d, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1], 1),
 ];
+
+/// The agent looks for a route to at most this many neighbours of an address.
+const NEIGHBOURS: u8 = 31;
 
 /// What the choice of the advertised address depends on.
 pub(super) struct Known<'a> {
@@ -122,10 +125,26 @@ pub(super) fn choose(known: &Known<'_>) -> Result<Choice, NoChoice> {
 }
 
 /// The address from which this machine sends to `target`. The route to an address of the machine itself starts at that
-/// address, which may be a floating one. A voter that advertised it would lose its vote when the address moves.
+/// address, which may be a floating one. A voter that advertised it would lose its vote when the address moves. So if
+/// it is a second address in its network, the route to a neighbour decides.
 fn source_for(target: Address) -> Result<Address, Errno> {
     let source = udp::source_address(target)?;
-    Ok(if source.ip() == target.ip() { main_address(source) } else { source })
+    if source.ip() != target.ip() {
+        return Ok(source);
+    }
+    let main = source_for_neighbour(source).filter(|main| is_second_address(source, *main));
+    Ok(main.unwrap_or(source))
+}
+
+/// The address from which this machine sends to another one whose address is next to `own`. The nearest addresses may
+/// be floating ones of this machine, too, or a broadcast address.
+fn source_for_neighbour(own: Address) -> Option<Address> {
+    (1..=NEIGHBOURS).find_map(|bits| {
+        let mut octets = *own.octets();
+        octets[15] ^= bits;
+        let neighbour = Address::v6(octets, own.port());
+        udp::source_address(neighbour).ok().filter(|source| source.ip() != neighbour.ip())
+    })
 }
 
 fn choose_with(

@@ -9,7 +9,7 @@ use nix::libc;
 use nix::sys::socket::{AddressFamily, SockType};
 
 use super::networks::Network;
-use crate::files::read_file;
+use crate::files::read_in_pieces;
 use crate::lines::{each_line, next_word};
 use crate::socket::Socket;
 use crate::text::{parse_hex, parse_id};
@@ -17,17 +17,19 @@ use crate::text::{parse_hex, parse_id};
 /// The agent looks at this many IPv4 addresses at most.
 const ADDRESSES: usize = 32;
 
-/// The space for the list of IPv6 addresses, in bytes. Each address has a line of about 54 bytes.
-const LIST_BYTES: usize = 4_096;
+/// The space for a piece of the list of IPv6 addresses, in bytes. Each address has a line of about 54 bytes.
+const PIECE_BYTES: usize = 4_096;
 
-/// A usable address of an interface that is connected to a network.
+/// An address of this machine.
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     address: Address,
     /// The length of the prefix of its network, in bits.
     prefix: u32,
-    /// The address on an older interface has a lower rank.
-    rank: u64,
+    /// An older interface has a lower number.
+    interface: u64,
+    /// Whether the agent could advertise the address.
+    is_usable: bool,
 }
 
 /// A function that shows entries to its argument.
@@ -50,28 +52,30 @@ pub(super) fn first_address(allows_v6: bool) -> Option<OwnAddress> {
 fn first_of(entries: Entries<'_>) -> Option<OwnAddress> {
     let (mut first, mut count) = (None::<Entry>, 0);
     entries(&mut |entry| {
-        count += 1;
-        first = first.filter(|first| first.rank <= entry.rank).or(Some(entry));
+        if entry.is_usable {
+            count += 1;
+            first = first.filter(|first| first.interface <= entry.interface).or(Some(entry));
+        }
     });
     first.map(|Entry { address, .. }| OwnAddress { address, is_only: count == 1 })
 }
 
-/// The address that this machine has in the network of `own`, which is one of its addresses. That is `own` itself,
-/// unless `own` was added as a single address (`/32` or `/128`) beside another one, as floating addresses usually are.
-pub(super) fn main_address(own: Address) -> Address {
-    main_of(own, if own.is_v4() { &each_v4 } else { &each_v6 })
+/// Whether one interface has both addresses, `second` is in the network of `main`, and the agent could advertise `main`.
+pub(super) fn is_second_address(second: Address, main: Address) -> bool {
+    is_second_of(second, main, if main.is_v4() { &each_v4 } else { &each_v6 })
 }
 
-fn main_of(own: Address, entries: Entries<'_>) -> Address {
-    let order = |entry: Entry| (entry.prefix, entry.address.ip() == own.ip());
-    let mut best = None::<Entry>;
+fn is_second_of(second: Address, main: Address, entries: Entries<'_>) -> bool {
+    let mut found = [None; 2];
     entries(&mut |entry| {
-        let network = Network::new(entry.address, entry.prefix);
-        if network.has(own) && !network.is_one_host() {
-            best = best.filter(|best| order(*best) >= order(entry)).or(Some(entry));
+        if let Some(at) = [second, main].iter().position(|it| it.ip() == entry.address.ip()) {
+            found[at] = Some(entry);
         }
     });
-    best.map_or(own, |best| best.address)
+    let [Some(second), Some(main)] = found else { return false };
+    main.is_usable
+        && second.interface == main.interface
+        && Network::new(main.address, main.prefix).has(second.address)
 }
 
 /// Shows the IPv4 entries (netdevice(7)). The system lists the oldest interface first.
@@ -87,9 +91,16 @@ fn each_v4(see: &mut dyn FnMut(Entry)) {
     let result = unsafe { libc::ioctl(socket.raw(), libc::SIOCGIFCONF as _, &raw mut list) };
     let count =
         Errno::result(result).map_or(0, |_| list.ifc_len as usize / size_of::<libc::ifreq>());
-    for interface in interfaces.iter().take(count).filter(|one| is_running(&socket, **one)) {
-        let address = Address::v4(octets(interface), 0);
-        see(Entry { address, prefix: prefix(&socket, *interface), rank: 0 });
+    let (mut last_index, mut number) = (0, 0);
+    for interface in interfaces.iter().take(count) {
+        let index = index(&socket, *interface);
+        number += u64::from(mem::replace(&mut last_index, index) != index);
+        see(Entry {
+            address: Address::v4(octets(interface), 0),
+            prefix: prefix(&socket, *interface),
+            interface: number,
+            is_usable: is_running(&socket, *interface),
+        });
     }
 }
 
@@ -100,31 +111,38 @@ const fn octets(answer: &libc::ifreq) -> [u8; 4] {
     [a as u8, b as u8, c as u8, d as u8]
 }
 
-/// Whether the interface is connected to a network. The loopback interface is not.
-fn is_running(socket: &Socket, mut interface: libc::ifreq) -> bool {
-    // SAFETY: the system reads the name of the interface, and writes its flags.
-    let result = unsafe { libc::ioctl(socket.raw(), libc::SIOCGIFFLAGS as _, &raw mut interface) };
-    // SAFETY: every number is valid as flags.
-    let flags = c_int::from(unsafe { interface.ifr_ifru.ifru_flags });
-    let wanted = libc::IFF_UP | libc::IFF_RUNNING;
-    result == 0 && flags & (wanted | libc::IFF_LOOPBACK) == wanted
+/// Asks the system about an entry of its list. The request is one of those that read: `SIOCGIF...`.
+fn ask(socket: &Socket, request: libc::c_ulong, mut entry: libc::ifreq) -> Option<libc::ifreq> {
+    // SAFETY: the system reads the name and the address in `entry`, and writes its answer there.
+    let result = unsafe { libc::ioctl(socket.raw(), request as _, &raw mut entry) };
+    (result == 0).then_some(entry)
 }
 
-/// The length of the prefix of this IPv4 address; 32 if the address is gone.
-fn prefix(socket: &Socket, mut interface: libc::ifreq) -> u32 {
-    // SAFETY: the system reads the name of the interface and the address, and writes the mask of that address.
-    let result =
-        unsafe { libc::ioctl(socket.raw(), libc::SIOCGIFNETMASK as _, &raw mut interface) };
-    if result == 0 { u32::from_be_bytes(octets(&interface)).leading_ones() } else { u32::BITS }
+/// Whether the interface is connected to a network. The loopback interface is not.
+fn is_running(socket: &Socket, entry: libc::ifreq) -> bool {
+    // SAFETY: every number is valid as flags.
+    let flags = ask(socket, libc::SIOCGIFFLAGS, entry).map(|it| unsafe { it.ifr_ifru.ifru_flags });
+    let wanted = libc::IFF_UP | libc::IFF_RUNNING;
+    c_int::from(flags.unwrap_or(0)) & (wanted | libc::IFF_LOOPBACK) == wanted
+}
+
+/// The index of the interface, whatever label the address has; 0 if the interface is gone.
+fn index(socket: &Socket, entry: libc::ifreq) -> c_int {
+    // SAFETY: every number is valid as an index.
+    ask(socket, libc::SIOCGIFINDEX, entry).map_or(0, |it| unsafe { it.ifr_ifru.ifru_ifindex })
+}
+
+/// The length of the prefix of the address; 32 if the address is gone.
+fn prefix(socket: &Socket, entry: libc::ifreq) -> u32 {
+    let mask = ask(socket, libc::SIOCGIFNETMASK, entry).map_or([u8::MAX; 4], |it| octets(&it));
+    u32::from_be_bytes(mask).leading_ones()
 }
 
 /// Shows the IPv6 entries.
 fn each_v6(see: &mut dyn FnMut(Entry)) {
-    let mut space = [0; LIST_BYTES];
+    let mut space = [0; PIECE_BYTES];
     // A system without IPv6 has no such file.
-    if let Ok(list) = read_file("/proc/self/net/if_inet6", &mut space) {
-        each_v6_of(list, see);
-    }
+    let _ = read_in_pieces("/proc/self/net/if_inet6", &mut space, &mut |it| each_v6_of(it, see));
 }
 
 /// `list` has a line for each address: the address, interface number, prefix length, scope and flags, all hexadecimal,
@@ -139,12 +157,11 @@ fn each_v6_of(list: &[u8], see: &mut dyn FnMut(Entry)) {
         let is_usable = scope == Some(0)
             && flags.is_some_and(|flags| flags & UNUSABLE == 0)
             && next_word(&mut line) != "lo";
-        if let (Some(high), Some(low), Some(rank), Some(prefix @ ..=128)) =
+        if let (Some(high), Some(low), Some(interface), Some(prefix @ ..=128)) =
             (high, low, index, prefix)
-            && is_usable
         {
-            let octets = (u128::from(high) << 64 | u128::from(low)).to_be_bytes();
-            see(Entry { address: Address::v6(octets, 0), prefix: prefix as u32, rank });
+            let address = Address::v6((u128::from(high) << 64 | u128::from(low)).to_be_bytes(), 0);
+            see(Entry { address, prefix: prefix as u32, interface, is_usable });
         }
     });
 }
@@ -178,24 +195,24 @@ mod tests {
     }
 
     #[test]
-    fn single_address_in_the_network_of_another_one_is_not_the_main_address() {
-        let entry = |text: &str| {
-            let (ip, prefix) = text.split_once('/').unwrap();
-            Entry { address: parse_ip(ip).unwrap(), prefix: prefix.parse().unwrap(), rank: 0 }
+    fn second_address_is_on_the_interface_and_in_the_network_of_the_main_one() {
+        let entry = |ip: &str, prefix, interface| Entry {
+            address: parse_ip(ip).unwrap(),
+            prefix,
+            interface,
+            is_usable: !ip.starts_with("127."),
         };
-        for (list, own, main) in [
-            ("10.0.0.9/32 10.0.0.8/32 10.0.0.1/24 10.0.0.2/24", "10.0.0.9", "10.0.0.1"),
-            ("10.0.1.1/16 10.0.0.1/24 10.0.0.9/32", "10.0.0.9", "10.0.0.1"),
-            ("10.0.1.1/16 10.0.0.9/24", "10.0.0.9", "10.0.0.9"),
-            // Tunnels and some clouds give a machine a single address as its only one in a network.
-            ("192.168.0.1/24 10.0.0.9/32", "10.0.0.9", "10.0.0.9"),
-            ("fd00::9/128 fd00::1/64", "fd00::9", "fd00::1"),
-            ("fd00::1/64 fd00::9/64 fd00::2/64", "fd00::9", "fd00::9"),
-            ("fd01::1/64 fd00::9/128", "fd00::9", "fd00::9"),
+        for (main, second, expected) in [
+            (entry("10.0.0.1", 24, 1), entry("10.0.0.9", 32, 1), true),
+            (entry("fd00::1", 64, 1), entry("fd00::9", 64, 1), true),
+            (entry("10.0.1.1", 24, 1), entry("10.0.0.9", 32, 1), false),
+            (entry("fd01::1", 64, 1), entry("fd00::9", 128, 1), false),
+            (entry("127.0.0.1", 8, 1), entry("127.0.0.2", 32, 1), false),
+            // The address of a tunnel may be in the range of the local network.
+            (entry("10.0.1.1", 16, 1), entry("10.0.0.9", 32, 2), false),
         ] {
-            let found =
-                main_of(parse_ip(own).unwrap(), &|see| list.split(' ').map(entry).for_each(see));
-            assert_eq!(found, parse_ip(main).unwrap(), "{list}");
+            let entries = |see: &mut dyn FnMut(Entry)| [second, main].into_iter().for_each(see);
+            assert_eq!(is_second_of(second.address, main.address, &entries), expected, "{main:?}");
         }
     }
 

@@ -11,7 +11,8 @@ use crate::seeds::Seeds;
 /// The time between two checks. Each sends at most one hello.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// These addresses do not become seeds, because they may return: the node would then wait for an answer of its own.
+/// A move alone does not make such an address a seed, because it may return: a node that is alone would then wait for
+/// an answer of its own.
 #[derive(Debug)]
 pub(super) struct MovedSeeds {
     next_check: Instant,

@@ -45,10 +45,6 @@ impl Network {
         Some(Self::new(address, bits as u32))
     }
 
-    pub(super) const fn is_one_host(&self) -> bool {
-        self.bits == u128::BITS
-    }
-
     pub(super) fn has(&self, address: Address) -> bool {
         let differing = u128::from_be_bytes(*address.octets()) ^ self.ip;
         address.is_v4() == self.is_v4 && differing.leading_zeros() >= self.bits

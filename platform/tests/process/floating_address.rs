@@ -5,7 +5,7 @@
 use std::process::Command;
 
 use crate::harness::{Agent, Directory, Options, Running, eventually};
-use crate::late_network::{in_network, ip, start_on_other_host};
+use crate::late_network::{in_network, ip, start_on_other_host, wait_for_link};
 
 const FLOATING: &str = "10.2.0.100";
 
@@ -48,4 +48,33 @@ fn holder_of_a_floating_seed_advertises_its_main_address_and_contacts_the_next_h
         move_address(&other);
         founder.wait_for_state("10.2.0.3:6434", "alive");
     });
+}
+
+/// In each case, the only seed is an address of this machine.
+#[test]
+fn own_seed_is_advertised_unless_it_is_a_second_address_at_which_no_route_starts() {
+    let interfaces = "\
+        link add near type veth peer name tunnel
+        link set near up
+        link set tunnel up
+        addr add 10.2.0.2/24 dev near
+        addr add fd00::2/64 dev near nodad";
+    let labelled = "addr add 10.2.0.100/32 dev near label near:1\naddr add 10.2.0.101/32 dev near";
+    let source =
+        "addr add 10.2.0.100/32 dev near\nroute change 10.2.0.0/24 dev near src 10.2.0.100";
+    for (commands, seed, advertised) in [
+        (labelled, FLOATING, "10.2.0.2:6434"),
+        ("addr add 10.2.0.254/32 dev near", "10.2.0.254", "10.2.0.2:6434"),
+        ("addr add fd00::100/128 dev near nodad preferred_lft 0", "[fd00::100]", "[fd00::2]:6434"),
+        (source, FLOATING, "10.2.0.100:6434"),
+        ("addr add 10.2.0.100/32 dev tunnel", FLOATING, "10.2.0.100:6434"),
+        ("addr add fd00::100/128 dev near nodad", "[fd00::100]", "[fd00::100]:6434"),
+    ] {
+        in_network(&format!("{interfaces}\n{commands}"), || {
+            wait_for_link("near");
+            let (bind, join) = ("[::]:6434".into(), vec![seed.into()]);
+            let agent = Agent::start(&Options { bind, join, ..Options::default() });
+            assert_eq!(agent.addr(), advertised, "{commands}");
+        });
+    }
 }
