@@ -3,7 +3,6 @@
 use heapless::Vec;
 
 use super::announcements::Announcements;
-use super::moved_voters::find_moved;
 use super::protocols::Protocols;
 use crate::address::Address;
 use crate::council::{LeaseEnd, NOBODY, Now, Role, Term, Version, Voter};
@@ -114,7 +113,7 @@ pub(super) fn is_voter_at<const N: usize>(
     announcements: &Announcements,
     address: Address,
 ) -> bool {
-    let has_moved = |id| find_moved(&protocols.swim, &Voter { id, address }, None).is_some();
+    let has_moved = |id| protocols.find_moved(&Voter { id, address }, None).is_some();
     let mut voters = listed_voters(protocols, announcements).into_iter();
     voters.any(|(at, id)| at == address && !id.is_some_and(has_moved))
 }
@@ -142,7 +141,7 @@ fn voter_status<const N: usize>(
 ) -> VoterStatus {
     let council = &protocols.council;
     // A voter may have moved since this node received the address.
-    let moved = id.and_then(|id| find_moved(&protocols.swim, &Voter { id, address }, None));
+    let moved = id.and_then(|id| protocols.find_moved(&Voter { id, address }, None));
     let address = moved.map_or(address, |voter| voter.address);
     let (member, since) = protocols.swim.member_with_last_change(address).unzip();
     // If the voter's id is unknown, the member at the voter's address counts as the voter. But if that member is this

@@ -11,7 +11,6 @@ use crate::address::Address;
 use crate::config::has_keep_tag;
 use crate::council::{Body, Message, Rule, Voter};
 use crate::limits::COUNCIL_PEERS;
-use crate::member::Swim;
 use crate::time::Instant;
 
 impl<const N: usize> Protocols<N> {
@@ -19,7 +18,7 @@ impl<const N: usize> Protocols<N> {
     /// the voters are elsewhere. `leader` is the address at which the sender of a heartbeat was elected.
     pub(super) fn follow_moved_voters(&mut self, now: Instant, leader: Option<Address>) {
         let moved = self.council.peers().filter_map(|peer| {
-            find_moved(&self.swim, &peer.voter, leader).map(|voter| (peer.voter.address, voter))
+            self.find_moved(&peer.voter, leader).map(|voter| (peer.voter.address, voter))
         });
         let moved: Vec<(Address, Voter), COUNCIL_PEERS> = moved.collect();
         for (former, voter) in &moved {
@@ -54,21 +53,25 @@ impl<const N: usize> Protocols<N> {
         };
         self.follow_moved_voters(now, was_elected_there.then_some(sender.address));
     }
-}
 
-/// Finds a voter that has moved, and returns it with its new address. Exactly one live member must have its id. This
-/// member must have [the tag that keeps a vote](has_keep_tag), or be the leader.
-pub(super) fn find_moved<const N: usize>(
-    swim: &Swim<N>,
-    voter: &Voter,
-    leader: Option<Address>,
-) -> Option<Voter> {
-    if is_live(swim, voter) {
-        return None;
+    /// Finds a voter that has moved, and returns it with its new address. Exactly one live member must have its id.
+    /// This member must have [the tag that keeps a vote](has_keep_tag), or be the leader.
+    ///
+    /// A member that this node reaches only through others keeps the id of an earlier node at its address. So if a
+    /// member has shown the id since its own start, only such members count.
+    pub(super) fn find_moved(&self, voter: &Voter, leader: Option<Address>) -> Option<Voter> {
+        let swim = &self.swim;
+        let is_confirmed =
+            |address| swim.has_shown_id(address) || !self.council.follows(Rule::PreferConfirmedId);
+        if is_live(swim, voter) && is_confirmed(voter.address) {
+            return None;
+        }
+        let same_id = || swim.live_members_with_id(voter.id);
+        let is_any_confirmed = same_id().any(|member| is_confirmed(member.address));
+        let mut same_id = same_id().filter(|it| !is_any_confirmed || is_confirmed(it.address));
+        let moved = same_id.next().filter(|it| {
+            it.address != voter.address && (has_keep_tag(it.tags) || leader == Some(it.address))
+        })?;
+        same_id.next().is_none().then_some(Voter { id: voter.id, address: moved.address })
     }
-    let mut same_id = swim.live_members_with_id(voter.id);
-    let moved = same_id
-        .next()
-        .filter(|member| has_keep_tag(member.tags) || leader == Some(member.address))?;
-    same_id.next().is_none().then_some(Voter { id: voter.id, address: moved.address })
 }

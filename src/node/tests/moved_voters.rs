@@ -132,6 +132,41 @@ fn voter_that_has_moved_leaves_no_failed_member_behind() {
     }
 }
 
+/// Host 2 moves. A new member gets its address, and host 1 reaches that member only through others.
+#[test]
+fn moved_voter_counts_although_an_unreachable_member_has_its_former_address() {
+    for (seed, has_spare) in [(0, false), (10, false), (20, true), (30, true)] {
+        let mut cluster = Cluster::founded_after(seed, Constants::DEFAULT, 2);
+        cluster.run(10_000);
+        let stopped = cluster.remove(1);
+        cluster.run(1_000);
+        cluster.broken_ways.extend([[1, 2], [2, 1]]);
+        let (at, now) = (cluster.start(2, None), cluster.now);
+        cluster.hosts[at].node.set_tags(now, "voter=never").unwrap();
+        cluster.hosts[at].node.join(now, address(3)).unwrap();
+        cluster.run(1_000);
+        cluster.move_host(&stopped, 11, "voter=keep");
+        if has_spare {
+            cluster.start(4, None);
+        }
+        cluster.run(15_000);
+        assert_eq!(cluster.voters(0), [1, 3, 11], "seed {seed}");
+        cluster.remove(1);
+        cluster.run(40_000);
+        let leader = cluster.leader().expect("two voters reach each other");
+        assert_eq!(cluster.voters(leader), if has_spare { [1, 4, 11] } else { [1, 3, 11] });
+        assert!(!cluster.has_event(is_conflict));
+    }
+}
+
+#[test]
+fn outdated_id_hides_a_moved_voter_if_it_counts_like_a_confirmed_one() {
+    assert_needed(
+        Rule::PreferConfirmedId,
+        moved_voter_counts_although_an_unreachable_member_has_its_former_address,
+    );
+}
+
 #[test]
 fn copy_of_a_voter_never_leads_even_with_the_tag_voter_keep() {
     for copied in [0, 1] {
