@@ -61,6 +61,8 @@ fn first_of(entries: Entries<'_>) -> Option<OwnAddress> {
 }
 
 /// Whether one interface has both addresses, `second` is in the network of `main`, and the agent could advertise `main`.
+/// With IPv6, `second` must also be deprecated: among equal addresses, routes start at the newest one, which may be the
+/// floating one.
 pub(super) fn is_second_address(second: Address, main: Address) -> bool {
     is_second_of(second, main, if main.is_v4() { &each_v4 } else { &each_v6 })
 }
@@ -74,6 +76,7 @@ fn is_second_of(second: Address, main: Address, entries: Entries<'_>) -> bool {
     });
     let [Some(second), Some(main)] = found else { return false };
     main.is_usable
+        && (second.address.is_v4() || !second.is_usable)
         && second.interface == main.interface
         && Network::new(main.address, main.prefix).has(second.address)
 }
@@ -202,11 +205,13 @@ mod tests {
             interface,
             is_usable: !ip.starts_with("127."),
         };
+        let deprecated = |entry| Entry { is_usable: false, ..entry };
         for (main, second, expected) in [
             (entry("10.0.0.1", 24, 1), entry("10.0.0.9", 32, 1), true),
-            (entry("fd00::1", 64, 1), entry("fd00::9", 64, 1), true),
+            (entry("fd00::1", 64, 1), deprecated(entry("fd00::9", 64, 1)), true),
+            (entry("fd00::1", 64, 1), entry("fd00::9", 64, 1), false),
             (entry("10.0.1.1", 24, 1), entry("10.0.0.9", 32, 1), false),
-            (entry("fd01::1", 64, 1), entry("fd00::9", 128, 1), false),
+            (entry("fd01::1", 64, 1), deprecated(entry("fd00::9", 128, 1)), false),
             (entry("127.0.0.1", 8, 1), entry("127.0.0.2", 32, 1), false),
             // The address of a tunnel may be in the range of the local network.
             (entry("10.0.1.1", 16, 1), entry("10.0.0.9", 32, 2), false),

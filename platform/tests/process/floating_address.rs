@@ -69,6 +69,7 @@ fn own_seed_is_advertised_unless_it_is_a_second_address_at_which_no_route_starts
         (source, FLOATING, "10.2.0.100:6434"),
         ("addr add 10.2.0.100/32 dev tunnel", FLOATING, "10.2.0.100:6434"),
         ("addr add fd00::100/128 dev near nodad", "[fd00::100]", "[fd00::100]:6434"),
+        ("addr add fd00::100/64 dev near nodad", "[fd00::2]", "[fd00::2]:6434"),
     ] {
         in_network(&format!("{interfaces}\n{commands}"), || {
             wait_for_link("near");
