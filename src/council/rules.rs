@@ -351,8 +351,10 @@ pub enum Rule {
     TellOnlyOfCommittedRecovery,
     /// A node follows a leader without the tag `voter=keep` only to the address in the state of that leader.
     LeaderAtItsAddress,
-    /// The id of an earlier node at a member's address does not hide a voter that has moved.
-    PreferConfirmedId,
+    /// The id of an earlier node at a member's address does not show where a voter is.
+    MoveByPresentId,
+    /// Nor does it make a conflict of ids certain.
+    ConflictByPresentId,
     /// A voter that stops counts only the answers that it has got since then.
     CountOnlyNewAnswers,
     /// A node that leaves stays until the removal that it has proposed is committed, even if all voters leave.

@@ -53,12 +53,6 @@ impl<const N: usize> Swim<N> {
         row.flags.has(Flags::DETAILS_KNOWN).then_some(row.id)
     }
 
-    /// Whether a member has sent its node id since its last start. Otherwise the member table may contain the id of an
-    /// earlier node at this address.
-    pub(crate) fn has_shown_id(&self, address: Address) -> bool {
-        self.find(&address).is_some_and(|slot| self.row(slot).life.is_some())
-    }
-
     pub(crate) fn uptime(&self, now: Instant) -> Duration {
         self.setup.uptime(now)
     }

@@ -6,7 +6,7 @@ use heapless::Vec;
 use super::protocols::Protocols;
 use super::reports::REPORT_INTERVAL;
 use crate::address::Address;
-use crate::council::NOBODY;
+use crate::council::{NOBODY, Rule};
 use crate::event::Event;
 use crate::limits::SHARED_IDS;
 use crate::member::Swim;
@@ -122,8 +122,14 @@ impl IdConflicts {
                 }
                 is_certain = false;
             }
+            // A new node whose clock is behind continues the epoch of the earlier node at its address. Until its details
+            // arrive, its datagrams seem to come from that node. For its own id, this node takes no risk.
+            let needs_details = conflict.id != protocols.council.me().id
+                && protocols.council.follows(Rule::ConflictByPresentId);
             let has_answered = |address: &Address| {
-                *address == own || swim.last_received(*address).is_some_and(|at| at >= since)
+                *address == own
+                    || swim.last_received(*address).is_some_and(|at| at >= since)
+                        && (!needs_details || swim.present_id(*address).is_some())
             };
             is_certain |= members.iter().all(has_answered);
             let _ = reviewed.0.push(Conflict { members, since, is_certain, ..*conflict });

@@ -57,21 +57,20 @@ impl<const N: usize> Protocols<N> {
     /// Finds a voter that has moved, and returns it with its new address. Exactly one live member must have its id.
     /// This member must have [the tag that keeps a vote](has_keep_tag), or be the leader.
     ///
-    /// A member that this node reaches only through others keeps the id of an earlier node at its address. So if a
-    /// member has shown the id since its own start, only such members count.
+    /// Only a [present id](crate::member::Swim::present_id) counts. If this node reaches a member only through others,
+    /// the member table keeps the id and the tags of an earlier node at that address.
     pub(super) fn find_moved(&self, voter: &Voter, leader: Option<Address>) -> Option<Voter> {
         let swim = &self.swim;
-        let is_confirmed =
-            |address| swim.has_shown_id(address) || !self.council.follows(Rule::PreferConfirmedId);
-        if is_live(swim, voter) && is_confirmed(voter.address) {
+        let counts = |address| {
+            swim.present_id(address).is_some() || !self.council.follows(Rule::MoveByPresentId)
+        };
+        if is_live(swim, voter) && counts(voter.address) {
             return None;
         }
-        let same_id = || swim.live_members_with_id(voter.id);
-        let is_any_confirmed = same_id().any(|member| is_confirmed(member.address));
-        let mut same_id = same_id().filter(|it| !is_any_confirmed || is_confirmed(it.address));
-        let moved = same_id.next().filter(|it| {
-            it.address != voter.address && (has_keep_tag(it.tags) || leader == Some(it.address))
-        })?;
+        let mut same_id = swim.live_members_with_id(voter.id).filter(|it| counts(it.address));
+        let moved = same_id
+            .next()
+            .filter(|member| has_keep_tag(member.tags) || leader == Some(member.address))?;
         same_id.next().is_none().then_some(Voter { id: voter.id, address: moved.address })
     }
 }

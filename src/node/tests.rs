@@ -148,6 +148,8 @@ struct Cluster {
     nodes_started: u64,
     /// The hosts whose nodes need a bounded clock to vote. A node has no such clock until a test calls `handle_clock`.
     need_clocks: List<u8>,
+    /// The hosts whose clocks are a minute behind when their nodes start.
+    clocks_behind: List<u8>,
     /// Pairs of hosts that cannot reach each other.
     walls: List<[u8; 2]>,
     /// Pairs of hosts of which the first one's datagrams do not reach the second one.
@@ -188,6 +190,7 @@ impl Cluster {
             now: START,
             nodes_started: 0,
             need_clocks: List::new(),
+            clocks_behind: List::new(),
             walls: List::new(),
             broken_ways: List::new(),
             mute: List::new(),
@@ -215,7 +218,8 @@ impl Cluster {
         let mut config = Config::new(&name, address(host));
         let own = 1_000 * self.nodes_started + u64::from(host);
         config.id = record.map_or(self.id.unwrap_or(own), |record| record.node);
-        config.epoch = self.now.as_micros() / 1_000;
+        let behind_ms = if self.clocks_behind.contains(&host) { 60_000 } else { 0 };
+        config.epoch = self.now.as_micros() / 1_000 - behind_ms;
         config.record = record;
         config.period_ms = self.period_ms;
         config.require_clock = self.need_clocks.contains(&host);

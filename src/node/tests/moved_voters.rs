@@ -132,39 +132,55 @@ fn voter_that_has_moved_leaves_no_failed_member_behind() {
     }
 }
 
-/// Host 2 moves. A new member gets its address, and host 1 reaches that member only through others.
+/// Host 2 moves to host 11. A new member gets its address, and the datagrams of host 1 do not reach that member. With
+/// `is_behind`, its clock is a minute behind, and its own datagrams reach host 1. The hosts have the indexes 0 to 3 in
+/// this order: 1, 3, 2, 11.
+fn reuse_address_of_moved_voter(seed: u64, is_behind: bool) -> Cluster {
+    let mut cluster = Cluster::founded_after(seed, Constants::DEFAULT, 2);
+    cluster.run(10_000);
+    let stopped = cluster.remove(1);
+    cluster.run(1_000);
+    cluster.broken_ways.extend([[1, 2]].into_iter().chain((!is_behind).then_some([2, 1])));
+    cluster.clocks_behind.extend(is_behind.then_some(2));
+    let (at, now) = (cluster.start(2, None), cluster.now);
+    cluster.hosts[at].node.set_tags(now, "voter=never").unwrap();
+    cluster.hosts[at].node.join(now, address(3)).unwrap();
+    cluster.run(1_000);
+    cluster.move_host(&stopped, 11, "voter=keep");
+    cluster.run(15_000);
+    cluster
+}
+
 #[test]
 fn moved_voter_counts_although_an_unreachable_member_has_its_former_address() {
-    for (seed, has_spare) in [(0, false), (10, false), (20, true), (30, true)] {
-        let mut cluster = Cluster::founded_after(seed, Constants::DEFAULT, 2);
-        cluster.run(10_000);
-        let stopped = cluster.remove(1);
-        cluster.run(1_000);
-        cluster.broken_ways.extend([[1, 2], [2, 1]]);
-        let (at, now) = (cluster.start(2, None), cluster.now);
-        cluster.hosts[at].node.set_tags(now, "voter=never").unwrap();
-        cluster.hosts[at].node.join(now, address(3)).unwrap();
-        cluster.run(1_000);
-        cluster.move_host(&stopped, 11, "voter=keep");
-        if has_spare {
-            cluster.start(4, None);
-        }
-        cluster.run(15_000);
-        assert_eq!(cluster.voters(0), [1, 3, 11], "seed {seed}");
+    for (seed, is_behind) in [(0, false), (10, false), (20, true), (30, true)] {
+        let mut cluster = reuse_address_of_moved_voter(seed, is_behind);
+        assert!(!cluster.has_event(is_conflict), "seed {seed}");
         cluster.remove(1);
-        cluster.run(40_000);
+        cluster.run(20_000);
         let leader = cluster.leader().expect("two voters reach each other");
-        assert_eq!(cluster.voters(leader), if has_spare { [1, 4, 11] } else { [1, 3, 11] });
-        assert!(!cluster.has_event(is_conflict));
+        assert_eq!(cluster.voters(leader), [1, 3, 11], "seed {seed}");
     }
 }
 
 #[test]
-fn outdated_id_hides_a_moved_voter_if_it_counts_like_a_confirmed_one() {
-    assert_needed(
-        Rule::PreferConfirmedId,
-        moved_voter_counts_although_an_unreachable_member_has_its_former_address,
-    );
+fn unreachable_member_at_the_former_address_does_not_pass_for_a_failed_voter() {
+    for (seed, is_behind) in [(0, false), (10, true)] {
+        let mut cluster = reuse_address_of_moved_voter(seed, is_behind);
+        cluster.remove(3);
+        cluster.run(20_000);
+        assert_eq!(cluster.voters(0), [1, 3, 11], "seed {seed}");
+    }
+}
+
+#[test]
+fn reused_address_costs_a_voter_if_an_earlier_id_counts() {
+    for rule in [Rule::MoveByPresentId, Rule::ConflictByPresentId] {
+        assert_needed(
+            rule,
+            moved_voter_counts_although_an_unreachable_member_has_its_former_address,
+        );
+    }
 }
 
 #[test]
