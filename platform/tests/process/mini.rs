@@ -18,7 +18,7 @@ use nix::unistd::Pid;
 use crate::claims::{claims, conflict};
 use crate::electing::{Council, hosts, voter};
 use crate::harness::{
-    Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
+    Agent, Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
 };
 use crate::late_network::{DEFAULT_ROUTE, in_network, ip, start_on_other_host};
 use crate::sealing::key_file;
@@ -206,6 +206,27 @@ fn status_of_an_agent_warns_while_a_mini_leads() {
             is_right.then_some(()).ok_or(status)
         });
     }
+}
+
+/// A founder waits for half of the seeds that the operator has listed, or for all remembered members if there are none.
+#[test]
+fn founding_mini_tells_remembered_members_from_listed_seeds() {
+    let other = Agent::start(&voter(&[]));
+    let start = |remembered: &[String], more: &[&str]| {
+        let directory = Directory::new();
+        let peers = format!("cluster test\n{}\n", remembered.join("\n"));
+        fs::write(directory.path("peers"), peers).expect("a disk with room");
+        let state = format!("--state-dir={}", directory.path("").display());
+        let bind = format!("--bind={}", hosts(1)[0]);
+        (Mini::alone(&[&["--bootstrap", &state, &bind], more].concat()), directory)
+    };
+    let (waiting, _directory) = start(&[other.addr().into(), hosts(1).remove(0)], &[]);
+    other.wait_for_uptime(7_000);
+    waiting.wait_for(&["valid        no"]);
+
+    let other = Agent::start(&voter(&[]));
+    let (founder, _directory) = start(&hosts(3), &[&format!("--join={}", other.addr())]);
+    founder.wait_for(&["valid        yes"]);
 }
 
 /// On a machine with a read-only `/etc`, systemd may make a new machine id at each boot.

@@ -176,11 +176,13 @@ impl<'s> Mini<'s> {
         }
         let tags = voting.tags(&settings.member.tags, own, record.as_ref());
         need(start_node(settings, node, own, &tags, id, record.as_ref()));
-        for seed in &seeds {
-            // There is room for all seeds. The node skips its own address, but has to know that it is on the list.
-            let is_own = advertise::is_own(*seed, false, own, bound);
-            let _ = node.join(os::now(), if is_own { own } else { *seed });
+        let is_own = |seed: &Address| advertise::is_own(*seed, false, own, bound);
+        for seed in seeds.iter().filter(|seed| !is_own(seed)) {
+            // There is room for all seeds.
+            let _ = node.join(os::now(), *seed);
         }
+        let listed = &options.seeds;
+        node.describe_seeds(&|seed| !listed.contains(seed), listed.iter().any(is_own));
         let name = Quoted(&settings.member.name);
         let version = env!("CARGO_PKG_VERSION");
         say(
