@@ -129,7 +129,7 @@ pub(super) fn choose(known: &Known<'_>) -> Result<Choice, NoChoice> {
 /// it is a second address in its network, the route to a neighbour decides.
 fn source_for(target: Address) -> Result<Address, Errno> {
     let source = udp::source_address(target)?;
-    if source.ip() != target.ip() {
+    if source.ip() != target.ip() || is_loopback(source) {
         return Ok(source);
     }
     let main = source_for_neighbour(source).filter(|main| is_second_address(source, *main));

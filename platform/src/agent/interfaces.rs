@@ -60,9 +60,8 @@ fn first_of(entries: Entries<'_>) -> Option<OwnAddress> {
     first.map(|Entry { address, .. }| OwnAddress { address, is_only: count == 1 })
 }
 
-/// Whether one interface has both addresses, `second` is in the network of `main`, and the agent could advertise `main`.
-/// With IPv6, `second` must also be deprecated: among equal addresses, routes start at the newest one, which may be the
-/// floating one.
+/// Whether one interface has both addresses, and `second` has the form of a floating address in the network of `main`:
+/// a single IPv4 address (`/32`), or a deprecated IPv6 address. Of two equal addresses, either may be the floating one.
 pub(super) fn is_second_address(second: Address, main: Address) -> bool {
     is_second_of(second, main, if main.is_v4() { &each_v4 } else { &each_v6 })
 }
@@ -75,8 +74,12 @@ fn is_second_of(second: Address, main: Address, entries: Entries<'_>) -> bool {
         }
     });
     let [Some(second), Some(main)] = found else { return false };
-    main.is_usable
-        && (second.address.is_v4() || !second.is_usable)
+    let may_float = if second.address.is_v4() {
+        second.prefix == u32::BITS
+    } else {
+        main.is_usable && !second.is_usable
+    };
+    may_float
         && second.interface == main.interface
         && Network::new(main.address, main.prefix).has(second.address)
 }
@@ -199,11 +202,11 @@ mod tests {
 
     #[test]
     fn second_address_is_on_the_interface_and_in_the_network_of_the_main_one() {
-        let entry = |ip: &str, prefix, interface| Entry {
+        let entry = |ip, prefix, interface| Entry {
             address: parse_ip(ip).unwrap(),
             prefix,
             interface,
-            is_usable: !ip.starts_with("127."),
+            is_usable: true,
         };
         let deprecated = |entry| Entry { is_usable: false, ..entry };
         for (main, second, expected) in [
@@ -212,7 +215,7 @@ mod tests {
             (entry("fd00::1", 64, 1), entry("fd00::9", 64, 1), false),
             (entry("10.0.1.1", 24, 1), entry("10.0.0.9", 32, 1), false),
             (entry("fd01::1", 64, 1), deprecated(entry("fd00::9", 128, 1)), false),
-            (entry("127.0.0.1", 8, 1), entry("127.0.0.2", 32, 1), false),
+            (entry("10.0.0.1", 24, 1), entry("10.0.0.9", 24, 1), false),
             // The address of a tunnel may be in the range of the local network.
             (entry("10.0.1.1", 16, 1), entry("10.0.0.9", 32, 2), false),
         ] {

@@ -62,8 +62,13 @@ fn own_seed_is_advertised_unless_it_is_a_second_address_at_which_no_route_starts
     let labelled = "addr add 10.2.0.100/32 dev near label near:1\naddr add 10.2.0.101/32 dev near";
     let source =
         "addr add 10.2.0.100/32 dev near\nroute change 10.2.0.0/24 dev near src 10.2.0.100";
+    let floating_source = source.replace("/32", "/24");
     for (commands, seed, advertised) in [
         (labelled, FLOATING, "10.2.0.2:6434"),
+        // The link has no carrier yet.
+        ("addr add 10.2.0.100/32 dev near\nlink set tunnel down", FLOATING, "10.2.0.2:6434"),
+        (&floating_source, "10.2.0.2", "10.2.0.2:6434"),
+        ("addr add 127.0.0.2/32 dev lo", "127.0.0.2", "127.0.0.2:6434"),
         ("addr add 10.2.0.254/32 dev near", "10.2.0.254", "10.2.0.2:6434"),
         ("addr add fd00::100/128 dev near nodad preferred_lft 0", "[fd00::100]", "[fd00::2]:6434"),
         (source, FLOATING, "10.2.0.100:6434"),
@@ -71,8 +76,9 @@ fn own_seed_is_advertised_unless_it_is_a_second_address_at_which_no_route_starts
         ("addr add fd00::100/128 dev near nodad", "[fd00::100]", "[fd00::100]:6434"),
         ("addr add fd00::100/64 dev near nodad", "[fd00::2]", "[fd00::2]:6434"),
     ] {
-        in_network(&format!("{interfaces}\n{commands}"), || {
+        in_network(interfaces, || {
             wait_for_link("near");
+            commands.lines().for_each(|line| ip(&line.split(' ').collect::<Vec<_>>()));
             let (bind, join) = ("[::]:6434".into(), vec![seed.into()]);
             let agent = Agent::start(&Options { bind, join, ..Options::default() });
             assert_eq!(agent.addr(), advertised, "{commands}");
