@@ -355,6 +355,8 @@ pub enum Rule {
     MoveByPresentId,
     /// Nor does it make a conflict of ids certain.
     ConflictByPresentId,
+    /// A disruption counts as a long pause, even if the clocks show none.
+    DisruptionIsPause,
     /// A voter that stops counts only the answers that it has got since then.
     CountOnlyNewAnswers,
     /// A node that leaves stays until the removal that it has proposed is committed, even if all voters leave.

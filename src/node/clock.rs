@@ -14,10 +14,12 @@ const ROUNDING_US: u64 = 1;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     pub(super) reading: Reading,
-    /// When this node started, or when it last noticed a long pause.
+    /// When this node started, or when it last noticed a long pause or a disruption.
     pub(super) awake_since: Instant,
     /// When that pause began; the start of the node if there was none.
     pub(super) paused_at: Instant,
+    /// When this node last learned of a disruption; zero if there was none.
+    pub(super) disrupted_at: Instant,
     /// Unix time in milliseconds at `unix_at`. Until the driver passes a Unix time, this is the epoch of this node.
     unix_ms: u64,
     unix_at: Instant,
@@ -31,6 +33,7 @@ impl Clock {
             reading: Reading::NONE,
             awake_since: now,
             paused_at: now,
+            disrupted_at: Instant::ZERO,
             unix_ms: epoch_ms,
             unix_at: now,
         }

@@ -98,6 +98,15 @@ impl Founders {
         Ok(Self::Listed(listed, constants))
     }
 
+    /// The age of the last reading of the claim is not known. A driver that can read the claim has to do so again.
+    pub(super) fn outdate_claim(&mut self) {
+        if let Self::Claimant(_, until) = self
+            && *until != Instant::FAR_FUTURE
+        {
+            *until = Instant::ZERO;
+        }
+    }
+
     /// Does the next step of the founding. Returns whether there is still a council to found.
     pub(super) fn run<const N: usize>(
         &mut self,

@@ -76,7 +76,7 @@ mod voters;
 use crate::address::Address;
 use crate::config::{Config, ConfigError};
 pub use crate::council::Announcement;
-use crate::council::{Answers, Eligible, Now, Record, Role, Term};
+use crate::council::{Answers, Eligible, Now, Record, Role, Rule, Term};
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::limits::MTU_BYTES;
@@ -390,11 +390,15 @@ impl<const N: usize> Node<N> {
     }
 
     /// Handles a disruption: the machine slept, or was paused, cloned or restored. The node stops leading, because its
-    /// clocks may have missed the end of its leases.
+    /// clocks may have missed the end of its leases. It also acts as after a long pause, even if they show none.
     ///
     /// A node that stores nothing needs a new id if the machine was paused, cloned or restored, because another machine
     /// may run a copy with the same id. In this case, pass a random `fresh_id` other than 0. Otherwise, pass `None`.
     pub fn handle_disruption(&mut self, now: Instant, fresh_id: Option<u64>) {
+        if self.protocols.council.follows(Rule::DisruptionIsPause) {
+            self.protocols.note_disruption(now);
+            self.tasks.note_disruption(now);
+        }
         let clocks = self.protocols.clocks(now);
         match fresh_id {
             None => self.protocols.council.handle_disruption(&clocks),

@@ -107,10 +107,20 @@ impl<const N: usize> Protocols<N> {
 
     pub(super) fn notice_pause(&mut self, now: Instant) {
         if self.was_paused(now) {
-            self.clock.paused_at = self.may_have_waited_since(now).unwrap_or(now);
-            self.clock.awake_since = now;
-            self.council.note_pause(now);
+            self.end_pause(now);
         }
+    }
+
+    /// A disruption is a pause of unknown length, because the clocks may have stood still.
+    pub(super) fn note_disruption(&mut self, now: Instant) {
+        self.clock.disrupted_at = now;
+        self.end_pause(now);
+    }
+
+    fn end_pause(&mut self, now: Instant) {
+        self.clock.paused_at = self.may_have_waited_since(now).unwrap_or(now);
+        self.clock.awake_since = now;
+        self.council.note_pause(now);
     }
 
     /// If this node is a voter, it uses the other voters as seeds.

@@ -35,6 +35,8 @@ pub(super) struct Tasks {
     pub(super) eligible: Eligible,
     pub(super) progress: Progress,
     pub(super) watch: VoterWatch,
+    /// There was a disruption since the last run.
+    is_disrupted: bool,
     next_run: Instant,
     last_run: Instant,
     contact_seeds_at: Instant,
@@ -48,6 +50,7 @@ impl Tasks {
         eligible: Eligible::AT_ONCE,
         progress: Progress::NONE,
         watch: VoterWatch::NONE,
+        is_disrupted: false,
         next_run: Instant::ZERO,
         last_run: Instant::ZERO,
         contact_seeds_at: Instant::ZERO,
@@ -62,7 +65,14 @@ impl Tasks {
     }
 
     pub(super) fn was_paused(&self, now: Instant) -> bool {
-        now.since(self.next_run) >= PAUSE
+        self.is_disrupted || now.since(self.next_run) >= PAUSE
+    }
+
+    /// The next run is due at once, and is like one after a long pause.
+    pub(super) fn note_disruption(&mut self, now: Instant) {
+        self.is_disrupted = true;
+        self.next_run = self.next_run.min(now);
+        self.founders.outdate_claim();
     }
 
     /// Runs what is due and schedules the next run.
@@ -76,6 +86,7 @@ impl Tasks {
     ) {
         let mut next_run = Instant::FAR_FUTURE;
         let was_paused = self.was_paused(now);
+        self.is_disrupted = false;
         if was_paused {
             protocols.clock.awake_since = now;
         }

@@ -21,6 +21,7 @@ mod busy_leaders;
 mod claim_checks;
 mod claim_marks;
 mod confirmations;
+mod disrupted_founders;
 mod distant_voters;
 mod ended_councils;
 mod failed_disks;

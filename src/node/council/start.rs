@@ -53,7 +53,9 @@ impl<const N: usize> Node<N> {
     /// claim.
     ///
     /// If the driver [can read the claim](Self::set_checks_end), and the node has not begun after 5 s, it is no longer
-    /// [founding](Self::is_founding). Then the driver reads the claim again, because somebody may have removed it.
+    /// [founding](Self::is_founding). Then the driver reads the claim again, because somebody may have removed it. The
+    /// same holds after a [disruption](Self::handle_disruption) since the driver [began](Self::note_claim_read_at) to
+    /// read the claim.
     ///
     /// # Errors
     /// A [`FoundError`]; nothing has changed.
@@ -62,6 +64,9 @@ impl<const N: usize> Node<N> {
         let reads_claim = self.protocols.council.checks_end();
         let until = if reads_claim { now + founding::CLAIM_VALIDITY } else { Instant::FAR_FUTURE };
         self.start_founding(now, Founders::Claimant(constants, until), constants);
+        if self.claim_checks.read_at(now) < self.protocols.clock.disrupted_at {
+            self.tasks.founders.outdate_claim();
+        }
         Ok(())
     }
 
