@@ -401,6 +401,12 @@ impl Council {
         self.refute_doubt_from_before(at);
     }
 
+    /// Forgets when the claim has last named this council, as a restart does.
+    pub(crate) const fn forget_confirmations(&mut self) {
+        self.doubt.confirmed_at = Instant::ZERO;
+        (self.participation.held_at, self.participation.held_generation) = (Instant::ZERO, 0);
+    }
+
     /// Ends the doubt if its last sign is from before a reading that began at this instant, and has named this council.
     pub(super) fn refute_doubt_from_before(&mut self, at: Instant) {
         if self.doubt.rumour.sign_at < at {

@@ -421,12 +421,21 @@ impl<const N: usize> Node<N> {
         if !self.protocols.council.checks_end() {
             return None;
         }
-        if checks.read_at <= since {
+        let confirms = other.holds_claim(checks.founder);
+        if checks.read_at <= since || confirms && checks.read_at < self.protocols.clock.disrupted_at
+        {
             checks.asked_until = now + QUESTION_TIME;
             return None;
         }
-        let step =
-            if other.holds_claim(checks.founder) { ClaimStep::Answer } else { ClaimStep::Denial };
+        let step = if confirms { ClaimStep::Answer } else { ClaimStep::Denial };
         Some((now.millis_since(checks.read_at), step))
+    }
+
+    /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
+    /// than a reading of another member that has found the claim of the next council.
+    pub(super) const fn forget_confirmations(&mut self) {
+        self.protocols.council.forget_confirmations();
+        self.claim_checks.confirmed = 0;
+        self.claim_checks.confirmed_at = Instant::ZERO;
     }
 }

@@ -122,8 +122,8 @@ impl IdConflicts {
                 }
                 is_certain = false;
             }
-            // A new node whose clock is behind continues the epoch of the earlier node at its address. Until its details
-            // arrive, its datagrams seem to come from that node. For its own id, this node takes no risk.
+            // A new node whose clock is behind continues the epoch of the earlier node at its address. Until its
+            // details arrive, its datagrams seem to come from that node. For its own id, this node takes no risk.
             let needs_details = conflict.id != protocols.council.me().id
                 && protocols.council.follows(Rule::ConflictByPresentId);
             let has_answered = |address: &Address| {

@@ -398,6 +398,7 @@ impl<const N: usize> Node<N> {
         if self.protocols.council.follows(Rule::DisruptionIsPause) {
             self.protocols.note_disruption(now);
             self.tasks.note_disruption(now);
+            self.forget_confirmations();
         }
         let clocks = self.protocols.clocks(now);
         match fresh_id {

@@ -22,6 +22,9 @@ impl<const N: usize> Node<N> {
         council.note_confirmed_claim(read_at);
         council.note_held_claim(read_at, self.claim_checks.marked_generation());
         self.claim_checks.note_confirmed(now, council.record().cluster);
+        if read_at < self.protocols.clock.disrupted_at {
+            self.forget_confirmations();
+        }
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot

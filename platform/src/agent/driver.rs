@@ -408,7 +408,8 @@ impl<E: Embedder> Driver<'_, E> {
 
     /// Gives up the leadership and the locks of this node.
     fn give_up_leases(&mut self) {
-        // This call makes the node stop leading. With `None`, the node keeps its id.
+        // This call makes the node stop leading. With `None`, the node keeps its id. Its other effects do not matter,
+        // because the node starts anew.
         self.node.handle_disruption(os::now(), None);
         self.locks.lose_leases();
         self.flush();

@@ -367,3 +367,30 @@ fn new_machine_reads_the_claim_again_when_it_learns_of_the_council() {
     let told = cluster.hosts[1].node.council().inquiry(cluster.now).unwrap();
     assert_eq!(told.reading, Reading::UnderWay);
 }
+
+/// The clocks of the voter stand still after its reading has begun. So a member's later reading seems to be earlier.
+#[test]
+fn reading_from_before_a_disruption_outdates_no_told_one() {
+    for is_running in [false, true] {
+        let mut cluster = returning_beside_a_new_machine();
+        let began_at = cluster.now;
+        if !is_running {
+            read_on_the_voter(&mut cluster, began_at);
+        }
+        cluster.run(100);
+        cluster.hosts[0].node.handle_disruption(cluster.now, None);
+        cluster.run_until("a new inquiry", |it| it.hosts[0].node.inquires_since().is_some());
+        if is_running {
+            read_on_the_voter(&mut cluster, began_at);
+            cluster.hosts[0].node.dismiss_told_end(cluster.now);
+        }
+        let age_ms = cluster.now.since(began_at).as_millis() + 1_000;
+        tell_of_an_earlier_reading(&mut cluster, 0, age_ms);
+        run_until_the_end(&mut cluster);
+    }
+}
+
+#[test]
+fn replaced_council_leads_if_a_reading_keeps_its_age_over_a_disruption() {
+    assert_needed(Rule::DisruptionIsPause, reading_from_before_a_disruption_outdates_no_told_one);
+}
