@@ -401,8 +401,11 @@ impl Council {
         self.refute_doubt_from_before(at);
     }
 
-    /// Forgets when the claim has last named this council, as a restart does.
-    pub(crate) const fn forget_confirmations(&mut self) {
+    /// Forgets when the claim has last named this council, and a told reading that was outdated by that.
+    pub(crate) fn forget_confirmations(&mut self) {
+        if self.is_outdated(self.inquiry.told_claim) {
+            self.inquiry.told_claim = ToldClaim::NONE;
+        }
         self.doubt.confirmed_at = Instant::ZERO;
         (self.participation.held_at, self.participation.held_generation) = (Instant::ZERO, 0);
     }

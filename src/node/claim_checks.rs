@@ -10,7 +10,7 @@ use heapless::Vec;
 use super::Node;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Rule, Voter};
+use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, NOBODY, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::{Member, Swim};
 use crate::time::{Duration, Instant};
@@ -433,7 +433,11 @@ impl<const N: usize> Node<N> {
 
     /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
     /// than a reading of another member that has found the claim of the next council.
-    pub(super) const fn forget_confirmations(&mut self) {
+    pub(super) fn forget_confirmations(&mut self) {
+        if self.claim_checks.last_reading(&self.protocols.council).is_none() {
+            // An outdated reading would count again.
+            self.claim_checks.founder = NOBODY;
+        }
         self.protocols.council.forget_confirmations();
         self.claim_checks.confirmed = 0;
         self.claim_checks.confirmed_at = Instant::ZERO;

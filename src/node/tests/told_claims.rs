@@ -394,3 +394,19 @@ fn reading_from_before_a_disruption_outdates_no_told_one() {
 fn replaced_council_leads_if_a_reading_keeps_its_age_over_a_disruption() {
     assert_needed(Rule::DisruptionIsPause, reading_from_before_a_disruption_outdates_no_told_one);
 }
+
+/// An operator has repaired the claim, and the store fails before the machines are paused.
+#[test]
+fn outdated_reading_stays_outdated_after_a_disruption() {
+    let mut cluster = returning_beside_a_new_machine();
+    read_on_the_new_machine(&mut cluster, "other founder");
+    cluster.run(1_500);
+    let began_at = cluster.now;
+    read_on_the_voter(&mut cluster, began_at);
+    cluster.run(15_000);
+    assert_eq!(cluster.leader(), Some(0));
+    let now = cluster.now;
+    cluster.hosts.iter_mut().for_each(|host| host.node.handle_disruption(now, None));
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), Some(0));
+}
