@@ -132,7 +132,8 @@ fn source_for(target: Address) -> Result<Address, Errno> {
     if source.ip() != target.ip() || is_loopback(source) {
         return Ok(source);
     }
-    let main = source_for_neighbour(source).filter(|main| is_second_address(source, *main));
+    let main = source_for_neighbour(source)
+        .filter(|main| main.ip() != source.ip() && is_second_address(source, *main));
     Ok(main.unwrap_or(source))
 }
 

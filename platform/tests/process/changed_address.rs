@@ -40,7 +40,7 @@ fn wait_for_state(api: &Path, addr: &str, state: &str) {
 }
 
 /// Waits until the agent leads with a greater token than `last`. Returns its token.
-fn wait_for_leader(agent: &Agent, addr: &str, last: u64) -> u64 {
+pub(crate) fn wait_for_leader(agent: &Agent, addr: &str, last: u64) -> u64 {
     eventually(&format!("{addr} leads"), || {
         let leader = agent.get("/v1/leader")?;
         let token = leader["token"].as_u64().filter(|token| *token > last);

@@ -4,25 +4,20 @@
 
 use std::process::Command;
 
-use crate::harness::{Agent, Directory, Options, Running, eventually};
-use crate::late_network::{in_network, ip, start_on_other_host, wait_for_link};
+use crate::changed_address::wait_for_leader;
+use crate::harness::{Agent, Directory, Options, Running};
+use crate::late_network::{in_network, ip, ip_lines, start_on_other_host, wait_for_link};
 
 const FLOATING: &str = "10.2.0.100";
 
 /// keepalived adds a floating address in this form.
 const SINGLE: &str = "10.2.0.100/32";
 
-/// Starts a founder on the machine of the test, and waits until it leads.
+/// Starts a founder on the machine of the test.
 fn start_founder(directory: &Directory) -> Agent {
     let state = format!("--state-dir={}", directory.path("state").display());
     let (join, more) = (vec![FLOATING.into()], vec!["--bootstrap".into(), state]);
-    let agent =
-        Agent::start(&Options { bind: "0.0.0.0:6434".into(), join, more, ..Options::default() });
-    eventually("the founder leads", || {
-        let leader = agent.get("/v1/leader")?;
-        if leader["valid"] == "yes" { Ok(()) } else { Err(leader.to_string()) }
-    });
-    agent
+    Agent::start(&Options { bind: "0.0.0.0:6434".into(), join, more, ..Options::default() })
 }
 
 /// Moves the floating address to the machine of this agent.
@@ -44,7 +39,7 @@ fn holder_of_a_floating_seed_advertises_its_main_address_and_contacts_the_next_h
         ip(&["addr", "add", SINGLE, "dev", "near"]);
         let directory = Directory::new();
         let founder = start_founder(&directory);
-        assert_eq!(founder.addr(), "10.2.0.2:6434");
+        wait_for_leader(&founder, "10.2.0.2:6434", 0);
         move_address(&other);
         founder.wait_for_state("10.2.0.3:6434", "alive");
     });
@@ -78,7 +73,7 @@ fn own_seed_is_advertised_unless_it_is_a_second_address_at_which_no_route_starts
     ] {
         in_network(interfaces, || {
             wait_for_link("near");
-            commands.lines().for_each(|line| ip(&line.split(' ').collect::<Vec<_>>()));
+            ip_lines(commands);
             let (bind, join) = ("[::]:6434".into(), vec![seed.into()]);
             let agent = Agent::start(&Options { bind, join, ..Options::default() });
             assert_eq!(agent.addr(), advertised, "{commands}");

@@ -18,8 +18,8 @@ use crate::harness::{
 use crate::names::mount_over;
 use crate::nameserver::{Manner, Nameserver};
 
-/// Sets up a new network namespace, and runs a test in it. Processes that the test starts share the namespace. Each
-/// line of `commands` has the arguments for one call of ip(8).
+/// Sets up a new network namespace, and runs a test in it. Processes that the test starts share the namespace. The
+/// `commands` are for [`ip_lines`].
 pub(crate) fn in_network(commands: &str, test: impl FnOnce() + Send) {
     if !geteuid().is_root() {
         return skip("own-network");
@@ -28,7 +28,7 @@ pub(crate) fn in_network(commands: &str, test: impl FnOnce() + Send) {
         let thread = scope.spawn(|| {
             enter_new_network().expect("root can create a network namespace");
             ip(&["link", "set", "lo", "up"]);
-            commands.lines().for_each(|line| ip(&line.split_whitespace().collect::<Vec<_>>()));
+            ip_lines(commands);
             test();
         });
         thread.join().expect("the test passes");
@@ -44,6 +44,11 @@ fn enter_new_network() -> Result<(), Errno> {
 pub(crate) fn ip(arguments: &[&str]) {
     let output = Command::new("ip").args(arguments).output().expect("ip is installed");
     assert!(output.status.success(), "ip {arguments:?}: {}", stderr(&output));
+}
+
+/// Each line of `commands` has the arguments for one call of ip(8).
+pub(crate) fn ip_lines(commands: &str) {
+    commands.lines().for_each(|line| ip(&line.split_whitespace().collect::<Vec<_>>()));
 }
 
 /// Commands for [`in_network`]: they add an interface with the address 10.1.0.2 and the default route.

@@ -1,5 +1,6 @@
 //! Founders whose machines are paused with all their clocks. Only the disruption shows such a pause.
 
+use super::last_node::CLAIMANT;
 use super::*;
 
 /// When the machine of the holder of the founding claim is paused.
@@ -39,8 +40,7 @@ fn found_with_claim(cluster: &mut Cluster, paused: Option<Moment>) {
 #[test]
 fn holder_of_the_claim_reads_it_again_after_a_disruption() {
     for moment in [Moment::Reading, Moment::Answered, Moment::Storing] {
-        let id = Some(crate::node_id(0x1234_5678_9abc_def0, false));
-        let mut cluster = Cluster { id, now: IN_2027, ..Cluster::new() };
+        let mut cluster = Cluster { id: Some(CLAIMANT), now: IN_2027, ..Cluster::new() };
         cluster.start_with_claim(1);
         found_with_claim(&mut cluster, Some(moment));
         cluster.run_without_leader(20_000);
