@@ -407,7 +407,7 @@ impl Council {
             self.inquiry.told_claim = ToldClaim::NONE;
         }
         self.doubt.confirmed_at = Instant::ZERO;
-        (self.participation.held_at, self.participation.held_generation) = (Instant::ZERO, 0);
+        self.participation.forget_held_claim();
     }
 
     /// Ends the doubt if its last sign is from before a reading that began at this instant, and has named this council.

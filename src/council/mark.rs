@@ -143,7 +143,7 @@ impl Council {
 
     /// Whether the `founder` in a founding claim names this node's council, and shows neither a removal, nor another
     /// recovery, nor a later generation.
-    pub(super) fn is_confirmed_by(&self, founder: u64) -> bool {
+    pub(crate) fn is_confirmed_by(&self, founder: u64) -> bool {
         let own = self.mark();
         let fits = |mark: ClaimMark| mark.recovery == own.recovery && !mark.replaces(own);
         self.has_claimant(founder)

@@ -227,7 +227,7 @@ impl Council {
         self.participation.has_removed_itself = false;
         self.participation.has_old_origin = false;
         self.participation.has_bound_voter = false;
-        (self.participation.held_at, self.participation.held_generation) = (Instant::ZERO, 0);
+        self.participation.forget_held_claim();
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;
         self.removal = Removal::NONE;

@@ -434,12 +434,14 @@ impl<const N: usize> Node<N> {
     /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
     /// than a reading of another member that has found the claim of the next council.
     pub(super) fn forget_confirmations(&mut self) {
-        if self.claim_checks.last_reading(&self.protocols.council).is_none() {
+        let (council, checks) = (&mut self.protocols.council, &mut self.claim_checks);
+        if council.is_confirmed_by(checks.founder) {
+            (checks.founder, checks.founder_at) = (NOBODY, Instant::ZERO);
+        } else if checks.last_reading(council).is_none() {
             // An outdated reading would count again.
-            self.claim_checks.founder = NOBODY;
+            checks.founder = NOBODY;
         }
-        self.protocols.council.forget_confirmations();
-        self.claim_checks.confirmed = 0;
-        self.claim_checks.confirmed_at = Instant::ZERO;
+        council.forget_confirmations();
+        (checks.confirmed, checks.confirmed_at) = (0, Instant::ZERO);
     }
 }

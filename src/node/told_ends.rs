@@ -22,9 +22,17 @@ impl<const N: usize> Node<N> {
         council.note_confirmed_claim(read_at);
         council.note_held_claim(read_at, self.claim_checks.marked_generation());
         self.claim_checks.note_confirmed(now, council.record().cluster);
-        if read_at < self.protocols.clock.disrupted_at {
-            self.forget_confirmations();
-        }
+    }
+
+    /// Whether the driver has to discard a reading of the claim, and to read again at once. The reading began at
+    /// `read_at`, and has found this `founder`.
+    ///
+    /// A [disruption](Self::handle_disruption) hides the age of a reading that began before it. If such a reading names
+    /// this node or its council, it could seem later than one that has found the next council.
+    #[must_use]
+    pub fn needs_to_read_again(&self, read_at: Instant, founder: u64) -> bool {
+        let Protocols { council, clock, .. } = &self.protocols;
+        read_at < clock.disrupted_at && (founder == council.me().id || council.holds_claim(founder))
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot

@@ -4,7 +4,7 @@ use std::{fs, thread};
 
 use nix::sys::signal::Signal;
 
-use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
+use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store, marked_claim};
 use crate::clock_faults::preload_clocks;
 use crate::electing::{Council, hosts};
 use crate::harness::{Agent, Directory, children, eventually, run};
@@ -60,6 +60,37 @@ fn returning_member_soon_reads_the_claim_again_after_a_failure() {
     council.restart(&[1]);
     council.agents[1].wait_for_log(&["event=command_failed option=bootstrap-cmd"]);
     council.leader_after(token);
+}
+
+/// The claim changes while the machine of a member sleeps. The member's run has read the store before, and answers
+/// afterwards.
+#[test]
+fn member_reads_the_claim_again_if_its_machine_has_slept_during_the_reading() {
+    let answers_late = r#"
+if [ -e "$0.down" ] && [ "$MIDGE_EVENT_KIND" = bootstrap_restore ]; then
+    claim=$(cat "$0.claim")
+    mv "$0.down" "$0.hangs"
+    while [ -e "$0.hangs" ]; do sleep 0.1; done
+    exec echo "$claim"
+fi"#;
+    let store = Store::new(&format!("{answers_late}{REPLACING_COMMAND}"));
+    let mut options = store.options(&hosts(2));
+    let (mut member, directory) = (options.split_off(1), Directory::new());
+    let mut council = Council::start(options);
+    store.wait_until_read(&council.agents);
+    wait_until_programs_have_ended(&council.agents[0]);
+    fs::write(store.program().with_extension("down"), "").unwrap();
+    member[0].program = env!("CARGO_BIN_EXE_midge").into();
+    member[0].environment.push(preload_clocks(&directory));
+    council.join(member);
+    let member = &council.agents[1];
+    eventually("a run hangs", || fs::metadata(store.hanging_marker()).map_err(|_| member.log()));
+    member.get("/v1/status?sleep").unwrap();
+    member.wait_for_log(&["warn disruption=slept"]);
+    let next = marked_claim("01234567", council.leader_after(0).token);
+    store.put_claim(&next);
+    fs::remove_file(store.hanging_marker()).unwrap();
+    member.wait_for_log(&[&format!("bootstrap_claim={next}")]);
 }
 
 /// One voter begins a run of the command during an outage. That run goes on with the script `earlier`, and its later

@@ -100,4 +100,8 @@ impl Participation {
         has_seen_lease: false,
         awaits_lease_until: Instant::ZERO,
     };
+
+    pub(crate) const fn forget_held_claim(&mut self) {
+        (self.held_at, self.held_generation) = (Instant::ZERO, 0);
+    }
 }

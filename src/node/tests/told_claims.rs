@@ -371,23 +371,47 @@ fn new_machine_reads_the_claim_again_when_it_learns_of_the_council() {
 /// The clocks of the voter stand still after its reading has begun. So a member's later reading seems to be earlier.
 #[test]
 fn reading_from_before_a_disruption_outdates_no_told_one() {
-    for is_running in [false, true] {
-        let mut cluster = returning_beside_a_new_machine();
-        let began_at = cluster.now;
-        if !is_running {
-            read_on_the_voter(&mut cluster, began_at);
-        }
-        cluster.run(100);
-        cluster.hosts[0].node.handle_disruption(cluster.now, None);
-        cluster.run_until("a new inquiry", |it| it.hosts[0].node.inquires_since().is_some());
-        if is_running {
-            read_on_the_voter(&mut cluster, began_at);
-            cluster.hosts[0].node.dismiss_told_end(cluster.now);
-        }
-        let age_ms = cluster.now.since(began_at).as_millis() + 1_000;
-        tell_of_an_earlier_reading(&mut cluster, 0, age_ms);
-        run_until_the_end(&mut cluster);
-    }
+    let mut cluster = returning_beside_a_new_machine();
+    let began_at = cluster.now;
+    read_on_the_voter(&mut cluster, began_at);
+    cluster.run(100);
+    cluster.hosts[0].node.handle_disruption(cluster.now, None);
+    cluster.run_until("a new inquiry", |it| it.hosts[0].node.inquires_since().is_some());
+    let age_ms = cluster.now.since(began_at).as_millis() + 1_000;
+    tell_of_an_earlier_reading(&mut cluster, 0, age_ms);
+    run_until_the_end(&mut cluster);
+}
+
+#[test]
+fn reading_that_runs_during_a_disruption_counts_unless_it_names_the_node_or_its_council() {
+    let mut cluster = returning_beside_a_new_machine();
+    let began_at = cluster.now;
+    cluster.run(100);
+    let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
+    let (mark, id) = (node.council().mark(), node.council().record().cluster);
+    let founders = [mark.written_into(id), CLAIMANT, mark.written_into(id ^ 1 << 32), 0];
+    assert_eq!(founders.map(|it| node.needs_to_read_again(began_at, it)), [false; 4]);
+    node.handle_disruption(now, None);
+    let repeated = founders.map(|it| node.needs_to_read_again(began_at, it));
+    assert_eq!(repeated, [true, true, false, false]);
+    assert_eq!(founders.map(|it| node.needs_to_read_again(now, it)), [false; 4]);
+}
+
+/// The member that has read the next claim may be gone when the voters return.
+#[test]
+fn reading_from_before_a_disruption_does_not_keep_a_node_from_inheriting_one() {
+    let mut cluster = returning_beside_a_new_machine();
+    let (began_at, node) = (cluster.now, &mut cluster.hosts[0].node);
+    let (mark, id) = (node.council().mark(), node.council().record().cluster);
+    let other = mark.written_into(id ^ 1 << 32);
+    node.note_claim_read_at(began_at);
+    node.note_founder_in_claim(mark.written_into(id));
+    let seems_read_at = began_at - Duration::from_secs(5);
+    node.claim_checks.inherit_reading(other, seems_read_at);
+    assert_eq!(node.past().other_founder, 0);
+    node.handle_disruption(began_at, None);
+    node.claim_checks.inherit_reading(other, seems_read_at);
+    assert_eq!(node.past().other_founder, other);
 }
 
 #[test]

@@ -325,6 +325,7 @@ impl FoundingClaim {
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
+        let is_discarded = self.result.take_if(|it| it.needs_repeating(node)).is_some();
         let result = self.result.take();
         let is_too_early =
             result.is_some_and(|it| it.answer.is_ok() && it.started_at < council_since);
@@ -369,6 +370,7 @@ impl FoundingClaim {
         let may_found =
             self.step == Step::None && self.known.may_be_replaced(node.council().ended());
         has_new_doubts
+            || is_discarded
             || begins_repair
             || begins_to_leave
             || before.0 != self.step && matches!(self.step, Step::Read | Step::Replace)

@@ -1,6 +1,6 @@
 //! One run of the program of `--bootstrap-cmd`: what it has to do, and how it has ended.
 
-use midge::Instant;
+use midge::{Instant, Node};
 
 use crate::agent::claim_entry::{Answer, Entry, NO_ENTRY};
 
@@ -47,4 +47,11 @@ pub(in crate::agent) struct RunResult {
     pub(in crate::agent) started_at: Instant,
     /// What the program printed; `Err` = it has failed.
     pub(in crate::agent) answer: Result<Answer, ()>,
+}
+
+impl RunResult {
+    /// Whether the answer is of no use, because a disruption hides its age.
+    pub(super) fn needs_repeating<const N: usize>(&self, node: &Node<N>) -> bool {
+        self.answer.is_ok_and(|it| node.needs_to_read_again(self.started_at, it.entry.founder))
+    }
 }
