@@ -357,6 +357,8 @@ pub enum Rule {
     ConflictByPresentId,
     /// A disruption counts as a long pause, even if the clocks show none.
     DisruptionIsPause,
+    /// A node without a council replaces the founder that it has read only by a reading that is later for certain.
+    KeepOwnFounder,
     /// A voter that stops counts only the answers that it has got since then.
     CountOnlyNewAnswers,
     /// A node that leaves stays until the removal that it has proposed is committed, even if all voters leave.

@@ -23,6 +23,11 @@ pub(crate) struct ToldClaim {
 impl ToldClaim {
     pub(crate) const NONE: Self = Self { founder: NOBODY, read_at: Instant::ZERO, span_ms: 0 };
 
+    /// A reading that has ended at `read_at` or earlier, and may have begun at any time.
+    pub(crate) const fn inherited(founder: u64, read_at: Instant) -> Self {
+        Self { founder, read_at, span_ms: u32::MAX }
+    }
+
     /// The reading of which an `inquiry` tells that arrives now, and may have waited in the socket since `paused_at`.
     /// Only a reading from after the start of that pause can outdate it, and it counts as begun as early as possible.
     pub(crate) fn of(now: Instant, paused_at: Instant, inquiry: &Inquiry) -> Self {
@@ -39,7 +44,7 @@ impl ToldClaim {
         Inquiry { founder, founder_age_ms, founder_span_ms: self.span_ms, ..inquiry }
     }
 
-    pub(super) fn began_at(self) -> Instant {
+    pub(crate) fn began_at(self) -> Instant {
         self.read_at - Duration::from_millis(self.span_ms.into())
     }
 }

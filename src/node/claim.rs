@@ -91,7 +91,8 @@ impl<const N: usize> Node<N> {
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
             self.protocols.council.note_mark(past.other_founder);
-            self.claim_checks.inherit_reading(past.other_founder, past.other_read_at.min(now));
+            let reading = ToldClaim::inherited(past.other_founder, past.other_read_at.min(now));
+            self.claim_checks.inherit_reading(&self.protocols.council, reading);
             if let Some(successor) = past.successor {
                 self.announcements.restore_successor(&mut self.protocols.council, now, successor);
             }

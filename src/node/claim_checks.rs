@@ -47,7 +47,8 @@ pub(super) struct ClaimChecks {
     told_first_founder: u64,
     /// When the last reading ended.
     founder_at: Instant,
-    /// That reading is from before the start of this node, or from another member.
+    /// That reading is from before the start of this node or a disruption, or from another member. So it may be older
+    /// than it seems.
     is_inherited: bool,
     /// When this node may tell voters of that reading again.
     tells_at: Instant,
@@ -432,15 +433,15 @@ impl<const N: usize> Node<N> {
     }
 
     /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
-    /// than a reading of another member that has found the claim of the next council.
+    /// than a reading of another member that has found the claim of the next council. Any other reading
+    /// counts as inherited.
     pub(super) fn forget_confirmations(&mut self) {
         let (council, checks) = (&mut self.protocols.council, &mut self.claim_checks);
-        if council.is_confirmed_by(checks.founder) {
-            (checks.founder, checks.founder_at) = (NOBODY, Instant::ZERO);
-        } else if checks.last_reading(council).is_none() {
-            // An outdated reading would count again.
+        // An outdated reading would count again.
+        if council.is_confirmed_by(checks.founder) || checks.last_reading(council).is_none() {
             checks.founder = NOBODY;
         }
+        checks.is_inherited = true;
         council.forget_confirmations();
         (checks.confirmed, checks.confirmed_at) = (0, Instant::ZERO);
     }

@@ -15,6 +15,7 @@ use crate::rules::mutation::{self, assert_needed};
 use crate::wire::{self, Token, kind};
 
 mod address_families;
+mod aged_readings;
 mod basics;
 mod broken_links;
 mod busy_leaders;

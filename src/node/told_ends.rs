@@ -27,12 +27,14 @@ impl<const N: usize> Node<N> {
     /// Whether the driver has to discard a reading of the claim, and to read again at once. The reading began at
     /// `read_at`, and has found this `founder`.
     ///
-    /// A [disruption](Self::handle_disruption) hides the age of a reading that began before it. If such a reading names
-    /// this node or its council, it could seem later than one that has found the next council.
+    /// A [disruption](Self::handle_disruption) hides the age of a reading that began before it. Such a reading could
+    /// seem later than one that has found the next council. So it counts only if it may end the council of this node.
     #[must_use]
     pub fn needs_to_read_again(&self, read_at: Instant, founder: u64) -> bool {
         let Protocols { council, clock, .. } = &self.protocols;
-        read_at < clock.disrupted_at && (founder == council.me().id || council.holds_claim(founder))
+        let may_end =
+            council.claimant().is_some() && council.may_be_ended_by(self.with_mark(founder));
+        read_at < clock.disrupted_at && !may_end
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot

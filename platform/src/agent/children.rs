@@ -32,7 +32,7 @@ use crate::poll::Poll;
 use crate::seeds::{Seeds, Source, Spares};
 use crate::socket::SocketPath;
 
-const TIME_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long all programs of `--on-leader` together may run after the node has left or stopped.
 const FINAL_WAIT: Duration = Duration::from_secs(10);

@@ -3,7 +3,7 @@
 
 use super::ClaimChecks;
 use super::news::{NEWS_INTERVAL, encode_reading};
-use crate::council::{ClaimCheck, ClaimStep, Council, NOBODY, ToldClaim};
+use crate::council::{ClaimCheck, ClaimStep, Council, NOBODY, Rule, ToldClaim};
 use crate::node::Node;
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
@@ -21,18 +21,22 @@ impl ClaimChecks {
         })
     }
 
-    /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
-    pub(in crate::node) fn inherit_reading(&mut self, founder: u64, read_at: Instant) {
-        let known_until = if founder == self.founder {
+    /// Takes a reading over from another member, or from before a restart, unless this node may know a later one.
+    pub(in crate::node) fn inherit_reading(&mut self, council: &Council, told: ToldClaim) {
+        let is_kept = self.reading_to_keep(council).is_some();
+        let is_news = if told.founder == self.founder {
             // Each hop makes the same reading seem a little later.
-            self.founder_at + NEWS_INTERVAL
+            told.read_at > self.founder_at + NEWS_INTERVAL
+        } else if is_kept && council.claimant().is_none() && council.follows(Rule::KeepOwnFounder) {
+            // This node cannot tell which of the two founders the voters need to hear of.
+            told.began_at() > self.founder_at
         } else if self.is_inherited {
-            self.founder_at
+            !is_kept || told.read_at > self.founder_at
         } else {
-            self.read_at(self.founder_at)
+            told.read_at > self.read_at(self.founder_at)
         };
-        if self.founder_at == Instant::ZERO || read_at > known_until {
-            (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
+        if self.founder_at == Instant::ZERO || is_news {
+            (self.founder, self.founder_at, self.is_inherited) = (told.founder, told.read_at, true);
         }
     }
 

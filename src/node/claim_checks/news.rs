@@ -22,14 +22,14 @@ const LATE_ASKING_INTERVAL: Duration = Duration::from_secs(5);
 impl ClaimChecks {
     /// The last reading, unless a later one has named the council.
     pub(super) fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
+        let (founder, read_at) = (self.founder, self.founder_at);
         // An inherited reading must not count as the second one of a doubt.
-        let span_ms = if self.is_inherited {
-            u32::MAX
+        let claim = if self.is_inherited {
+            ToldClaim::inherited(founder, read_at)
         } else {
-            self.founder_at.millis_since(self.read_at(self.founder_at))
+            ToldClaim { founder, read_at, span_ms: read_at.millis_since(self.read_at(read_at)) }
         };
-        let claim = ToldClaim { founder: self.founder, read_at: self.founder_at, span_ms };
-        (self.founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
+        (founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
     }
 
     /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
@@ -125,7 +125,7 @@ impl<const N: usize> Node<N> {
         if !self.is_without_leader_and_inquiry(now) {
             self.protocols.council.note_told_claim(now, claim);
         } else if self.protocols.council.may_be_ended_by(claim.founder) {
-            self.claim_checks.inherit_reading(claim.founder, claim.read_at);
+            self.claim_checks.inherit_reading(&self.protocols.council, claim);
         }
         let Protocols { council, swim, .. } = &self.protocols;
         if council.may_be_ended_by(claim.founder)

@@ -358,7 +358,8 @@ fn own_reading_outdates_that_of_another_member_only_if_it_has_begun_later() {
         if is_answer_first {
             node.note_founder_in_claim(0);
         }
-        node.claim_checks.inherit_reading(other, now - Duration::from_secs(1));
+        let told = ToldClaim::inherited(other, now - Duration::from_secs(1));
+        node.claim_checks.inherit_reading(&node.protocols.council, told);
         if !is_answer_first {
             node.note_founder_in_claim(0);
         }

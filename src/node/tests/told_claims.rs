@@ -383,38 +383,6 @@ fn reading_from_before_a_disruption_outdates_no_told_one() {
 }
 
 #[test]
-fn reading_that_runs_during_a_disruption_counts_unless_it_names_the_node_or_its_council() {
-    let mut cluster = returning_beside_a_new_machine();
-    let began_at = cluster.now;
-    cluster.run(100);
-    let (now, node) = (cluster.now, &mut cluster.hosts[0].node);
-    let (mark, id) = (node.council().mark(), node.council().record().cluster);
-    let founders = [mark.written_into(id), CLAIMANT, mark.written_into(id ^ 1 << 32), 0];
-    assert_eq!(founders.map(|it| node.needs_to_read_again(began_at, it)), [false; 4]);
-    node.handle_disruption(now, None);
-    let repeated = founders.map(|it| node.needs_to_read_again(began_at, it));
-    assert_eq!(repeated, [true, true, false, false]);
-    assert_eq!(founders.map(|it| node.needs_to_read_again(now, it)), [false; 4]);
-}
-
-/// The member that has read the next claim may be gone when the voters return.
-#[test]
-fn reading_from_before_a_disruption_does_not_keep_a_node_from_inheriting_one() {
-    let mut cluster = returning_beside_a_new_machine();
-    let (began_at, node) = (cluster.now, &mut cluster.hosts[0].node);
-    let (mark, id) = (node.council().mark(), node.council().record().cluster);
-    let other = mark.written_into(id ^ 1 << 32);
-    node.note_claim_read_at(began_at);
-    node.note_founder_in_claim(mark.written_into(id));
-    let seems_read_at = began_at - Duration::from_secs(5);
-    node.claim_checks.inherit_reading(other, seems_read_at);
-    assert_eq!(node.past().other_founder, 0);
-    node.handle_disruption(began_at, None);
-    node.claim_checks.inherit_reading(other, seems_read_at);
-    assert_eq!(node.past().other_founder, other);
-}
-
-#[test]
 fn replaced_council_leads_if_a_reading_keeps_its_age_over_a_disruption() {
     assert_needed(Rule::DisruptionIsPause, reading_from_before_a_disruption_outdates_no_told_one);
 }

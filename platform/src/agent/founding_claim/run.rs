@@ -50,8 +50,10 @@ pub(in crate::agent) struct RunResult {
 }
 
 impl RunResult {
-    /// Whether the answer is of no use, because a disruption hides its age.
+    /// Whether the answer is of no use, because a disruption hides its age. The last node only needs to know that its
+    /// replacement has run.
     pub(super) fn needs_repeating<const N: usize>(&self, node: &Node<N>) -> bool {
-        self.answer.is_ok_and(|it| node.needs_to_read_again(self.started_at, it.entry.founder))
+        let is_void = |it: Answer| node.needs_to_read_again(self.started_at, it.entry.founder);
+        self.kind != END && self.answer.is_ok_and(is_void)
     }
 }

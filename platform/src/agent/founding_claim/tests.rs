@@ -1,4 +1,4 @@
-//! Two runs of the program overlap.
+//! Runs of the program that overlap, or take long.
 
 use midge::{Duration, Instant};
 
@@ -84,4 +84,16 @@ fn failure_does_not_replace_an_answer_of_the_same_round() {
     claim.set_result(reading(1, RECOVERED));
     claim.set_result(RunResult { kind: RESTORE, started_at: at(9), answer: Err(()) });
     assert_eq!(claim.result, Some(reading(1, RECOVERED)));
+}
+
+/// The agent was paused during the runs, so it has not ended them at their time limit.
+#[test]
+fn long_run_lets_no_node_found_even_after_a_longer_one() {
+    let mut claim = FoundingClaim::new(true);
+    claim.known.entry.founder = 1;
+    for (started_at, ended_at, lets_found) in [(0, 100, false), (100, 140, false), (140, 170, true)]
+    {
+        claim.note_run(at(ended_at), at(started_at));
+        assert_eq!(claim.lets_found(at(ended_at), 1), lets_found, "{started_at}");
+    }
 }
