@@ -359,6 +359,8 @@ pub enum Rule {
     DisruptionIsPause,
     /// A node without a council replaces the founder that it has read only by a reading that is later for certain.
     KeepOwnFounder,
+    /// A leader announces a change of the voters to each member at once.
+    BroadcastVoters,
     /// A voter that stops counts only the answers that it has got since then.
     CountOnlyNewAnswers,
     /// A node that leaves stays until the removal that it has proposed is committed, even if all voters leave.

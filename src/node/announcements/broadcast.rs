@@ -1,5 +1,6 @@
 //! Broadcasts of council announcements. A new leader announces itself to each member once, and again while it
-//! [waits](super::waiting). A founder repeatedly announces its intention to found a council.
+//! [waits](super::waiting), and when the voters change. A founder repeatedly announces its intention to found a
+//! council.
 
 use super::Announcements;
 use crate::council::Role;
@@ -25,7 +26,7 @@ const MANY_MEMBERS: u16 = 100;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Broadcast {
-    is_running: bool,
+    pub(super) is_running: bool,
     /// See [`Self::prolong`].
     pub(super) is_prolonged: bool,
     /// The slot in the member table where the search for the next member begins.

@@ -474,9 +474,13 @@ impl Announcements {
             && let Some(announcement) = council.announcement()
         {
             let is_new_leader = announcement.id.term != self.latest.id.term;
+            // If this leader is lost soon, a node that replaces a voter learns from the members that it has to wait.
+            let has_new_voters = announcement.addresses != self.latest.addresses
+                && council.follows(Rule::BroadcastVoters);
             let broadcast = self.broadcast;
+            let begins = is_new_leader || has_new_voters && !broadcast.is_running;
             self.replace(protocols, now, announcement);
-            self.broadcast = if is_new_leader { Broadcast::start(now) } else { broadcast };
+            self.broadcast = if begins { Broadcast::start(now) } else { broadcast };
         }
         if self.has_announced_election(council) {
             self.broadcast_wait(protocols, now);

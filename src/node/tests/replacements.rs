@@ -209,3 +209,27 @@ fn voters_that_all_stop_do_not_pass_the_leadership_around() {
     }
     assert!(cluster.hosts.is_empty() && last <= token + 3, "{last} {token}");
 }
+
+/// A node that takes the place of the founder needs the voters to know that the council still counts that founder.
+#[test]
+fn members_know_the_new_voters_although_the_leader_is_lost_right_after_the_change() {
+    let mut cluster = Cluster::founded(0);
+    cluster.add_listener();
+    cluster.start(2, None);
+    cluster.start(3, None);
+    cluster.run_until("the leader announces three voters", |it| {
+        it.hosts[0].node.announcement().addresses.len() == 3
+    });
+    cluster.remove(0);
+    for host in &cluster.hosts {
+        assert_eq!(host.node.announcement().addresses.len(), 3, "{}", host.number());
+    }
+}
+
+#[test]
+fn members_miss_the_new_voters_if_only_gossip_tells_of_them() {
+    assert_needed(
+        Rule::BroadcastVoters,
+        members_know_the_new_voters_although_the_leader_is_lost_right_after_the_change,
+    );
+}

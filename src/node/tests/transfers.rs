@@ -349,7 +349,7 @@ fn only_voter_that_stops_adds_voters_only_if_no_member_with_a_record_can_take_ov
             cluster.hosts[1].disk_hangs = cluster.now < recovers_at;
             cluster.run(10);
         }
-        assert_eq!(cluster.voters(0), voters);
+        assert_eq!(cluster.voters_at_stop(), voters);
         cluster.remove(0);
         cluster.run_until("a leader", |it| it.leader().is_some());
     }
@@ -368,13 +368,21 @@ impl Cluster {
         cluster
     }
 
+    /// The voters in the last version of host 1. Its successor may have added others since.
+    fn voters_at_stop(&self) -> List<u8> {
+        let configuration = &self.hosts[0].node.council().record().state.configuration;
+        let mut hosts: List<_> = configuration.voters().map(|it| it.address.octets()[15]).collect();
+        hosts.sort_unstable();
+        hosts
+    }
+
     /// The stop of host 1 ends within `ms`, and leaves these `voters`.
     #[track_caller]
     fn assert_stop_within(&mut self, ms: u64, voters: &[u8]) {
         let deadline = self.now + Duration::from_millis(ms);
         self.run_until("the end of the stop", |it| it.hosts[0].node.may_stop());
         assert!(self.now <= deadline, "{:?} too late", self.now.since(deadline));
-        assert_eq!(self.voters(0), voters);
+        assert_eq!(self.voters_at_stop(), voters);
         self.remove(0);
         self.run_until("a leader", |it| it.leader().is_some());
     }
