@@ -52,6 +52,8 @@ pub struct Past {
     /// When that reading has ended. If the node has another monotonic clock now, as after a reboot,
     /// pass [`Instant::FAR_FUTURE`]: the reading then counts as made at the restart.
     pub other_read_at: Instant,
+    /// Another founder that a node without a council keeps, because its reading may be the later one. Otherwise 0.
+    pub second_founder: u64,
     /// Which releases the other voters run.
     pub releases: Releases,
     /// The newest constants of the council in the record. The next version alone needs no write.
@@ -76,6 +78,7 @@ impl Past {
         news: 0,
         other_founder: NOBODY,
         other_read_at: Instant::ZERO,
+        second_founder: NOBODY,
         releases: Releases::Unknown,
         constants: KnownConstants::NONE,
         promise: AnnouncedPromise::NONE,
@@ -86,12 +89,17 @@ impl Past {
 }
 
 impl Council {
-    pub(crate) fn past(&self, other: ToldClaim, successor: Option<(u64, Term)>) -> Past {
+    pub(crate) fn past(
+        &self,
+        [other, second]: [ToldClaim; 2],
+        successor: Option<(u64, Term)>,
+    ) -> Past {
         Past {
             successor,
             has_old_origin: self.has_old_origin(),
             other_founder: other.founder,
             other_read_at: other.read_at,
+            second_founder: second.founder,
             councils: self.participation.former,
             doubts_end: self.doubt.is_open(),
             news: self.doubt.news,

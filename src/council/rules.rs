@@ -357,8 +357,8 @@ pub enum Rule {
     ConflictByPresentId,
     /// A disruption counts as a long pause, even if the clocks show none.
     DisruptionIsPause,
-    /// A node without a council replaces the founder that it has read only by a reading that is later for certain.
-    KeepOwnFounder,
+    /// A node without a council keeps two founders if it cannot tell which reading is the later one.
+    KeepSecondFounder,
     /// A leader announces a change of the voters to each member at once.
     BroadcastVoters,
     /// A voter that stops counts only the answers that it has got since then.

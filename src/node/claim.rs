@@ -82,8 +82,8 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn past(&self) -> Past {
         let council = &self.protocols.council;
-        let reading = self.claim_checks.reading_to_keep(council).unwrap_or(ToldClaim::NONE);
-        council.past(reading, self.announcements.successor_to_keep(council))
+        let readings = self.claim_checks.readings_to_store(council);
+        council.past(readings, self.announcements.successor_to_keep(council))
     }
 
     /// Call this after a restart, with the stored [past](Self::past). The node then tells voters of its former councils
@@ -91,8 +91,11 @@ impl<const N: usize> Node<N> {
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
             self.protocols.council.note_mark(past.other_founder);
-            let reading = ToldClaim::inherited(past.other_founder, past.other_read_at.min(now));
-            self.claim_checks.inherit_reading(&self.protocols.council, reading);
+            let founders = [past.other_founder, past.second_founder];
+            for founder in founders.into_iter().filter(|it| *it != NOBODY) {
+                let reading = ToldClaim::inherited(founder, past.other_read_at.min(now));
+                self.claim_checks.inherit_reading(&self.protocols.council, reading);
+            }
             if let Some(successor) = past.successor {
                 self.announcements.restore_successor(&mut self.protocols.council, now, successor);
             }
@@ -223,8 +226,9 @@ impl<const N: usize> Node<N> {
     /// questions of members with it. If it has a [mark](ClaimMark), a council that this node founds or recovers later
     /// does not begin in an earlier generation.
     pub fn note_founder_in_claim(&mut self, founder: u64) {
-        self.claim_checks.note_founder(self.now, self.with_mark(founder));
+        let (marked, is_aged) = (self.with_mark(founder), self.is_reading_aged(self.now));
         let (now, council) = (self.now, &mut self.protocols.council);
+        self.claim_checks.note_founder(council, now, marked, is_aged);
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.
@@ -277,6 +281,7 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
+        self.claim_checks.choose_reading(&self.protocols.council);
         // No driver passes such a reading to this node again.
         if let Some(own) = self.claim_checks.inherited_reading(&self.protocols.council)
             && !self.is_without_leader_and_inquiry(now)

@@ -10,7 +10,9 @@ use heapless::Vec;
 use super::Node;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, NOBODY, Rule, Voter};
+use crate::council::{
+    ClaimCheck, ClaimStep, Council, EndedCouncil, Message, NOBODY, Rule, ToldClaim, Voter,
+};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::{Member, Swim};
 use crate::time::{Duration, Instant};
@@ -50,7 +52,11 @@ pub(super) struct ClaimChecks {
     /// That reading is from before the start of this node or a disruption, or from another member. So it may be older
     /// than it seems.
     is_inherited: bool,
-    /// When this node may tell voters of that reading again.
+    /// The reading of another founder that may be later all the same. Only a node without a council has one.
+    second: ToldClaim,
+    /// The member that has just been told of the last reading, and not yet of the second one.
+    tells_second_to: Address,
+    /// When this node may tell voters of the last reading again.
     tells_at: Instant,
     /// Many members have to learn at once of a [reading that this node keeps](Node::encode_kept_reading).
     pub(super) tells_many: bool,
@@ -95,6 +101,8 @@ impl ClaimChecks {
         told_first_founder: 0,
         founder_at: Instant::ZERO,
         is_inherited: false,
+        second: ToldClaim::NONE,
+        tells_second_to: Address::NONE,
         tells_at: Instant::ZERO,
         tells_many: false,
         left_to_tell: 0,
@@ -122,17 +130,6 @@ impl ClaimChecks {
 
     pub(super) const fn note_reading(&mut self, at: Instant) {
         self.read_at = at;
-    }
-
-    pub(super) fn note_founder(&mut self, now: Instant, founder: u64) {
-        if self.is_inherited && self.read_at(now) < self.founder_at {
-            // A slow store has answered with an earlier claim than the inherited one.
-            return;
-        }
-        self.tells_many |= founder != self.founder;
-        self.warnings_left = WARNINGS;
-        (self.founder, self.founder_at, self.is_inherited) =
-            (founder, now.max(self.read_at), false);
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts
@@ -423,8 +420,7 @@ impl<const N: usize> Node<N> {
             return None;
         }
         let confirms = other.holds_claim(checks.founder);
-        if checks.read_at <= since || confirms && checks.read_at < self.protocols.clock.disrupted_at
-        {
+        if checks.read_at <= since || confirms && checks.is_inherited {
             checks.asked_until = now + QUESTION_TIME;
             return None;
         }

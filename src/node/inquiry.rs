@@ -43,6 +43,8 @@ pub(super) struct InquiryRounds {
     is_seeking: bool,
     /// It says that this node is still reading the founding claim for another one.
     is_reading: bool,
+    /// If this node keeps two readings of the claim, it tells of them in turn.
+    tells_second: bool,
 }
 
 impl InquiryRounds {
@@ -57,6 +59,7 @@ impl InquiryRounds {
         has_sought: false,
         is_seeking: false,
         is_reading: false,
+        tells_second: false,
     };
 
     /// Returns `false` if the section is refused.
@@ -134,21 +137,14 @@ impl InquiryRounds {
         self.next_at = now + PAUSE;
     }
 
-    /// What this node tells in the present round.
-    fn report<const N: usize>(
-        &self,
-        protocols: &Protocols<N>,
-        now: Instant,
-        checks: &ClaimChecks,
-    ) -> Option<Inquiry> {
-        let council = &protocols.council;
-        let own = Inquiry {
+    /// What this node tells in the present round, besides its reading.
+    fn report(&self, council: &Council, now: Instant) -> Option<Inquiry> {
+        Some(Inquiry {
             is_seeking: self.is_busy(),
             only_reads: self.is_reading && !self.is_seeking,
             knows_seeker: self.knows_seeker && council.has_vote(),
             ..council.inquiry(now)?
-        };
-        Some(checks.reading_to_tell(now, council).told_in(now, own))
+        })
     }
 
     /// Encodes the next datagram of the present batch; returns `false` if there is none. `claim_checks` has this
@@ -166,7 +162,7 @@ impl InquiryRounds {
         // The node may have learned of its council since the batch began.
         let clocks = protocols.clocks(now);
         protocols.council.update_inquiry(&clocks);
-        let inquiry = self.report(protocols, now, claim_checks);
+        let inquiry = self.report(&protocols.council, now);
         let is_receiver =
             |(_, member): &(usize, Member<'_>)| Self::is_receiver(protocols, now, member);
         let next = protocols.swim.members(self.next_slot).find(is_receiver);
@@ -175,6 +171,11 @@ impl InquiryRounds {
             self.next_at = self.next_at.max(self.began_at + INTERVAL);
             return false;
         };
+        // A round without receivers takes no turn.
+        self.tells_second ^= self.next_slot == 0;
+        inquiry = claim_checks
+            .reading_to_tell(now, &protocols.council, self.tells_second)
+            .told_in(now, inquiry);
         (self.next_slot, self.left) = (slot + 1, self.left - 1);
         // The elected node may not reach all members. But a voter that follows must not make other voters begin anew.
         inquiry.is_asking |=

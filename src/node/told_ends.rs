@@ -13,8 +13,11 @@ const LATE_READING: Duration = Duration::from_secs(10);
 impl<const N: usize> Node<N> {
     /// Call this if the council of this node [holds the claim](crate::council::Council::holds_claim). Another node may
     /// have inferred its end from an earlier claim. If this node [needs the claim](Self::end_check_since), an earlier
-    /// reading only refutes news from before it began.
+    /// reading only refutes news from before it began. One from before a disruption refutes nothing.
     pub fn dismiss_told_end(&mut self, now: Instant) {
+        if self.is_reading_aged(now) {
+            return;
+        }
         let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
         if council.end_check_since().is_none_or(|since| read_at >= since) {
             council.refute_doubt(read_at);
@@ -27,14 +30,19 @@ impl<const N: usize> Node<N> {
     /// Whether the driver has to discard a reading of the claim, and to read again at once. The reading began at
     /// `read_at`, and has found this `founder`.
     ///
-    /// A [disruption](Self::handle_disruption) hides the age of a reading that began before it. Such a reading could
-    /// seem later than one that has found the next council. So it counts only if it may end the council of this node.
+    /// A [disruption](Self::handle_disruption) hides the age of a reading that began before it. If such a reading only
+    /// confirms this node or its council, it could seem later than one that has found the next council.
     #[must_use]
     pub fn needs_to_read_again(&self, read_at: Instant, founder: u64) -> bool {
         let Protocols { council, clock, .. } = &self.protocols;
-        let may_end =
-            council.claimant().is_some() && council.may_be_ended_by(self.with_mark(founder));
-        read_at < clock.disrupted_at && !may_end
+        let confirms = founder == council.me().id && council.claimant().is_none()
+            || council.is_confirmed_by(founder);
+        read_at < clock.disrupted_at && confirms
+    }
+
+    /// Whether the last reading has begun before a disruption, so that it may be older than it seems.
+    pub(super) fn is_reading_aged(&self, now: Instant) -> bool {
+        self.claim_checks.read_at(now) < self.protocols.clock.disrupted_at
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot

@@ -11,6 +11,7 @@
 //! | 66 | 8 | sequence number: the newer slot has the greater one |
 //! | 74 | | the record |
 //! | | | zeroes |
+//! | 598 | 8 | the [second founder](Past::second_founder) that the node keeps; or 0 |
 //! | 606 | 8 | the term that the council has [reached](Past::reached); or 0 |
 //! | 614 | 1 | 1 if the council has an [old origin](Past::has_old_origin); else 0 |
 //! | 615 | 16 | the cluster id and the term of the council's [successor](Past::successor); or zeroes |
@@ -70,6 +71,7 @@ const ADDRESS_AT: usize = 16;
 const CLUSTER_AT: usize = ADDRESS_AT + 18;
 const SEQUENCE_AT: usize = CLUSTER_AT + CLUSTER_NAME_BYTES;
 const RECORD_AT: usize = SEQUENCE_AT + 8;
+const SECOND_FOUNDER_AT: usize = REACHED_AT - 8;
 const REACHED_AT: usize = OLD_ORIGIN_AT - 8;
 const OLD_ORIGIN_AT: usize = SUCCESSOR_AT - 1;
 const SUCCESSOR_AT: usize = PROMISE_AT - 16;
@@ -173,7 +175,7 @@ impl fmt::Display for Refusal {
 /// Encodes the owner and the record; `false` if the record does not fit. Only [`complete`] makes the slot valid.
 pub(super) fn encode(slot: &mut Slot, owner: &Owner, record: &Record) -> bool {
     *slot = [0; SLOT_BYTES];
-    let Some(len) = encode_record(record, &mut slot[RECORD_AT..REACHED_AT]) else {
+    let Some(len) = encode_record(record, &mut slot[RECORD_AT..SECOND_FOUNDER_AT]) else {
         return false;
     };
     slot[..FORMAT_AT].copy_from_slice(MAGIC);
@@ -287,6 +289,7 @@ impl ClaimNotes {
         put(SUCCESSOR_AT, cluster);
         put(SUCCESSOR_AT + 8, term.token());
         put(OTHER_FOUNDER_AT, self.past.other_founder);
+        put(SECOND_FOUNDER_AT, self.past.second_founder);
         put(OTHER_READ_AT, self.past.other_read_at.as_micros());
         put(OFFER_AT, self.offer.id);
         put(FIRST_FOUNDER_AT, self.first_founder);
@@ -316,6 +319,7 @@ impl ClaimNotes {
                 news: number(&slot[NEWS_AT..DOUBT_AT]) as u32,
                 other_founder: number(&slot[OTHER_FOUNDER_AT..RELEASES_AT]),
                 other_read_at: Instant::from_micros(number(&slot[OTHER_READ_AT..OTHER_FOUNDER_AT])),
+                second_founder: number(&slot[SECOND_FOUNDER_AT..REACHED_AT]),
                 releases: [Releases::First, Releases::Later]
                     .into_iter()
                     .find(|it| *it as u8 == slot[RELEASES_AT])

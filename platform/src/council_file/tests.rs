@@ -205,6 +205,7 @@ fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_the
             has_old_origin: true,
             news: 0x7654_3210,
             other_founder: u64::MAX - 2,
+            second_founder: u64::MAX - 3,
             other_read_at: Instant::from_micros(1 << 60),
         },
         clock: ClockId { boot: 0x0123_4567, origin: 0x89ab_cdef },

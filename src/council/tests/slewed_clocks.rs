@@ -287,7 +287,7 @@ fn new_voter_inherits_a_wait_of_more_than_the_longest_promise() {
     let now = cluster.now();
     cluster.node(2).change_voters(&now, &target).unwrap();
     cluster.run(1_000);
-    assert_eq!(cluster.node(4).past(ToldClaim::NONE, None).releases, Releases::First);
+    assert_eq!(cluster.node(4).past([ToldClaim::NONE; 2], None).releases, Releases::First);
     cluster.cut = List::from([1, 2]);
     let longest = Duration::from_secs(80);
     cluster.run(longest.as_millis());

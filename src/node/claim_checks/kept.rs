@@ -1,8 +1,9 @@
 //! A node may read the claim of another council while the voters of its own are away, and the store may fail before
 //! they return. So the node keeps that reading over restarts, and hands it to other members.
 
-use super::ClaimChecks;
 use super::news::{NEWS_INTERVAL, encode_reading};
+use super::{ClaimChecks, WARNINGS};
+use crate::address::Address;
 use crate::council::{ClaimCheck, ClaimStep, Council, NOBODY, Rule, ToldClaim};
 use crate::node::Node;
 use crate::node::protocols::Protocols;
@@ -12,31 +13,93 @@ use crate::wire::Outgoing;
 /// A node tells this many members at once of a new reading that it keeps, and again when it shuts down.
 const TOLD_AT_ONCE: u32 = 256;
 
+/// Whether this `founder` may end the council of this node, or the first one that this node meets.
+fn is_worth_keeping(council: &Council, founder: u64) -> bool {
+    let is_new = council.claimant().is_none() && council.ended().is_none();
+    council.may_be_ended_by(founder) || is_new && ![NOBODY, council.me().id].contains(&founder)
+}
+
 impl ClaimChecks {
     /// The last reading, if it may end the council of this node, or the first one that this node meets.
     pub(in crate::node) fn reading_to_keep(&self, council: &Council) -> Option<ToldClaim> {
-        let is_new = council.claimant().is_none() && council.ended().is_none();
-        self.last_reading(council).filter(|it| {
-            council.may_be_ended_by(it.founder) || is_new && it.founder != council.me().id
-        })
+        self.last_reading(council).filter(|it| is_worth_keeping(council, it.founder))
     }
 
-    /// Takes a reading over from another member, or from before a restart, unless this node may know a later one.
+    /// The [kept](Self::reading_to_keep) reading and the second one, as far as this node has them.
+    pub(in crate::node) fn readings_to_store(&self, council: &Council) -> [ToldClaim; 2] {
+        match self.reading_to_keep(council) {
+            Some(kept) => [kept, self.second],
+            None => [self.second, ToldClaim::NONE],
+        }
+    }
+
+    /// The driver has read this `founder`. `is_aged` = a disruption hides when it has begun to do so.
+    pub(in crate::node) fn note_founder(
+        &mut self,
+        council: &Council,
+        now: Instant,
+        founder: u64,
+        is_aged: bool,
+    ) {
+        let (former, began_at) = (self.reading(), self.read_at(now));
+        let read_at = now.max(began_at);
+        if self.is_inherited && began_at < self.founder_at {
+            // A slow store may have answered with an earlier claim than the inherited one.
+            return self.note_order(council, former, ToldClaim::inherited(founder, read_at));
+        }
+        self.tells_many |= founder != self.founder;
+        self.warnings_left = WARNINGS;
+        (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, is_aged);
+        self.note_order(council, self.reading(), former);
+    }
+
+    /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
     pub(in crate::node) fn inherit_reading(&mut self, council: &Council, told: ToldClaim) {
-        let is_kept = self.reading_to_keep(council).is_some();
-        let is_news = if told.founder == self.founder {
-            // Each hop makes the same reading seem a little later.
-            told.read_at > self.founder_at + NEWS_INTERVAL
-        } else if is_kept && council.claimant().is_none() && council.follows(Rule::KeepOwnFounder) {
-            // This node cannot tell which of the two founders the voters need to hear of.
-            told.began_at() > self.founder_at
+        let former = self.reading();
+        // Each hop makes the same reading seem a little later.
+        let is_repeated = |it: ToldClaim| {
+            told.founder == it.founder && told.read_at <= it.read_at + NEWS_INTERVAL
+        };
+        let is_later = if is_repeated(former) || is_repeated(self.second) {
+            false
         } else if self.is_inherited {
-            !is_kept || told.read_at > self.founder_at
+            told.read_at > self.founder_at || self.reading_to_keep(council).is_none()
         } else {
             told.read_at > self.read_at(self.founder_at)
         };
-        if self.founder_at == Instant::ZERO || is_news {
+        if self.founder_at == Instant::ZERO || is_later {
             (self.founder, self.founder_at, self.is_inherited) = (told.founder, told.read_at, true);
+            self.note_order(council, told, former);
+        } else if told.founder == former.founder {
+            self.note_order(council, told, ToldClaim::NONE);
+        } else if !is_repeated(self.second) {
+            self.note_order(council, former, told);
+        }
+    }
+
+    /// The `last` reading seems to be later than the `other` one. Unless that is certain, a node without a council keeps
+    /// both: it cannot tell which founder the voters need to hear of.
+    fn note_order(&mut self, council: &Council, last: ToldClaim, other: ToldClaim) {
+        let may_be_later = |it: &ToldClaim| {
+            it.founder != last.founder
+                && it.read_at >= last.began_at()
+                && is_worth_keeping(council, it.founder)
+        };
+        let keeps_two = council.claimant().is_none() && council.follows(Rule::KeepSecondFounder);
+        let second = [other, self.second].into_iter().find(may_be_later).filter(|_| keeps_two);
+        self.second =
+            second.map_or(ToldClaim::NONE, |it| ToldClaim::inherited(it.founder, it.read_at));
+    }
+
+    /// Once this node has a council, it keeps only the one of two readings that may end that council.
+    pub(in crate::node) fn choose_reading(&mut self, council: &Council) {
+        if council.claimant().is_none() {
+            return;
+        }
+        let ToldClaim { founder, read_at, .. } =
+            core::mem::replace(&mut self.second, ToldClaim::NONE);
+        if council.may_be_ended_by(founder) && !council.may_be_ended_by(self.founder) {
+            (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
         }
     }
 
@@ -109,6 +172,10 @@ impl<const N: usize> Node<N> {
         now: Instant,
         out: &mut Outgoing<'_>,
     ) -> bool {
+        let to = core::mem::replace(&mut self.claim_checks.tells_second_to, Address::NONE);
+        if to != Address::NONE && self.claim_checks.second.founder != NOBODY {
+            return encode_reading(&mut self.protocols, now, to, self.claim_checks.second, out);
+        }
         let council = &self.protocols.council;
         // A node that has forgotten its council tells of that end instead.
         let kept = self.claim_checks.reading_to_keep(council).filter(|_| council.ended().is_none());
@@ -129,6 +196,7 @@ impl<const N: usize> Node<N> {
         let swim = &protocols.swim;
         let mut receivers = (0..others).filter_map(|_| Some(checks.next_member(swim)?.1.address));
         let Some(to) = receivers.find(|it| !swim.runs_first_release(*it)) else { return false };
+        checks.tells_second_to = to;
         encode_reading(protocols, now, to, kept, out)
     }
 }

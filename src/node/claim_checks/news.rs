@@ -20,21 +20,33 @@ const ASKING_TIME: Duration = Duration::from_secs(30);
 const LATE_ASKING_INTERVAL: Duration = Duration::from_secs(5);
 
 impl ClaimChecks {
-    /// The last reading, unless a later one has named the council.
-    pub(super) fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
+    /// The last reading.
+    pub(super) fn reading(&self) -> ToldClaim {
         let (founder, read_at) = (self.founder, self.founder_at);
         // An inherited reading must not count as the second one of a doubt.
-        let claim = if self.is_inherited {
+        if self.is_inherited {
             ToldClaim::inherited(founder, read_at)
         } else {
             ToldClaim { founder, read_at, span_ms: read_at.millis_since(self.read_at(read_at)) }
-        };
-        (founder != NOBODY && !council.is_outdated(claim)).then_some(claim)
+        }
     }
 
-    /// The last reading. One from well before the inquiry counts only if this node knows no council that fits it: the
-    /// store may have failed since.
-    pub(in crate::node) fn reading_to_tell(&self, now: Instant, council: &Council) -> ToldClaim {
+    /// The last reading, if it has found a founder, unless a later one has named the council.
+    pub(super) fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
+        Some(self.reading()).filter(|it| it.founder != NOBODY && !council.is_outdated(*it))
+    }
+
+    /// The last reading, or with `prefers_second` the [other one](Self::second). One from well before the inquiry
+    /// counts only if this node knows no council that fits it: the store may have failed since.
+    pub(in crate::node) fn reading_to_tell(
+        &self,
+        now: Instant,
+        council: &Council,
+        prefers_second: bool,
+    ) -> ToldClaim {
+        if prefers_second && self.second.founder != NOBODY {
+            return self.second;
+        }
         let counts = council.is_recent_reading(self.read_at(now))
             || council.claimant().is_none()
             || council.may_be_ended_by(self.founder);

@@ -64,7 +64,7 @@ impl<const N: usize> Node<N> {
         let reads_claim = self.protocols.council.checks_end();
         let until = if reads_claim { now + founding::CLAIM_VALIDITY } else { Instant::FAR_FUTURE };
         self.start_founding(now, Founders::Claimant(constants, until), constants);
-        if self.claim_checks.read_at(now) < self.protocols.clock.disrupted_at {
+        if self.is_reading_aged(now) {
             self.tasks.founders.outdate_claim();
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Readings of the founding claim that are older than they seem, because of a reboot or a disruption.
 
 use super::last_node::CLAIMANT;
-use super::told_claims::returning_beside_a_new_machine;
+use super::told_claims::{has_given_way, returning_beside_a_new_machine};
 use super::*;
 use crate::council::ToldClaim;
 
@@ -31,7 +31,7 @@ fn hand_over(cluster: &mut Cluster, at: usize, told: ToldClaim) -> u64 {
 }
 
 #[test]
-fn reading_that_runs_during_a_disruption_counts_only_if_it_may_end_the_council() {
+fn reading_that_runs_during_a_disruption_counts_unless_it_only_confirms() {
     for at in [VOTER, NEW_MACHINE] {
         let mut cluster = returning_beside_a_new_machine();
         let (began_at, [own, next]) = (cluster.now, founders(&cluster));
@@ -41,7 +41,7 @@ fn reading_that_runs_during_a_disruption_counts_only_if_it_may_end_the_council()
         assert_eq!(found.map(|it| node.needs_to_read_again(began_at, it)), [false; 4]);
         node.handle_disruption(now, None);
         let repeated = found.map(|it| node.needs_to_read_again(began_at, it));
-        assert_eq!(repeated, [true, true, true, at == NEW_MACHINE]);
+        assert_eq!(repeated, [at == VOTER, at == VOTER, false, false]);
         assert_eq!(found.map(|it| node.needs_to_read_again(now, it)), [false; 4]);
     }
 }
@@ -60,26 +60,93 @@ fn reading_from_before_a_disruption_does_not_keep_a_node_from_inheriting_one() {
     }
 }
 
-/// Another machine has read the earlier claim. After its reboot, that reading counts as made at the restart.
+/// The founders that the new machine stores.
+fn kept_founders(cluster: &Cluster) -> [u64; 2] {
+    let past = cluster.hosts[NEW_MACHINE].node.past();
+    [past.other_founder, past.second_founder]
+}
+
+/// After a reboot, the reading of another machine counts as made at the restart.
 #[test]
-fn new_machine_gives_its_founder_up_only_for_a_reading_that_is_later_for_certain() {
+fn new_machine_keeps_two_founders_unless_one_reading_is_later_for_certain() {
+    for (span_ms, keeps_both) in [(u32::MAX, true), (1_000, true), (10, false)] {
+        let mut cluster = returning_beside_a_new_machine();
+        let [own, next] = founders(&cluster);
+        read(&mut cluster, NEW_MACHINE, next);
+        let told = ToldClaim { founder: own, read_at: cluster.now, span_ms };
+        hand_over(&mut cluster, NEW_MACHINE, told);
+        assert_eq!(kept_founders(&cluster), [own, if keeps_both { next } else { 0 }]);
+        cluster.run(100);
+        read(&mut cluster, NEW_MACHINE, own);
+        assert_eq!(kept_founders(&cluster), [own, 0], "a new reading decides");
+    }
+}
+
+/// How the new machine comes to have the mark of the voter's council beside the next one.
+#[derive(Clone, Copy, Debug)]
+enum Order {
+    /// It reads the next mark, and then hears of the earlier one from a machine that has rebooted.
+    ReadsFirst,
+    /// It hears of the earlier one while its own reading runs.
+    HearsFirst,
+    /// It has read the earlier one before a disruption, and then hears of the next one.
+    IsDisrupted,
+}
+
+/// The new machine keeps both founders, and the earlier one seems to be the later one.
+fn with_two_founders(order: Order) -> Cluster {
     let mut cluster = returning_beside_a_new_machine();
-    let [earlier, next] = founders(&cluster);
-    read(&mut cluster, NEW_MACHINE, next);
-    let rebooted = ToldClaim::inherited(earlier, cluster.now);
-    assert_eq!(hand_over(&mut cluster, NEW_MACHINE, rebooted), next);
-    let slow = ToldClaim { span_ms: 1_000, ..rebooted };
-    assert_eq!(hand_over(&mut cluster, NEW_MACHINE, slow), next);
-    let later = ToldClaim { span_ms: 10, ..rebooted };
-    assert_eq!(hand_over(&mut cluster, NEW_MACHINE, later), earlier);
+    let ([own, next], began_at) = (founders(&cluster), cluster.now);
+    match order {
+        Order::ReadsFirst => {
+            cluster.hosts[NEW_MACHINE].node.note_founder_in_claim(next);
+            let told = ToldClaim::inherited(own, began_at + Duration::from_micros(1));
+            hand_over(&mut cluster, NEW_MACHINE, told);
+        }
+        Order::HearsFirst => {
+            hand_over(&mut cluster, NEW_MACHINE, ToldClaim::inherited(own, began_at));
+            let node = &mut cluster.hosts[NEW_MACHINE].node;
+            node.note_claim_read_at(began_at - Duration::from_secs(1));
+            node.note_founder_in_claim(next);
+        }
+        Order::IsDisrupted => {
+            read(&mut cluster, NEW_MACHINE, own);
+            cluster.hosts[NEW_MACHINE].node.handle_disruption(cluster.now, None);
+            let read_at = began_at - Duration::from_secs(1);
+            hand_over(&mut cluster, NEW_MACHINE, ToldClaim { founder: next, read_at, span_ms: 0 });
+        }
+    }
+    cluster
+}
+
+#[test]
+fn voter_gives_way_to_the_second_founder_of_a_new_machine() {
+    for order in [Order::ReadsFirst, Order::HearsFirst, Order::IsDisrupted] {
+        let mut cluster = with_two_founders(order);
+        assert_eq!(kept_founders(&cluster), founders(&cluster), "{order:?}");
+        cluster.run_until("the voter gives way", has_given_way);
+        cluster.run_without_leader(20_000);
+    }
 }
 
 #[test]
 fn reboot_erases_the_next_founder_if_the_latest_date_decides() {
-    assert_needed(
-        Rule::KeepOwnFounder,
-        new_machine_gives_its_founder_up_only_for_a_reading_that_is_later_for_certain,
-    );
+    assert_needed(Rule::KeepSecondFounder, voter_gives_way_to_the_second_founder_of_a_new_machine);
+}
+
+#[test]
+fn second_founder_outlasts_a_restart_and_reaches_other_new_machines() {
+    let mut cluster = with_two_founders(Order::ReadsFirst);
+    let both = founders(&cluster);
+    let reader = cluster.remove(NEW_MACHINE);
+    cluster.remove(VOTER);
+    cluster.start(1, None);
+    cluster.start_with_disk_of(&reader, 2);
+    cluster.run(10_000);
+    for host in &cluster.hosts {
+        let past = host.node.past();
+        assert!(both.iter().all(|it| [past.other_founder, past.second_founder].contains(it)));
+    }
 }
 
 #[test]

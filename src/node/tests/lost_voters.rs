@@ -198,7 +198,10 @@ fn councils_that_have_ended_in_order_displace_no_lost_one() {
     }
     let first = disks[0].as_ref().unwrap().cluster;
     assert_eq!(
-        council.past(crate::council::ToldClaim::NONE, None).councils.map(|it| it.ended.cluster),
+        council
+            .past([crate::council::ToldClaim::NONE; 2], None)
+            .councils
+            .map(|it| it.ended.cluster),
         [first, 8, 3, 1]
     );
     // A member that leaves before the last node does not learn of the end.
@@ -211,7 +214,10 @@ fn councils_that_have_ended_in_order_displace_no_lost_one() {
         );
     }
     assert_eq!(
-        council.past(crate::council::ToldClaim::NONE, None).councils.map(|it| it.ended.cluster),
+        council
+            .past([crate::council::ToldClaim::NONE; 2], None)
+            .councils
+            .map(|it| it.ended.cluster),
         [first, nights[2], 3, 1]
     );
 }
