@@ -496,7 +496,7 @@ impl<'m> Children<'m> {
             let note = format_args!("cannot start it: {reason}; trying again");
             self.log_failure(now, (job, kind), ("start", error as i32), &note);
         } else if job == Job::FoundingClaim && Run::founds(kind) {
-            voting.note_claim_begun(node.status().own.id);
+            voting.note_claim_begun(now, node.status().own.id);
         } else if job == Job::Event {
             self.hooks.mark_started();
         } else if job == Job::Leader {

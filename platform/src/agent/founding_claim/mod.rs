@@ -61,6 +61,8 @@ pub(super) struct FoundingClaim {
     /// The program has started to write the id of this node, perhaps before a restart, and has not succeeded since. So
     /// the entry may name this node. This is also set after a restart of a last node, whose claim may still be there.
     pub(super) has_begun: bool,
+    /// When the program has last started to write that id; zero if that was before a restart.
+    pub(super) begun_at: Instant,
     /// Until when the store may apply a failed write of that id.
     may_write_until: Instant,
     /// This node is leaving, and knows of no council.
@@ -118,6 +120,7 @@ impl FoundingClaim {
             has_failed: false,
             is_kept: false,
             has_begun: false,
+            begun_at: Instant::ZERO,
             may_write_until: Instant::ZERO,
             leaves_as_founder: false,
             leaderless_since: None,
@@ -179,7 +182,7 @@ impl FoundingClaim {
     pub(super) fn can_use_earlier_run(&self, started_at: Instant) -> bool {
         let has_later_answer =
             self.read_at >= started_at || self.result.is_some_and(|it| it.answer.is_ok());
-        !has_later_answer && self.step == Step::None && !self.has_begun
+        !has_later_answer && self.step == Step::None && started_at > self.begun_at
     }
 
     /// Whether this node may have a vote in a council that has had no leader for long. That council may have ended, so

@@ -34,10 +34,17 @@ fn earlier_run_counts_until_a_later_one_has_answered() {
 
 #[test]
 fn earlier_run_does_not_answer_for_a_write() {
-    let founding = FoundingClaim { has_begun: true, ..FoundingClaim::new(true) };
+    let founding = FoundingClaim { has_begun: true, begun_at: at(2), ..FoundingClaim::new(true) };
     let giving_back = FoundingClaim { step: Step::Replace, ..FoundingClaim::new(true) };
     assert!(!founding.can_use_earlier_run(at(1)));
     assert!(!giving_back.can_use_earlier_run(at(1)));
+}
+
+/// After a restart, the entry may name the node until a run has answered.
+#[test]
+fn earlier_run_counts_after_a_restart() {
+    let restarted = FoundingClaim { has_begun: true, ..FoundingClaim::new(true) };
+    assert!(restarted.can_use_earlier_run(at(1)));
 }
 
 /// The marks of a council, and of its recovery.

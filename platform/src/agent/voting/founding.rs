@@ -51,9 +51,9 @@ impl Voting {
 
     /// Call this when `--bootstrap-cmd` starts and may write the id of this node to its store. From now on, the node
     /// keeps this id if it moves. Otherwise, the founding claim would name a node that no longer exists.
-    pub(in crate::agent) const fn note_claim_begun(&mut self, id: u64) {
+    pub(in crate::agent) const fn note_claim_begun(&mut self, now: Instant, id: u64) {
         self.provisional_id = 0;
-        self.claim.has_begun = true;
+        (self.claim.has_begun, self.claim.begun_at) = (true, now);
         self.claim.known.note_offer(id);
     }
 
