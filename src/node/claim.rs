@@ -90,9 +90,9 @@ impl<const N: usize> Node<N> {
     /// of their ends. Further calls before the next restart change nothing.
     pub fn restore_past(&mut self, now: Instant, past: &Past) {
         if self.protocols.council.restore_past(now, past) {
-            self.protocols.council.note_mark(past.other_founder);
             let founders = [past.other_founder, past.second_founder];
             for founder in founders.into_iter().filter(|it| *it != NOBODY) {
+                self.protocols.council.note_mark(founder);
                 let reading = ToldClaim::inherited(founder, past.other_read_at.min(now));
                 self.claim_checks.inherit_reading(&self.protocols.council, reading);
             }
@@ -281,7 +281,6 @@ impl<const N: usize> Node<N> {
 
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
-        self.claim_checks.choose_reading(&self.protocols.council);
         // No driver passes such a reading to this node again.
         if let Some(own) = self.claim_checks.inherited_reading(&self.protocols.council)
             && !self.is_without_leader_and_inquiry(now)

@@ -52,6 +52,12 @@ pub(super) struct ClaimChecks {
     /// That reading is from before the start of this node or a disruption, or from another member. So it may be older
     /// than it seems.
     is_inherited: bool,
+    /// It is from before the start of this node, or from another member.
+    is_told: bool,
+    /// This node has got it before it had a council, and has not judged it since.
+    is_before_council: bool,
+    /// The claim has named that founder at this instant or later, for certain.
+    held_since: Instant,
     /// The reading of another founder that may be later all the same. Only a node without a council has one.
     second: ToldClaim,
     /// The member that has just been told of the last reading, and not yet of the second one.
@@ -101,6 +107,9 @@ impl ClaimChecks {
         told_first_founder: 0,
         founder_at: Instant::ZERO,
         is_inherited: false,
+        is_told: false,
+        is_before_council: false,
+        held_since: Instant::ZERO,
         second: ToldClaim::NONE,
         tells_second_to: Address::NONE,
         tells_at: Instant::ZERO,
@@ -420,7 +429,7 @@ impl<const N: usize> Node<N> {
             return None;
         }
         let confirms = other.holds_claim(checks.founder);
-        if checks.read_at <= since || confirms && checks.is_inherited {
+        if checks.read_at <= since || checks.is_told || confirms && checks.is_inherited {
             checks.asked_until = now + QUESTION_TIME;
             return None;
         }
@@ -437,7 +446,7 @@ impl<const N: usize> Node<N> {
         if council.is_confirmed_by(checks.founder) || checks.last_reading(council).is_none() {
             checks.founder = NOBODY;
         }
-        checks.is_inherited = true;
+        (checks.is_inherited, checks.held_since) = (true, Instant::ZERO);
         council.forget_confirmations();
         (checks.confirmed, checks.confirmed_at) = (0, Instant::ZERO);
     }

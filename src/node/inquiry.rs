@@ -5,7 +5,7 @@ use super::Node;
 use super::claim_checks::ClaimChecks;
 use super::protocols::Protocols;
 use crate::address::Address;
-use crate::council::{Council, Inquiry, Rule, Voter};
+use crate::council::{Council, Inquiry, Reading, Rule, Voter};
 use crate::member::{Mark, Member};
 use crate::time::{Duration, Instant};
 use crate::wire::{Builder, Outgoing, leader};
@@ -171,6 +171,10 @@ impl InquiryRounds {
             self.next_at = self.next_at.max(self.began_at + INTERVAL);
             return false;
         };
+        if claim_checks.is_undecided() {
+            // Neither founder may count as the result of this node's reading.
+            inquiry.reading = inquiry.reading.min(Reading::UnderWay);
+        }
         // A round without receivers takes no turn.
         self.tells_second ^= self.next_slot == 0;
         inquiry = claim_checks

@@ -45,12 +45,16 @@ impl ClaimChecks {
         let read_at = now.max(began_at);
         if self.is_inherited && began_at < self.founder_at {
             // A slow store may have answered with an earlier claim than the inherited one.
-            return self.note_order(council, former, ToldClaim::inherited(founder, read_at));
+            return self.keep_second(council, ToldClaim::inherited(founder, read_at));
         }
         self.tells_many |= founder != self.founder;
         self.warnings_left = WARNINGS;
-        (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, is_aged);
-        self.note_order(council, self.reading(), former);
+        // A disruption does not change the order of this node's own readings.
+        let is_outdated = !self.is_told && former.read_at < began_at;
+        self.held_since = if is_aged { Instant::ZERO } else { began_at };
+        (self.founder, self.founder_at) = (founder, read_at);
+        (self.is_inherited, self.is_told) = (is_aged, false);
+        self.keep_second(council, if is_outdated { ToldClaim::NONE } else { former });
     }
 
     /// Takes a reading over from another member, or from before a restart, unless this node knows a later one.
@@ -67,40 +71,38 @@ impl ClaimChecks {
         } else {
             told.read_at > self.read_at(self.founder_at)
         };
-        if self.founder_at == Instant::ZERO || is_later {
-            (self.founder, self.founder_at, self.is_inherited) = (told.founder, told.read_at, true);
-            self.note_order(council, told, former);
-        } else if told.founder == former.founder {
-            self.note_order(council, told, ToldClaim::NONE);
-        } else if !is_repeated(self.second) {
-            self.note_order(council, former, told);
+        let is_replaced = self.founder_at == Instant::ZERO || is_later;
+        if told.founder == former.founder {
+            self.held_since = self.held_since.max(told.began_at());
+        } else if is_replaced {
+            self.held_since = told.began_at();
         }
+        if is_replaced {
+            self.take_told(told);
+        }
+        let other = if is_repeated(self.second) { ToldClaim::NONE } else { told };
+        self.keep_second(council, if is_replaced { former } else { other });
     }
 
-    /// The `last` reading seems to be later than the `other` one. Unless that is certain, a node without a council keeps
+    const fn take_told(&mut self, told: ToldClaim) {
+        (self.founder, self.founder_at) = (told.founder, told.read_at);
+        (self.is_inherited, self.is_told) = (true, true);
+    }
+
+    /// The last reading seems to be later than the `other` one. Unless that is certain, a node without a council keeps
     /// both: it cannot tell which founder the voters need to hear of.
-    fn note_order(&mut self, council: &Council, last: ToldClaim, other: ToldClaim) {
+    fn keep_second(&mut self, council: &Council, other: ToldClaim) {
+        self.is_before_council = council.claimant().is_none();
         let may_be_later = |it: &ToldClaim| {
-            it.founder != last.founder
-                && it.read_at >= last.began_at()
+            it.founder != self.founder
+                && it.read_at >= self.held_since
                 && is_worth_keeping(council, it.founder)
         };
-        let keeps_two = council.claimant().is_none() && council.follows(Rule::KeepSecondFounder);
-        let second = [other, self.second].into_iter().find(may_be_later).filter(|_| keeps_two);
+        let keeps_two = self.is_before_council && council.follows(Rule::KeepSecondFounder);
+        let readings = [other, self.second].into_iter().filter(may_be_later);
+        let second = readings.max_by_key(|it| it.read_at).filter(|_| keeps_two);
         self.second =
             second.map_or(ToldClaim::NONE, |it| ToldClaim::inherited(it.founder, it.read_at));
-    }
-
-    /// Once this node has a council, it keeps only the one of two readings that may end that council.
-    pub(in crate::node) fn choose_reading(&mut self, council: &Council) {
-        if council.claimant().is_none() {
-            return;
-        }
-        let ToldClaim { founder, read_at, .. } =
-            core::mem::replace(&mut self.second, ToldClaim::NONE);
-        if council.may_be_ended_by(founder) && !council.may_be_ended_by(self.founder) {
-            (self.founder, self.founder_at, self.is_inherited) = (founder, read_at, true);
-        }
     }
 
     /// The last reading, if this node has inherited it.
@@ -115,6 +117,23 @@ impl<const N: usize> Node<N> {
     pub fn set_first_founder(&mut self, founder: u64) {
         if core::mem::replace(&mut self.claim_checks.first_founder, founder) != founder {
             self.claim_checks.founder = self.with_mark(self.claim_checks.founder);
+        }
+    }
+
+    /// Judges the readings from before this node had a council, once it has one. Of two, it keeps one that may end that
+    /// council.
+    pub(in crate::node) fn judge_earlier_readings(&mut self) {
+        let council = &self.protocols.council;
+        if !self.claim_checks.is_before_council || council.claimant().is_none() {
+            return;
+        }
+        let ClaimChecks { founder, second, .. } = self.claim_checks;
+        let [founder, other] = [founder, second.founder].map(|it| self.with_mark(it));
+        let checks = &mut self.claim_checks;
+        (checks.founder, checks.second, checks.is_before_council) =
+            (founder, ToldClaim::NONE, false);
+        if council.may_be_ended_by(other) && !council.may_be_ended_by(founder) {
+            checks.take_told(ToldClaim { founder: other, ..second });
         }
     }
 
@@ -178,7 +197,8 @@ impl<const N: usize> Node<N> {
         }
         let council = &self.protocols.council;
         // A node that has forgotten its council tells of that end instead.
-        let kept = self.claim_checks.reading_to_keep(council).filter(|_| council.ended().is_none());
+        let [kept, second] = self.claim_checks.readings_to_store(council);
+        let kept = Some(kept).filter(|it| it.founder != NOBODY && council.ended().is_none());
         let kept = kept.filter(|_| self.is_without_leader_and_inquiry(now));
         let Self { protocols, claim_checks: checks, .. } = self;
         let is_urgent = core::mem::take(&mut checks.tells_many);
@@ -196,7 +216,9 @@ impl<const N: usize> Node<N> {
         let swim = &protocols.swim;
         let mut receivers = (0..others).filter_map(|_| Some(checks.next_member(swim)?.1.address));
         let Some(to) = receivers.find(|it| !swim.runs_first_release(*it)) else { return false };
-        checks.tells_second_to = to;
+        if second.founder != NOBODY {
+            checks.tells_second_to = to;
+        }
         encode_reading(protocols, now, to, kept, out)
     }
 }

@@ -44,13 +44,18 @@ impl ClaimChecks {
         council: &Council,
         prefers_second: bool,
     ) -> ToldClaim {
-        if prefers_second && self.second.founder != NOBODY {
+        if prefers_second && self.is_undecided() {
             return self.second;
         }
         let counts = council.is_recent_reading(self.read_at(now))
             || council.claimant().is_none()
             || council.may_be_ended_by(self.founder);
         self.last_reading(council).filter(|_| counts).unwrap_or(ToldClaim::NONE)
+    }
+
+    /// Whether this node keeps two founders.
+    pub(in crate::node) const fn is_undecided(&self) -> bool {
+        self.second.founder != NOBODY
     }
 
     /// The generation in the mark of the last reading; 0 = it had none.

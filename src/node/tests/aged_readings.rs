@@ -159,3 +159,56 @@ fn node_tells_of_a_reading_from_before_a_disruption_as_of_an_inherited_one() {
     let kept = node.claim_checks.reading_to_keep(node.council()).unwrap();
     assert_eq!(kept, ToldClaim::inherited(own, kept.read_at));
 }
+
+/// Otherwise the members would pass the earlier founder back and forth, and store it each time.
+#[test]
+fn founder_that_is_earlier_for_certain_does_not_return() {
+    let mut cluster = returning_beside_a_new_machine();
+    let [own, next] = founders(&cluster);
+    let earlier = ToldClaim::inherited(own, cluster.now - Duration::from_secs(10));
+    let later = ToldClaim { founder: next, read_at: cluster.now, span_ms: 10 };
+    let passed_on = ToldClaim::inherited(next, cluster.now);
+    for (told, second) in [(passed_on, 0), (earlier, own), (later, 0), (passed_on, 0), (earlier, 0)]
+    {
+        hand_over(&mut cluster, NEW_MACHINE, told);
+        assert_eq!(kept_founders(&cluster), [next, second], "{told:?}");
+    }
+}
+
+#[test]
+fn own_reading_outdates_the_one_before_it_even_during_a_disruption() {
+    let mut cluster = returning_beside_a_new_machine();
+    let [own, next] = founders(&cluster);
+    read(&mut cluster, NEW_MACHINE, own);
+    let began_at = cluster.now;
+    cluster.run(100);
+    let node = &mut cluster.hosts[NEW_MACHINE].node;
+    node.handle_disruption(cluster.now, None);
+    node.note_claim_read_at(began_at);
+    node.note_founder_in_claim(next);
+    assert_eq!(kept_founders(&cluster), [next, 0]);
+}
+
+/// The store has failed before the next council could mark its claim.
+#[test]
+fn node_keeps_a_founder_without_a_mark_when_it_learns_of_its_council() {
+    for hears_of_own in [false, true] {
+        let mut cluster = Cluster { id: Some(CLAIMANT), now: IN_2027, ..Cluster::new() };
+        cluster.start_with_claim(1);
+        cluster.found_at_once(VOTER);
+        cluster.run(10_000);
+        cluster.id = None;
+        cluster.start_with_claim(2);
+        let ([own, _], unmarked) = (founders(&cluster), CLAIMANT ^ 1 << 40);
+        cluster.hosts[NEW_MACHINE].cut = true;
+        read(&mut cluster, NEW_MACHINE, unmarked);
+        if hears_of_own {
+            let told = ToldClaim::inherited(own, cluster.now);
+            assert_eq!(hand_over(&mut cluster, NEW_MACHINE, told), own);
+        }
+        cluster.hosts[NEW_MACHINE].cut = false;
+        cluster
+            .run_until("a council", |it| it.hosts[NEW_MACHINE].node.council().claimant().is_some());
+        assert_eq!(kept_founders(&cluster).map(|it| it >> 32), [unmarked >> 32, 0]);
+    }
+}
