@@ -52,7 +52,7 @@ pub struct Past {
     /// When that reading has ended. If the node has another monotonic clock now, as after a reboot,
     /// pass [`Instant::FAR_FUTURE`]: the reading then counts as made at the restart.
     pub other_read_at: Instant,
-    /// Another founder that a node without a council keeps, because its reading may be the later one. Otherwise 0.
+    /// Another founder that this node keeps, because its reading may be the later one. Otherwise 0.
     pub second_founder: u64,
     /// Which releases the other voters run.
     pub releases: Releases,

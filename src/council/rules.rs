@@ -357,7 +357,7 @@ pub enum Rule {
     ConflictByPresentId,
     /// A disruption counts as a long pause, even if the clocks show none.
     DisruptionIsPause,
-    /// A node without a council keeps two founders if it cannot tell which reading is the later one.
+    /// A node keeps two founders if it cannot tell which reading is the later one.
     KeepSecondFounder,
     /// A leader announces a change of the voters to each member at once.
     BroadcastVoters,

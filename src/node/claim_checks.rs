@@ -58,7 +58,7 @@ pub(super) struct ClaimChecks {
     is_before_council: bool,
     /// The claim has named that founder at this instant or later, for certain.
     held_since: Instant,
-    /// The reading of another founder that may be later all the same. Only a node without a council has one.
+    /// The reading of another founder that may be later all the same.
     second: ToldClaim,
     /// The member that has just been told of the last reading, and not yet of the second one.
     tells_second_to: Address,
@@ -438,8 +438,8 @@ impl<const N: usize> Node<N> {
     }
 
     /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
-    /// than a reading of another member that has found the claim of the next council. Any other reading
-    /// counts as inherited.
+    /// than a reading of another member that has found the claim of the next council. Any other reading counts as
+    /// inherited.
     pub(super) fn forget_confirmations(&mut self) {
         let (council, checks) = (&mut self.protocols.council, &mut self.claim_checks);
         // An outdated reading would count again.

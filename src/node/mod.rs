@@ -477,7 +477,7 @@ impl<const N: usize> Node<N> {
         let claim_at = protocols.council.claim_starts_at(&clocks);
         self.lease_check_at =
             claim_at.map_or(Instant::FAR_FUTURE, |at| at.max(now + LEASE_CHECK_INTERVAL));
-        self.judge_earlier_readings();
+        self.judge_kept_readings();
     }
 
     fn handle_council_timeout(&mut self, now: Instant) {

@@ -89,16 +89,16 @@ impl ClaimChecks {
         (self.is_inherited, self.is_told) = (true, true);
     }
 
-    /// The last reading seems to be later than the `other` one. Unless that is certain, a node without a council keeps
-    /// both: it cannot tell which founder the voters need to hear of.
+    /// The last reading seems to be later than the `other` one. Unless that is certain, this node keeps both: it cannot
+    /// tell which founder the voters need to hear of.
     fn keep_second(&mut self, council: &Council, other: ToldClaim) {
-        self.is_before_council = council.claimant().is_none();
+        self.is_before_council |= council.claimant().is_none();
         let may_be_later = |it: &ToldClaim| {
             it.founder != self.founder
                 && it.read_at >= self.held_since
                 && is_worth_keeping(council, it.founder)
         };
-        let keeps_two = self.is_before_council && council.follows(Rule::KeepSecondFounder);
+        let keeps_two = council.follows(Rule::KeepSecondFounder);
         let readings = [other, self.second].into_iter().filter(may_be_later);
         let second = readings.max_by_key(|it| it.read_at).filter(|_| keeps_two);
         self.second =
@@ -120,20 +120,24 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// Judges the readings from before this node had a council, once it has one. Of two, it keeps one that may end that
-    /// council.
-    pub(in crate::node) fn judge_earlier_readings(&mut self) {
+    /// Once this node has a council, it keeps a second founder only for as long as both may end that council. One may
+    /// turn out to be that of a predecessor.
+    pub(in crate::node) fn judge_kept_readings(&mut self) {
         let council = &self.protocols.council;
-        if !self.claim_checks.is_before_council || council.claimant().is_none() {
+        if council.claimant().is_none() {
             return;
         }
-        let ClaimChecks { founder, second, .. } = self.claim_checks;
-        let [founder, other] = [founder, second.founder].map(|it| self.with_mark(it));
+        if core::mem::take(&mut self.claim_checks.is_before_council) {
+            self.claim_checks.founder = self.with_mark(self.claim_checks.founder);
+            self.claim_checks.second.founder = self.with_mark(self.claim_checks.second.founder);
+        }
         let checks = &mut self.claim_checks;
-        (checks.founder, checks.second, checks.is_before_council) =
-            (founder, ToldClaim::NONE, false);
-        if council.may_be_ended_by(other) && !council.may_be_ended_by(founder) {
-            checks.take_told(ToldClaim { founder: other, ..second });
+        if !council.may_be_ended_by(checks.second.founder) || council.is_outdated(checks.second) {
+            checks.second = ToldClaim::NONE;
+        } else if checks.reading_to_keep(council).is_none() {
+            let second = core::mem::replace(&mut checks.second, ToldClaim::NONE);
+            checks.take_told(second);
+            checks.held_since = Instant::ZERO;
         }
     }
 

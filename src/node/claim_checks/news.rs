@@ -136,13 +136,15 @@ impl<const N: usize> Node<N> {
         told: &Inquiry,
     ) {
         // If the date is too early, the member corrects it with its next datagram.
-        let claim =
-            ToldClaim::of(now, self.protocols.may_have_waited_since(now).unwrap_or(now), told);
+        let waited_since = self.protocols.may_have_waited_since(now);
+        let claim = ToldClaim::of(now, waited_since.unwrap_or(now), told);
         let claim = ToldClaim { founder: self.with_mark(claim.founder), ..claim };
         if !self.is_without_leader_and_inquiry(now) {
             self.protocols.council.note_told_claim(now, claim);
         } else if self.protocols.council.may_be_ended_by(claim.founder) {
-            self.claim_checks.inherit_reading(&self.protocols.council, claim);
+            // The clocks may have stood still while the datagram has waited.
+            let aged = waited_since.map(|_| ToldClaim::inherited(claim.founder, claim.read_at));
+            self.claim_checks.inherit_reading(&self.protocols.council, aged.unwrap_or(claim));
         }
         let Protocols { council, swim, .. } = &self.protocols;
         if council.may_be_ended_by(claim.founder)

@@ -3,7 +3,7 @@
 use super::last_node::CLAIMANT;
 use super::told_claims::{has_given_way, returning_beside_a_new_machine};
 use super::*;
-use crate::council::ToldClaim;
+use crate::council::{EndedCouncil, Inquiry, ToldClaim};
 
 /// The position of the voter, and of the new machine, which has no council.
 const VOTER: usize = 0;
@@ -211,4 +211,51 @@ fn node_keeps_a_founder_without_a_mark_when_it_learns_of_its_council() {
             .run_until("a council", |it| it.hosts[NEW_MACHINE].node.council().claimant().is_some());
         assert_eq!(kept_founders(&cluster).map(|it| it >> 32), [unmarked >> 32, 0]);
     }
+}
+
+/// The clocks have stood still, so the own reading seems to be later than the told one.
+#[test]
+fn reading_of_an_empty_store_during_a_disruption_erases_no_told_founder() {
+    let mut cluster = returning_beside_a_new_machine();
+    let (began_at, [_, next]) = (cluster.now, founders(&cluster));
+    cluster.run(100);
+    cluster.hosts[VOTER].node.handle_disruption(cluster.now, None);
+    hand_over(&mut cluster, VOTER, ToldClaim::inherited(next, began_at - Duration::from_secs(1)));
+    let node = &mut cluster.hosts[VOTER].node;
+    node.note_claim_read_at(began_at);
+    node.note_founder_in_claim(0);
+    assert_eq!(node.past().other_founder, next);
+}
+
+#[test]
+fn member_keeps_two_founders_until_one_turns_out_to_be_that_of_the_predecessor() {
+    let mut cluster = returning_beside_a_new_machine();
+    let [_, next] = founders(&cluster);
+    let (now, earlier) = (cluster.now, next ^ 1 << 33);
+    hand_over(&mut cluster, VOTER, ToldClaim::inherited(next, now - Duration::from_secs(1)));
+    assert_eq!(hand_over(&mut cluster, VOTER, ToldClaim::inherited(earlier, now)), earlier);
+    let node = &mut cluster.hosts[VOTER].node;
+    node.judge_kept_readings();
+    assert_eq!(node.past().second_founder, next);
+    let Record { cluster: id, term, .. } = *node.council().record();
+    node.note_predecessor(EndedCouncil { cluster: id ^ 3 << 32, term });
+    node.judge_kept_readings();
+    assert_eq!([node.past().other_founder, node.past().second_founder], [next, 0]);
+}
+
+/// The clocks have stood still, so the reading in that datagram seems to be later than it was.
+#[test]
+fn datagram_that_has_waited_during_a_disruption_outdates_no_other_founder() {
+    let mut cluster = returning_beside_a_new_machine();
+    let [own, next] = founders(&cluster);
+    cluster.remove(VOTER);
+    let at = cluster.start(3, None);
+    cluster.run(2_000);
+    let (now, node) = (cluster.now, &mut cluster.hosts[at].node);
+    node.handle_disruption(now, None);
+    for (founder, age_s) in [(own, 0), (next, 5)] {
+        let told = ToldClaim { founder, read_at: now - Duration::from_secs(age_s), span_ms: 0 };
+        node.handle_told_claim(now, address(2), &told.told_in(now, Inquiry::without_news(0, 1)));
+    }
+    assert_eq!([node.past().other_founder, node.past().second_founder], [own, next]);
 }
