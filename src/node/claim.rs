@@ -23,8 +23,12 @@ impl<const N: usize> Node<N> {
     /// [`handle_claimed_founder`](Self::handle_claimed_founder) has returned `false`: the node then waits for 10 s.
     ///
     /// If another node has told this one of an end, this node now believes it, unless the driver has called
-    /// [`dismiss_told_end`](Self::dismiss_told_end).
+    /// [`dismiss_told_end`](Self::dismiss_told_end). A reading that has begun before a disruption refutes no end, so it
+    /// completes no check either: the node still needs the claim.
     pub fn pass_end_check(&mut self, now: Instant) {
+        if self.is_reading_aged(now) {
+            return;
+        }
         self.claim_checks.note_end_check(now, &self.protocols.council);
         self.believe_doubted_end(now);
         let clocks = self.protocols.clocks(now);

@@ -1,7 +1,7 @@
 //! Readings of the founding claim that are older than they seem, because of a reboot or a disruption.
 
 use super::last_node::CLAIMANT;
-use super::told_claims::{has_given_way, returning_beside_a_new_machine};
+use super::told_claims::{has_given_way, returning_beside_a_new_machine, tell_of_a_recovery};
 use super::*;
 use crate::council::{EndedCouncil, Inquiry, ToldClaim};
 
@@ -258,4 +258,30 @@ fn datagram_that_has_waited_during_a_disruption_outdates_no_other_founder() {
         node.handle_told_claim(now, address(2), &told.told_in(now, Inquiry::without_news(0, 1)));
     }
     assert_eq!([node.past().other_founder, node.past().second_founder], [own, next]);
+}
+
+/// The driver has just written the claim of this council again, which then shows a removal.
+#[test]
+fn reading_that_runs_during_a_disruption_does_not_end_a_doubted_council() {
+    let mut cluster = returning_beside_a_new_machine();
+    tell_of_a_recovery(&mut cluster, VOTER);
+    cluster.run_until("a doubt", has_given_way);
+    cluster.run(100);
+    for is_disrupted in [true, false] {
+        let began_at = cluster.now;
+        cluster.run(100);
+        let (now, node) = (cluster.now, &mut cluster.hosts[VOTER].node);
+        if is_disrupted {
+            node.handle_disruption(now, None);
+        }
+        let council = node.council();
+        let founder = council.mark().written_after_removal(council.record().cluster);
+        assert!(!node.needs_to_read_again(began_at, founder));
+        node.note_claim_read_at(began_at);
+        node.note_founder_in_claim(founder);
+        node.dismiss_told_end(now);
+        node.pass_end_check(now);
+        assert_eq!(node.council().ended(), None);
+        assert_eq!(node.doubts_end(now), is_disrupted);
+    }
 }
