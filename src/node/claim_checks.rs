@@ -437,6 +437,14 @@ impl<const N: usize> Node<N> {
         Some((now.millis_since(checks.read_at), step))
     }
 
+    /// A reading that runs during a disruption refutes no doubt. So the next one gets its time.
+    pub(super) fn await_reading_after_disruption(&mut self, now: Instant) {
+        let council = &mut self.protocols.council;
+        if council.checks_end() && council.doubts_until().is_some() {
+            council.await_next_reading(now);
+        }
+    }
+
     /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
     /// than a reading of another member that has found the claim of the next council. Any other reading counts as
     /// inherited.

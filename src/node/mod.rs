@@ -399,6 +399,7 @@ impl<const N: usize> Node<N> {
             self.protocols.note_disruption(now);
             self.tasks.note_disruption(now);
             self.forget_confirmations();
+            self.await_reading_after_disruption(now);
         }
         let clocks = self.protocols.clocks(now);
         match fresh_id {

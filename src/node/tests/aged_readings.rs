@@ -1,6 +1,7 @@
 //! Readings of the founding claim that are older than they seem, because of a reboot or a disruption.
 
 use super::last_node::CLAIMANT;
+use super::late_readings::doubting_beside_a_spare;
 use super::told_claims::{has_given_way, returning_beside_a_new_machine, tell_of_a_recovery};
 use super::*;
 use crate::council::{EndedCouncil, Inquiry, ToldClaim};
@@ -284,4 +285,15 @@ fn reading_that_runs_during_a_disruption_does_not_end_a_doubted_council() {
         assert_eq!(node.council().ended(), None);
         assert_eq!(node.doubts_end(now), is_disrupted);
     }
+}
+
+#[test]
+fn doubt_lasts_for_a_whole_reading_after_a_disruption() {
+    let mut cluster = doubting_beside_a_spare();
+    let node = &mut cluster.hosts[VOTER].node;
+    node.set_checks_end(true);
+    let resumed_at = node.council().doubts_until().unwrap();
+    node.handle_disruption(resumed_at, None);
+    let until = node.council().doubts_until().unwrap();
+    assert!(until >= resumed_at + Duration::from_secs(10), "{:?}", until.since(resumed_at));
 }
