@@ -162,7 +162,7 @@ pub struct Locks {
     clients: Vec<ClientRequest, OWN>,
     last_number: u32,
     /// The number of disruptions at the last call of [`follow_disruptions`](Self::follow_disruptions).
-    disruptions: u8,
+    disruptions: u32,
     /// A connection needs its answer at once, because a later connection has repeated the request, or because the agent
     /// is about to end.
     must_answer: bool,
@@ -193,7 +193,7 @@ impl Locks {
 
     /// Gives up all locks if there was a disruption since the last call, such as a pause of the machine. `count` is the
     /// number of disruptions so far. Call this after each reading of the clocks, before any other method.
-    pub(crate) fn follow_disruptions(&mut self, count: u8) {
+    pub(crate) fn follow_disruptions(&mut self, count: u32) {
         if mem::replace(&mut self.disruptions, count) != count {
             self.lose_leases();
         }

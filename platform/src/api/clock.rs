@@ -99,7 +99,7 @@ pub struct TrueTime<'p> {
     pub(super) has_warned: bool,
     disruptions: Disruptions,
     /// The count wraps after 255.
-    disruption_count: u8,
+    disruption_count: u32,
     /// The gravest disruption since [`take_disruption`](Self::take_disruption).
     disruption: Option<Disruption>,
 }
@@ -230,7 +230,8 @@ impl<'p> TrueTime<'p> {
         }
     }
 
-    pub(crate) const fn disruptions(&self) -> u8 {
+    /// How many disruptions this agent has noticed since its start.
+    pub(crate) const fn disruptions(&self) -> u32 {
         self.disruption_count
     }
 

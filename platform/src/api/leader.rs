@@ -13,7 +13,8 @@ use crate::http::{
 };
 use crate::text::parse_number;
 
-/// The answer: as text before the `|`, and as JSON after it. [`Values`] explains the placeholders.
+/// The answer: as text before the `|`, and as JSON after it. [`Values`] explains the placeholders. `midge lead` relies
+/// on `self` and `trouble` being the last fields, and may be older than its agent.
 const LEADER: &str = "\
 leader       !a
 name         !n
@@ -21,7 +22,7 @@ valid        $a
 token        ~b
 trouble      !w
 |{\"leader\":!a,\"name\":!n,\"tags\":!t,\"term\":#a,\"token\":~b,\"valid\":$a,\"valid_until\":~c,\
-\"self\":?d,\"trouble\":!w}\n";
+\"disruptions\":#e,\"self\":?d,\"trouble\":!w}\n";
 
 /// What `GET /v1/status` says about the council, also as text and as JSON.
 const STATUS: &str = "!s|{\"leader\":!a,\"valid\":$a,\"token\":~a,\"voters\":#b,\"leases\":!l,\
@@ -161,7 +162,7 @@ impl<const N: usize> Api<'_, N> {
         // 1 ms more may have passed.
         let ago_ms = self.now_ms().wrapping_sub(cursor.at as u32).saturating_add(1);
         let mut left_ms = (span.as_millis() as u32).saturating_sub(ago_ms);
-        if cursor.mask != self.true_time.disruptions() {
+        if cursor.mask != self.true_time.disruptions() as u8 {
             // There was a disruption after the request, such as a pause of the machine. The clocks may have stood
             // still, so the confirmed time may already be over.
             left_ms = 0;
@@ -194,8 +195,9 @@ impl<const N: usize> Api<'_, N> {
         let tags = member.map_or("", |member| member.tags);
         let is_own = member.is_some_and(|member| member.own);
         let token = claim.term.token();
+        let disruptions = self.true_time.disruptions().into();
         let values = Values {
-            numbers: &[claim.term.number(), token, claim.until_ms, is_own.into()],
+            numbers: &[claim.term.number(), token, claim.until_ms, is_own.into(), disruptions],
             texts: &[claim.valid],
             write: &|page, what, in_json| match (what, claim.leader) {
                 (b'a', Some(leader)) => show(page, in_json, &leader),

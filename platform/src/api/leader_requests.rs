@@ -55,10 +55,10 @@ impl<const N: usize> Api<'_, N> {
         };
         // The upper half of `at` is the token, and the lower half is the time of the request in milliseconds.
         // `leader.rs` computes from this time how old the request is. After a disruption, such as a pause of the
-        // machine, the result may be wrong. `mask` has the number of disruptions so far, so that `leader.rs` notices
-        // later ones.
+        // machine, the result may be wrong. `mask` has the lowest byte of the number of disruptions so far, so that
+        // `leader.rs` notices later ones.
         let at = u64::from(u32::from_le_bytes(token)) << 32 | u64::from(self.now_ms());
-        Some(Cursor { kind, mask: self.true_time.disruptions(), at })
+        Some(Cursor { kind, mask: self.true_time.disruptions() as u8, at })
     }
 
     /// Returns the leader's answer and address, or `None` if no leader has answered in time.

@@ -3,6 +3,7 @@
 //! `midge lead` starts its command only after the agent has said yes to `GET /v1/leader?for=N`. This answer means that
 //! no other node leads within the next N milliseconds.
 
+use std::mem;
 use std::os::fd::BorrowedFd;
 
 use midge::node::requests::TIMEOUT as QUORUM_TIMEOUT;
@@ -17,6 +18,13 @@ use crate::socket::SocketPath;
 
 /// How often the agent is asked while this node does not lead.
 const INTERVAL: Duration = Duration::from_millis(200);
+
+/// While the command runs, the agent is asked at least this often, however long the lease is. Only its answer shows that
+/// the machine was paused.
+const RUNNING_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How often the agent is asked while the command ends.
+const ENDING_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A certificate confirms that this node leads for some time. After this many certificates, the agent is asked again
 /// for the length of a lease, because an operator may have changed it.
@@ -41,8 +49,8 @@ enum Topic {
     LeaseLength,
     /// Whether this node leads for this many more milliseconds.
     LeadsFor(u32),
-    /// Whether another node certainly leads.
-    Successor,
+    /// How many disruptions the agent has noticed. This is the only question while the command ends.
+    Disruptions,
 }
 
 /// The leadership of this node. `midge lead` uses it as the [`Lease`] for its command.
@@ -50,6 +58,13 @@ enum Topic {
 pub(super) struct Leadership {
     requests: Requests,
     topic: Topic,
+    /// These requests ask whether another node certainly leads. They may wait for seconds, so they must not hold up the
+    /// others.
+    successor: Requests,
+    /// The number of disruptions in the last answer.
+    disruptions: u64,
+    /// That number has risen since the last certificate.
+    is_disrupted: bool,
     /// A quorum has confirmed the leadership for the next start of the command.
     is_confirmed: bool,
     lease_ms: u32,
@@ -66,6 +81,9 @@ impl Leadership {
         Self {
             requests: Requests::new(path),
             topic: Topic::Leader,
+            successor: Requests::new(path),
+            disruptions: 0,
+            is_disrupted: false,
             is_confirmed: false,
             lease_ms: 0,
             council_known_since: Instant::ZERO,
@@ -81,15 +99,14 @@ impl Leadership {
         match self.topic {
             Topic::CouncilAge => request.push(b"status"),
             Topic::LeaseLength => request.push(b"config"),
-            Topic::Leader => request.push(b"leader"),
-            Topic::Confirmation | Topic::Successor => request.push(b"leader?confirm=1"),
+            Topic::Leader | Topic::Disruptions => request.push(b"leader"),
+            Topic::Confirmation => request.push(b"leader?confirm=1"),
             Topic::LeadsFor(ms) => {
                 request.push(b"leader?for=");
                 request.number(ms.into());
             }
         }
-        let needs_quorum = matches!(self.topic, Topic::Confirmation | Topic::Successor);
-        let wait = if needs_quorum { QUORUM_TIMEOUT } else { Duration::ZERO };
+        let wait = if self.topic == Topic::Confirmation { QUORUM_TIMEOUT } else { Duration::ZERO };
         self.requests.send(now, &request, wait + ANSWER_TIMEOUT)
     }
 
@@ -102,7 +119,10 @@ impl Leadership {
 
     fn interval(&self) -> Duration {
         match self.topic {
-            Topic::LeadsFor(ms) => Duration::from_millis(ms.into()).scale(1, 8),
+            Topic::LeadsFor(ms) => {
+                Duration::from_millis(ms.into()).scale(1, 8).min(RUNNING_INTERVAL)
+            }
+            Topic::Disruptions => ENDING_INTERVAL,
             _ => INTERVAL,
         }
     }
@@ -119,9 +139,12 @@ impl Leadership {
 
     /// Returns what this answer says about the lease; `None` if another request has to follow first.
     fn handle_answer(&mut self, body: &mut [u8], sent_at: Moment, now: Instant) -> Option<Answer> {
-        if self.topic == Topic::Successor {
-            let is_other = is_valid(body) && contains(body, b"\"self\":false,");
-            return is_other.then_some(Answer::Lost);
+        if let Some(count) = number_after(body, b"\"disruptions\":") {
+            // A restarted agent counts from 0 again.
+            self.is_disrupted |= count > mem::replace(&mut self.disruptions, count);
+        }
+        if self.topic == Topic::Disruptions {
+            return None;
         }
         if self.topic == Topic::CouncilAge {
             // An agent of the first release tells only for how long it has run.
@@ -150,6 +173,7 @@ impl Leadership {
                 // The agent has already allowed for the drift of the clock, so the whole span counts.
                 let span = Duration::from_millis(ms.into());
                 let token = number_after(body, b"\"token\":")?;
+                self.is_disrupted = false;
                 self.certificates += 1;
                 if self.certificates == CERTIFICATES_PER_CONFIG {
                     self.topic = Topic::LeaseLength;
@@ -195,6 +219,11 @@ impl Leadership {
 /// `null`: with `confirm=1`, `valid` can still be `unknown`.
 pub(super) fn says_yes(body: &[u8]) -> bool {
     is_valid(body) && leads_by_own_clock(body)
+}
+
+/// Whether an answer to `GET /v1/leader` says that another node certainly leads.
+fn names_successor(body: &[u8]) -> bool {
+    is_valid(body) && contains(body, b"\"self\":false,")
 }
 
 fn leads_by_own_clock(body: &[u8]) -> bool {
@@ -257,10 +286,23 @@ impl Lease for Leadership {
     }
 
     fn find_successor(&mut self, now: Instant) -> (bool, Instant) {
-        if self.topic != Topic::Successor {
-            (self.topic, self.requests.next) = (Topic::Successor, now);
+        self.topic = Topic::Disruptions;
+        self.poll(now);
+        let mut space = [0; PAGE_BYTES];
+        let received = self.successor.receive(now, &mut space);
+        let is_found = received.is_some_and(|it| it.status == 200 && names_successor(it.body));
+        if self.successor.is_due(now) {
+            self.successor.next = now + INTERVAL;
+            let mut space = [0; REQUEST_BYTES];
+            let request = start_request(&mut space, "GET /v1/leader?confirm=1");
+            self.successor.send(now, &request, QUORUM_TIMEOUT + ANSWER_TIMEOUT);
         }
-        (matches!(self.poll(now), Some(Answer::Lost)), self.requests.poll_timeout())
+        // The answer to that request does not wake the guard.
+        (is_found, self.requests.poll_timeout().min(now + ENDING_INTERVAL))
+    }
+
+    fn is_disrupted(&self) -> bool {
+        self.is_disrupted
     }
 
     /// The end of the command does not end the leadership of the node.
@@ -281,7 +323,7 @@ mod tests {
     use super::*;
     use crate::socket::SocketPaths;
 
-    const TAGS: &str = r#""tags":{"token":"9","self":"true","trouble":"none"},"term":7,"token":7,"#;
+    const TAGS: &str = r#""tags":{"token":"9","self":"true","trouble":"none","disruptions":"9"},"term":7,"token":7,"#;
 
     fn handle_answer(leadership: &mut Leadership, rest: &str) -> Option<Answer> {
         let mut body = format!("{{{TAGS}{rest}}}").into_bytes();
@@ -372,9 +414,26 @@ mod tests {
         for (answer, is_successor) in
             [(certain.as_str(), true), (OTHER, false), (NOBODY, false), (YES, false)]
         {
-            let mut leadership = Leadership { topic: Topic::Successor, ..new_leadership() };
-            let answer = handle_answer(&mut leadership, answer);
-            assert_eq!(matches!(answer, Some(Answer::Lost)), is_successor, "{answer:?}");
+            let body = format!("{{{TAGS}{answer}}}");
+            assert_eq!(names_successor(body.as_bytes()), is_successor, "{answer}");
+        }
+    }
+
+    /// A lower number comes from a restarted agent.
+    #[test]
+    fn only_a_disruption_after_the_last_certificate_counts() {
+        let mut leadership = new_leadership();
+        for (count, answer, is_disrupted) in [
+            (3, YES, false),
+            (3, NOBODY, false),
+            (0, NOBODY, false),
+            (1, NOBODY, true),
+            (1, OTHER, true),
+            (2, YES, false),
+        ] {
+            (leadership.topic, leadership.is_confirmed) = (Topic::LeadsFor(1_250), true);
+            handle_answer(&mut leadership, &format!("\"disruptions\":{count},{answer}"));
+            assert_eq!(leadership.is_disrupted(), is_disrupted, "{count}: {answer}");
         }
     }
 

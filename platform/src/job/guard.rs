@@ -200,6 +200,10 @@ impl Guard<'_> {
             } else {
                 self.renew(now);
             }
+            if self.lease.is_disrupted() {
+                self.certificate.end(now);
+                self.loss = Loss::Disrupted;
+            }
             let end_at = self.end_at.min(self.certificate.sigterm_at());
             if !is_ending && end_at <= now + ALARM_MARGIN {
                 is_ending = true;

@@ -115,6 +115,12 @@ pub(crate) trait Lease {
         (false, Instant::FAR_FUTURE)
     }
 
+    /// Whether the agent has noticed a disruption since the last [`Answer::Held`]. The clocks may have stood still, so
+    /// the last [`Certificate`] may have ended long ago.
+    fn is_disrupted(&self) -> bool {
+        false
+    }
+
     /// The command has waited for its start, and the machine may have been paused meanwhile. Returns `true` if the
     /// command needs another [`Answer::Held`].
     fn confirm_again(&mut self) -> bool {

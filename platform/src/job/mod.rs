@@ -75,11 +75,13 @@ pub(crate) enum Loss {
     AgentEnded,
     /// The agent says that this node no longer holds the lease.
     NotHeld,
+    /// The agent has noticed that the machine slept, was paused or was restored.
+    Disrupted,
 }
 
 impl Loss {
     /// All variants, each at the index `loss as usize`.
-    const ALL: [Self; 3] = [Self::NotRenewed, Self::AgentEnded, Self::NotHeld];
+    const ALL: [Self; 4] = [Self::NotRenewed, Self::AgentEnded, Self::NotHeld, Self::Disrupted];
 }
 
 /// What a message adds to "this node no longer leads" or "this node has lost the lock".
@@ -89,6 +91,7 @@ impl fmt::Display for Loss {
             Self::NotRenewed => ", because no renewal came in time",
             Self::AgentEnded => ", because its agent has ended",
             Self::NotHeld => "",
+            Self::Disrupted => ", because its machine was paused",
         })
     }
 }

@@ -19,7 +19,7 @@ const LONGEST_ALONE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct SessionWatch {
     /// The number of [disruptions](TrueTime::disruptions) when the session began; `None` before the first datagram.
-    disruptions: Option<u8>,
+    disruptions: Option<u32>,
     began_at: Instant,
 }
 

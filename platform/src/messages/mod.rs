@@ -59,7 +59,7 @@ pub struct Messages {
     calls: Calls,
     inbox: Inbox,
     /// The number of disruptions at the last call of [`follow_disruptions`](Self::follow_disruptions).
-    disruptions: u8,
+    disruptions: u32,
     pub(crate) stats: Stats,
 }
 
@@ -76,7 +76,7 @@ impl Messages {
     /// Tells the core if there was a disruption since the last call: the machine slept, was paused, or was restored
     /// from a snapshot. `count` is the number of disruptions so far. Call this after each reading of the clocks, before
     /// any other method.
-    pub(crate) fn follow_disruptions(&mut self, count: u8) {
+    pub(crate) fn follow_disruptions(&mut self, count: u32) {
         if self.disruptions != count {
             self.disruptions = count;
             self.core.handle_disruption(os::now(), os::random_or_time());

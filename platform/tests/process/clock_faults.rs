@@ -4,6 +4,7 @@
 //! `clocks.c` causes these faults. The tests preload it into each agent with `LD_PRELOAD`. `MIDGE_BIN` may name a
 //! static binary, which ignores `LD_PRELOAD`. So these tests always run the binary that cargo has built.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -12,8 +13,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use nix::libc;
 use nix::sys::signal::Signal;
 
-use crate::electing::{Council, now_us, voter};
-use crate::harness::{Directory, Options, eventually, request, stderr};
+use crate::electing::{Council, LONG_LEASE, now_us, voter};
+use crate::harness::{Directory, Options, eventually, midge, request, stderr};
+use crate::lead_answers::PAUSED;
 
 /// Compiles `clocks.c` into this directory. Returns the environment variable that preloads the library, and its value.
 pub(crate) fn preload_clocks(directory: &Directory) -> (&'static str, String) {
@@ -122,6 +124,29 @@ fn leader_steps_down_after_its_machine_slept() {
     agent.wait_for_log(&["warn disruption=slept", "slept_ms="]);
     council.leader_after(leader.token);
     council.check_claims();
+}
+
+/// The clocks of `midge lead` show no sleep, as after a pause in which they stood still.
+#[test]
+fn lead_learns_of_a_disruption_from_the_agent() {
+    let directory = Directory::new();
+    let council = Council::start(vec![Options {
+        program: env!("CARGO_BIN_EXE_midge").into(),
+        environment: vec![preload_clocks(&directory)],
+        ..voter(&[LONG_LEASE, &["--bootstrap"]].concat())
+    }]);
+    council.leader_after(0);
+    let (agent, started) = (&council.agents[0], directory.path("started"));
+    let (api, file) = (agent.api().to_str().expect("UTF-8"), started.to_str().expect("UTF-8"));
+    let job = "trap '' TERM; : >$0; while :; do sleep 0.1; done";
+    let output = thread::scope(|scope| {
+        let lead =
+            scope.spawn(|| midge(&["lead", "--api", api, "--wait=0", "--", "sh", "-c", job, file]));
+        eventually("the command runs", || fs::metadata(file).map_err(|error| error.to_string()));
+        assert_eq!(agent.get("/v1/leader?sleep").expect("an answer")["disruptions"], 1);
+        lead.join().expect("midge lead ends")
+    });
+    assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), PAUSED));
 }
 
 /// A step back would lengthen the lease of a leader, and a step forward would shorten the promise of a voter.

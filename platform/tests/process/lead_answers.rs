@@ -4,7 +4,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::harness::{midge, stderr, stdout, takes_less_than};
-use crate::mock_agent::{MockAgent, answer};
+use crate::mock_agent::{MockAgent, NO_ANSWER, answer};
+
+/// What `midge lead -- sh` says after a disruption.
+pub(crate) const PAUSED: &str =
+    "midge: this node no longer leads, because its machine was paused: ended `sh`\n";
 
 /// A mock agent whose node leads with a lease of 40 s, until the second request for a certificate. Then another node
 /// leads. With `returns`, this node leads again after that request.
@@ -44,7 +48,35 @@ fn command_is_killed_at_once_when_another_node_certainly_leads() {
     });
 }
 
-/// After such a pause, the agent takes its lease for valid, but no quorum confirms that.
+/// The node is cut off, so no other leader confirms anything. The pause is before SIGTERM, or after it.
+#[test]
+fn command_is_killed_at_once_when_the_agent_has_noticed_a_pause() {
+    for answers_before_pause in [0, 3] {
+        takes_less_than(Duration::from_secs(15), "the command is killed", || {
+            let (mut certificates, mut refusals) = (0, 0);
+            let agent = MockAgent::start(move |request| {
+                certificates += u32::from(request.start.contains("for="));
+                // The command has 1 s to begin to ignore SIGTERM.
+                let leads = certificates <= 10;
+                if !leads && request.start.contains("confirm=1") {
+                    return NO_ANSWER;
+                }
+                refusals += u32::from(!leads);
+                let disruptions = 5 + u32::from(refusals > answers_before_pause);
+                let rest = &leader(40_000, leads, leads)[1..];
+                answer(200, &format!("{{\"disruptions\":{disruptions},{rest}"))
+            });
+            let job = "trap '' TERM; while :; do sleep 0.1; done";
+            let start = Instant::now();
+            let output =
+                midge(&["lead", "--api", &agent.api(), "--wait", "0", "--", "sh", "-c", job]);
+            assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), PAUSED));
+            start.elapsed()
+        });
+    }
+}
+
+/// After a pause that it has not noticed, the agent takes its lease for valid, but no quorum confirms that.
 #[test]
 fn command_does_not_start_on_a_leader_without_a_quorum() {
     // In the second case, the pause is in the start delay.

@@ -33,6 +33,9 @@ pub(crate) struct Request {
 /// The status, the headers other than `Connection` and `Content-Length`, and the body.
 pub(crate) type Answer = (u16, &'static str, String);
 
+/// The connection stays open, and gets no answer.
+pub(crate) const NO_ANSWER: Answer = (0, "", String::new());
+
 pub(crate) fn answer(status: u16, body: &str) -> Answer {
     (status, "", body.into())
 }
@@ -85,11 +88,16 @@ fn serve(
     mut respond: impl FnMut(&Request) -> Answer,
     sender: &Sender<Request>,
 ) {
+    let mut waiting = Vec::new();
     for stream in listener.incoming() {
         let mut stream = stream.expect("a connection");
         // Some commands first connect without a request, to see whether an agent listens.
         let Some(request) = read_request(&stream) else { continue };
         let (status, headers, body) = respond(&request);
+        if status == NO_ANSWER.0 {
+            waiting.push(stream);
+            continue;
+        }
         let length = body.len();
         // Without `close`, a client may send its next request on this connection, and that request would be lost.
         let head = format!("HTTP/1.1 {status} Status\r\nConnection: close\r\n{headers}");

@@ -14,7 +14,8 @@ fn leader_with_a_valid_lease_says_that_it_leads() {
     let until = answer["valid_until"].as_u64().unwrap();
     assert!((before..=os::unix_ms()).contains(&until), "the time of the answer: {answer}");
     let expected = json!({"leader": "10.0.0.1:6434", "name": "node-0", "tags": {"port": "5432"},
-        "term": 1, "token": 1, "valid": "yes", "valid_until": until, "self": true, "trouble": null});
+        "term": 1, "token": 1, "valid": "yes", "valid_until": until, "disruptions": 0, "self": true,
+        "trouble": null});
     assert_eq!((status, answer), (200, expected));
     let text = world.text("/v1/leader");
     assert_eq!(
@@ -63,7 +64,7 @@ fn node_that_does_not_lead_knows_the_leader_from_gossip_and_can_ask_it() {
     );
     let (_, answer) = world.request_json("GET /v1/leader");
     let hint = json!({"leader": "10.0.0.2:6434", "name": "node-1", "tags": {}, "term": 1, "token": 1,
-        "valid": "unknown", "valid_until": null, "self": false, "trouble": null});
+        "valid": "unknown", "valid_until": null, "disruptions": 0, "self": false, "trouble": null});
     assert_eq!(answer, hint);
     for (query, most_ms) in [("confirm=1", 100), ("confirm&for=1000", 1_000)] {
         let before = os::unix_ms();
