@@ -86,7 +86,7 @@ impl<const N: usize> Node<N> {
     #[must_use]
     pub fn past(&self) -> Past {
         let council = &self.protocols.council;
-        let readings = self.claim_checks.readings_to_store(council);
+        let readings = self.claim_checks.readings.to_store(council);
         council.past(readings, self.announcements.successor_to_keep(council))
     }
 
@@ -98,7 +98,7 @@ impl<const N: usize> Node<N> {
             for founder in founders.into_iter().filter(|it| *it != NOBODY) {
                 self.protocols.council.note_mark(founder);
                 let reading = ToldClaim::inherited(founder, past.other_read_at.min(now));
-                self.claim_checks.inherit_reading(&self.protocols.council, reading);
+                self.claim_checks.readings.inherit(&self.protocols.council, reading);
             }
             if let Some(successor) = past.successor {
                 self.announcements.restore_successor(&mut self.protocols.council, now, successor);
@@ -236,7 +236,7 @@ impl<const N: usize> Node<N> {
         council.note_mark(founder);
         if founder == council.me().id && council.claimant().is_none() {
             // The store may fail right after the founding.
-            council.note_held_claim(self.claim_checks.read_at(now), 0);
+            council.note_held_claim(self.claim_checks.readings.read_at(now), 0);
         }
     }
 
@@ -247,7 +247,7 @@ impl<const N: usize> Node<N> {
     /// If the claim [shows a removal](ClaimMark::shows_removal), the council leads only in a term of the present time.
     pub fn handle_own_claim(&mut self, now: Instant, founder: u64) {
         self.note_founder_in_claim(founder);
-        let read_at = self.claim_checks.read_at(now);
+        let read_at = self.claim_checks.readings.read_at(now);
         if self.protocols.council.has_news_of_end_since(read_at) {
             // The other mark is not gone, but newer than this reading.
             return self.protocols.council.await_next_reading(now);
@@ -286,7 +286,7 @@ impl<const N: usize> Node<N> {
     /// Lets an elected node give way to the claim that a member has read in the inquiry.
     pub(super) fn judge_told_claim(&mut self, now: Instant) {
         // No driver passes such a reading to this node again.
-        if let Some(own) = self.claim_checks.inherited_reading(&self.protocols.council)
+        if let Some(own) = self.claim_checks.readings.inherited(&self.protocols.council)
             && !self.is_without_leader_and_inquiry(now)
         {
             self.protocols.council.note_told_claim(now, own);

@@ -4,15 +4,15 @@
 
 mod kept;
 mod news;
+mod readings;
 
 use heapless::Vec;
 
+use self::readings::{Origin, Readings};
 use super::Node;
 use super::protocols::{Protocols, is_live};
 use crate::address::Address;
-use crate::council::{
-    ClaimCheck, ClaimStep, Council, EndedCouncil, Message, NOBODY, Rule, ToldClaim, Voter,
-};
+use crate::council::{ClaimCheck, ClaimStep, Council, EndedCouncil, Message, Rule, Voter};
 use crate::limits::{COUNCIL_PEERS, VOTERS};
 use crate::member::{Member, Swim};
 use crate::time::{Duration, Instant};
@@ -39,27 +39,11 @@ const WARNINGS: u8 = 2 * VOTERS as u8;
 
 #[derive(Debug)]
 pub(super) struct ClaimChecks {
-    /// When the last reading of the claim by this node began.
-    read_at: Instant,
-    /// The founder in that reading; 0 = none.
-    founder: u64,
+    pub(super) readings: Readings,
     /// See [`Node::set_first_founder`].
     first_founder: u64,
     /// See [`Node::poll_first_founder`].
     told_first_founder: u64,
-    /// When the last reading ended.
-    founder_at: Instant,
-    /// That reading is from before the start of this node or a disruption, or from another member. So it may be older
-    /// than it seems.
-    is_inherited: bool,
-    /// It is from before the start of this node, or from another member.
-    is_told: bool,
-    /// This node has got it before it had a council, and has not judged it since.
-    is_before_council: bool,
-    /// The claim has named that founder at this instant or later, for certain.
-    held_since: Instant,
-    /// The reading of another founder that may be later all the same.
-    second: ToldClaim,
     /// The member that has just been told of the last reading, and not yet of the second one.
     tells_second_to: Address,
     /// When this node may tell voters of the last reading again.
@@ -101,16 +85,9 @@ pub(super) struct ClaimChecks {
 
 impl ClaimChecks {
     pub(super) const NONE: Self = Self {
-        read_at: Instant::ZERO,
-        founder: 0,
+        readings: Readings::NONE,
         first_founder: 0,
         told_first_founder: 0,
-        founder_at: Instant::ZERO,
-        is_inherited: false,
-        is_told: false,
-        is_before_council: false,
-        held_since: Instant::ZERO,
-        second: ToldClaim::NONE,
         tells_second_to: Address::NONE,
         tells_at: Instant::ZERO,
         tells_many: false,
@@ -137,8 +114,19 @@ impl ClaimChecks {
         if self.is_asking { self.next_at } else { Instant::FAR_FUTURE }
     }
 
-    pub(super) const fn note_reading(&mut self, at: Instant) {
-        self.read_at = at;
+    /// The driver has read this `founder`. `is_aged` = a disruption hides when it has begun to do so.
+    pub(super) fn note_founder(
+        &mut self,
+        council: &Council,
+        now: Instant,
+        founder: u64,
+        is_aged: bool,
+    ) {
+        let is_new = founder != self.readings.founder;
+        if self.readings.note_founder(council, now, founder, is_aged) {
+            self.tells_many |= is_new;
+            self.warnings_left = WARNINGS;
+        }
     }
 
     /// A node of the first release has sent this `message`. Such a node tells of no majority, so a voter that doubts
@@ -155,8 +143,8 @@ impl ClaimChecks {
 
     /// The last reading has completed an end check of this `council`.
     pub(super) fn note_end_check(&mut self, now: Instant, council: &Council) {
-        if !council.holds_claim(self.founder) {
-            (self.denied, self.denied_at) = (council.record().cluster, self.read_at(now));
+        if !council.holds_claim(self.readings.founder) {
+            (self.denied, self.denied_at) = (council.record().cluster, self.readings.read_at(now));
         }
     }
 
@@ -165,14 +153,9 @@ impl ClaimChecks {
         self.confirmed == cluster && self.confirmed_at > since
     }
 
-    /// When the last reading began; `now` if the driver has not said so.
-    pub(super) fn read_at(&self, now: Instant) -> Instant {
-        if self.read_at == Instant::ZERO { now } else { self.read_at }
-    }
-
     /// The last reading has named this council.
     pub(super) fn note_confirmed(&mut self, now: Instant, cluster: u64) {
-        (self.confirmed, self.confirmed_at) = (cluster, self.read_at(now));
+        (self.confirmed, self.confirmed_at) = (cluster, self.readings.read_at(now));
         (self.asked_until, self.shares_left, self.tells_at) = (Instant::ZERO, SHARES, now);
     }
 
@@ -428,34 +411,28 @@ impl<const N: usize> Node<N> {
         if !self.protocols.council.checks_end() {
             return None;
         }
-        let confirms = other.holds_claim(checks.founder);
-        if checks.read_at <= since || checks.is_told || confirms && checks.is_inherited {
+        let readings = &checks.readings;
+        let confirms = other.holds_claim(readings.founder);
+        if readings.began_at <= since
+            || readings.origin == Origin::Told
+            || confirms && readings.is_inherited()
+        {
             checks.asked_until = now + QUESTION_TIME;
             return None;
         }
         let step = if confirms { ClaimStep::Answer } else { ClaimStep::Denial };
-        Some((now.millis_since(checks.read_at), step))
+        Some((now.millis_since(readings.began_at), step))
     }
 
-    /// A reading that runs during a disruption refutes no doubt. So the next one gets its time.
-    pub(super) fn await_reading_after_disruption(&mut self, now: Instant) {
-        let council = &mut self.protocols.council;
+    /// A disruption hides the age of all readings, so none of them confirms the council any more.
+    pub(super) fn age_readings(&mut self, now: Instant) {
+        let (council, checks) = (&mut self.protocols.council, &mut self.claim_checks);
+        checks.readings.handle_disruption(council);
+        council.forget_confirmations();
+        (checks.confirmed, checks.confirmed_at) = (0, Instant::ZERO);
+        // A reading that runs during the disruption refutes no doubt. So the next one gets its time.
         if council.checks_end() && council.doubts_until().is_some() {
             council.await_next_reading(now);
         }
-    }
-
-    /// Forgets the readings that have named this council, because a disruption hides their age. They could seem later
-    /// than a reading of another member that has found the claim of the next council. Any other reading counts as
-    /// inherited.
-    pub(super) fn forget_confirmations(&mut self) {
-        let (council, checks) = (&mut self.protocols.council, &mut self.claim_checks);
-        // An outdated reading would count again.
-        if council.is_confirmed_by(checks.founder) || checks.last_reading(council).is_none() {
-            checks.founder = NOBODY;
-        }
-        (checks.is_inherited, checks.held_since) = (true, Instant::ZERO);
-        council.forget_confirmations();
-        (checks.confirmed, checks.confirmed_at) = (0, Instant::ZERO);
     }
 }

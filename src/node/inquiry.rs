@@ -171,14 +171,15 @@ impl InquiryRounds {
             self.next_at = self.next_at.max(self.began_at + INTERVAL);
             return false;
         };
-        if claim_checks.is_undecided() {
+        if claim_checks.readings.is_undecided() {
             // Neither founder may count as the result of this node's reading.
             inquiry.reading = inquiry.reading.min(Reading::UnderWay);
         }
         // A round without receivers takes no turn.
         self.tells_second ^= self.next_slot == 0;
         inquiry = claim_checks
-            .reading_to_tell(now, &protocols.council, self.tells_second)
+            .readings
+            .to_tell(now, &protocols.council, self.tells_second)
             .told_in(now, inquiry);
         (self.next_slot, self.left) = (slot + 1, self.left - 1);
         // The elected node may not reach all members. But a voter that follows must not make other voters begin anew.

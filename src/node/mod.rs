@@ -398,8 +398,7 @@ impl<const N: usize> Node<N> {
         if self.protocols.council.follows(Rule::DisruptionIsPause) {
             self.protocols.note_disruption(now);
             self.tasks.note_disruption(now);
-            self.forget_confirmations();
-            self.await_reading_after_disruption(now);
+            self.age_readings(now);
         }
         let clocks = self.protocols.clocks(now);
         match fresh_id {

@@ -59,7 +59,8 @@ impl RemovalNews {
         };
         self.sent += 1;
         // The mark may replace the council of the receiver, which then must not rise.
-        let news = claim_checks.reading_of_removal(council).told_in(now, council.removal_news(now));
+        let news =
+            claim_checks.readings.of_removal(council).told_in(now, council.removal_news(now));
         protocols.swim.start_datagram(&to, out) && leader::encode_inquiry(&news, &mut out.builder)
     }
 }

@@ -416,8 +416,12 @@ impl Cluster {
     }
 
     fn voters(&self, at: usize) -> List<u8> {
-        let voters = self.hosts[at].node.voters(self.now);
-        let mut hosts: List<u8> = voters.iter().map(|v| v.address.octets()[15]).collect();
+        Self::numbers_of(self.hosts[at].node.voters(self.now).iter().map(|it| it.address))
+    }
+
+    /// The numbers of the hosts with these addresses, in ascending order.
+    fn numbers_of(addresses: impl Iterator<Item = Address>) -> List<u8> {
+        let mut hosts: List<u8> = addresses.map(|it| it.octets()[15]).collect();
         hosts.sort_unstable();
         hosts
     }

@@ -18,12 +18,13 @@ impl<const N: usize> Node<N> {
         if self.is_reading_aged(now) {
             return;
         }
-        let (council, read_at) = (&mut self.protocols.council, self.claim_checks.read_at(now));
+        let (council, read_at) =
+            (&mut self.protocols.council, self.claim_checks.readings.read_at(now));
         if council.end_check_since().is_none_or(|since| read_at >= since) {
             council.refute_doubt(read_at);
         }
         council.note_confirmed_claim(read_at);
-        council.note_held_claim(read_at, self.claim_checks.marked_generation());
+        council.note_held_claim(read_at, self.claim_checks.readings.marked_generation());
         self.claim_checks.note_confirmed(now, council.record().cluster);
     }
 
@@ -42,14 +43,14 @@ impl<const N: usize> Node<N> {
 
     /// Whether the last reading has begun before a disruption, so that it may be older than it seems.
     pub(super) fn is_reading_aged(&self, now: Instant) -> bool {
-        self.claim_checks.read_at(now) < self.protocols.clock.disrupted_at
+        self.claim_checks.readings.read_at(now) < self.protocols.clock.disrupted_at
     }
 
     /// Call this before you pass a claim to this node. `at` is when the driver began to read it. Voters that cannot
     /// read the claim ignore the news of an end if they know of a later claim.
     pub const fn note_claim_read_at(&mut self, at: Instant) {
         self.end_news.note_sign(at, false);
-        self.claim_checks.note_reading(at);
+        self.claim_checks.readings.note_start(at);
     }
 
     /// Another member has read in the founding claim that a council has ended.

@@ -22,7 +22,7 @@ use super::pauses::{JitterBits, with_jitter};
 use super::publish::Published;
 use super::variables::{VARIABLES_BYTES, write_for_command, write_for_event};
 use super::voting::Voting;
-use super::{PROGRAM, Settings};
+use super::{PROGRAM, PROGRAM_TIME_LIMIT, Settings};
 use crate::api::events::{Events, Kind};
 use crate::child::{self, CommandLine, INPUT_BYTES, Limits, Program, Task, next_ended, reap};
 use crate::http::TextBuffer;
@@ -31,8 +31,6 @@ use crate::os::{self, Reason, Strings};
 use crate::poll::Poll;
 use crate::seeds::{Seeds, Source, Spares};
 use crate::socket::SocketPath;
-
-pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long all programs of `--on-leader` together may run after the node has left or stopped.
 const FINAL_WAIT: Duration = Duration::from_secs(10);
@@ -473,7 +471,7 @@ impl<'m> Children<'m> {
         let program = Program { command, input, variables, environment };
         let output_bytes =
             if job.is_hook() || job == Job::Seeds { LONG_OUTPUT_BYTES } else { OUTPUT_BYTES };
-        let limits = Limits { time: TIME_LIMIT, output_bytes };
+        let limits = Limits { time: PROGRAM_TIME_LIMIT, output_bytes };
         let place = &mut self.places[at];
         let started = place.task.start(&program, limits, now, poll, PROGRAM);
         if started.is_ok() {

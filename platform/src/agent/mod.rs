@@ -59,7 +59,7 @@ mod voting;
 
 use midge::council::Record;
 use midge::limits::EPOCH_END;
-use midge::{Address, Config, Instant, Node};
+use midge::{Address, Config, Duration, Instant, Node};
 
 use crate::helper;
 use crate::http::LISTENERS;
@@ -105,6 +105,9 @@ const DISK: Token = Token(4);
 const EMBEDDER: Token = Token(5);
 /// The API has this token and all greater ones.
 const API: Token = Token(6);
+
+/// The agent ends a program of its options that runs for longer.
+const PROGRAM_TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// Prepares everything that the loop needs. `memory` contains the seeds from the options, and is otherwise empty.
 /// Without an `embedder`, the agent is a process of its own, and handles signals.

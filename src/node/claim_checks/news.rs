@@ -2,7 +2,7 @@
 
 use super::ClaimChecks;
 use crate::address::Address;
-use crate::council::{ClaimCheck, ClaimMark, Council, Inquiry, NOBODY, Role, ToldClaim};
+use crate::council::{ClaimCheck, Council, Inquiry, Role, ToldClaim};
 use crate::node::Node;
 use crate::node::announcements::Announcements;
 use crate::node::inquiry::encode_inquiry;
@@ -20,61 +20,12 @@ const ASKING_TIME: Duration = Duration::from_secs(30);
 const LATE_ASKING_INTERVAL: Duration = Duration::from_secs(5);
 
 impl ClaimChecks {
-    /// The last reading.
-    pub(super) fn reading(&self) -> ToldClaim {
-        let (founder, read_at) = (self.founder, self.founder_at);
-        // An inherited reading must not count as the second one of a doubt.
-        if self.is_inherited {
-            ToldClaim::inherited(founder, read_at)
-        } else {
-            ToldClaim { founder, read_at, span_ms: read_at.millis_since(self.read_at(read_at)) }
-        }
-    }
-
-    /// The last reading, if it has found a founder, unless a later one has named the council.
-    pub(super) fn last_reading(&self, council: &Council) -> Option<ToldClaim> {
-        Some(self.reading()).filter(|it| it.founder != NOBODY && !council.is_outdated(*it))
-    }
-
-    /// The last reading, or with `prefers_second` the [other one](Self::second). One from well before the inquiry
-    /// counts only if this node knows no council that fits it: the store may have failed since.
-    pub(in crate::node) fn reading_to_tell(
-        &self,
-        now: Instant,
-        council: &Council,
-        prefers_second: bool,
-    ) -> ToldClaim {
-        if prefers_second && self.is_undecided() {
-            return self.second;
-        }
-        let counts = council.is_recent_reading(self.read_at(now))
-            || council.claimant().is_none()
-            || council.may_be_ended_by(self.founder);
-        self.last_reading(council).filter(|_| counts).unwrap_or(ToldClaim::NONE)
-    }
-
-    /// Whether this node keeps two founders.
-    pub(in crate::node) const fn is_undecided(&self) -> bool {
-        self.second.founder != NOBODY
-    }
-
-    /// The generation in the mark of the last reading; 0 = it had none.
-    pub(in crate::node) fn marked_generation(&self) -> u16 {
-        ClaimMark::in_claim(self.founder).map_or(0, ClaimMark::generation)
-    }
-
-    /// The last reading, if it has shown a removal.
-    pub(in crate::node) fn reading_of_removal(&self, council: &Council) -> ToldClaim {
-        let shows_removal = |it: &ToldClaim| ClaimMark::shows_removal(it.founder);
-        self.last_reading(council).filter(shows_removal).unwrap_or(ToldClaim::NONE)
-    }
-
     /// Whether this member still has to tell of a founder without a mark that does not fit the cluster id. The first
     /// release may have made that claim for this council. Voters that have read another one know better.
     fn has_unknown_founder(&self, council: &Council) -> bool {
         self.warnings_left > 0
-            && !council.is_marked(self.founder)
-            && council.council_of_other_founder(self.founder, true).is_some()
+            && !council.is_marked(self.readings.founder)
+            && council.council_of_other_founder(self.readings.founder, true).is_some()
     }
 
     /// Warns the voters in turn if the last reading has shown another council, or passes such a warning on. The leader
@@ -96,8 +47,9 @@ impl ClaimChecks {
         let (to, told) = if let Some(told) = council.take_told_claim() {
             (leader, told)
         } else if now >= self.tells_at
-            && (council.warns_leader_of(self.founder, term) || self.has_unknown_founder(council))
-            && let Some(told) = self.last_reading(council)
+            && (council.warns_leader_of(self.readings.founder, term)
+                || self.has_unknown_founder(council))
+            && let Some(told) = self.readings.last(council)
         {
             // The leader is the first of these voters. A voter warns only the leader.
             let voters = &announcements.latest().addresses;
@@ -144,7 +96,7 @@ impl<const N: usize> Node<N> {
         } else if self.protocols.council.may_be_ended_by(claim.founder) {
             // The clocks may have stood still while the datagram has waited.
             let aged = waited_since.map(|_| ToldClaim::inherited(claim.founder, claim.read_at));
-            self.claim_checks.inherit_reading(&self.protocols.council, aged.unwrap_or(claim));
+            self.claim_checks.readings.inherit(&self.protocols.council, aged.unwrap_or(claim));
         }
         let Protocols { council, swim, .. } = &self.protocols;
         if council.may_be_ended_by(claim.founder)
@@ -162,7 +114,7 @@ impl<const N: usize> Node<N> {
     pub fn has_read_of_replaced_leader(&self, now: Instant) -> bool {
         let known = self.announcements.known_leader(&self.protocols, now);
         known.is_some_and(|(_, term)| {
-            let (council, founder) = (&self.protocols.council, self.claim_checks.founder);
+            let (council, founder) = (&self.protocols.council, self.claim_checks.readings.founder);
             council.has_claimant(founder) && council.warns_leader_of(founder, term)
         })
     }

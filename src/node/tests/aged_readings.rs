@@ -27,7 +27,7 @@ fn read(cluster: &mut Cluster, at: usize, founder: u64) {
 /// A member tells the host at this position of a reading. Returns the founder that the host keeps.
 fn hand_over(cluster: &mut Cluster, at: usize, told: ToldClaim) -> u64 {
     let node = &mut cluster.hosts[at].node;
-    node.claim_checks.inherit_reading(&node.protocols.council, told);
+    node.claim_checks.readings.inherit(&node.protocols.council, told);
     node.past().other_founder
 }
 
@@ -157,7 +157,7 @@ fn node_tells_of_a_reading_from_before_a_disruption_as_of_an_inherited_one() {
     read(&mut cluster, NEW_MACHINE, own);
     let node = &mut cluster.hosts[NEW_MACHINE].node;
     node.handle_disruption(cluster.now, None);
-    let kept = node.claim_checks.reading_to_keep(node.council()).unwrap();
+    let kept = node.claim_checks.readings.to_keep(node.council()).unwrap();
     assert_eq!(kept, ToldClaim::inherited(own, kept.read_at));
 }
 

@@ -359,7 +359,7 @@ fn own_reading_outdates_that_of_another_member_only_if_it_has_begun_later() {
             node.note_founder_in_claim(0);
         }
         let told = ToldClaim::inherited(other, now - Duration::from_secs(1));
-        node.claim_checks.inherit_reading(&node.protocols.council, told);
+        node.claim_checks.readings.inherit(&node.protocols.council, told);
         if !is_answer_first {
             node.note_founder_in_claim(0);
         }

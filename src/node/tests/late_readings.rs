@@ -61,7 +61,7 @@ fn read_on_the_last_host(cluster: &mut Cluster, read_at: Instant) {
     let founder = ClaimMark::of(id | 5, term.next_generation().unwrap()).written_into(id);
     let at = cluster.hosts.len() - 1;
     let node = &mut cluster.hosts[at].node;
-    node.claim_checks.note_reading(read_at);
+    node.claim_checks.readings.note_start(read_at);
     node.claim_checks.note_founder(&node.protocols.council, read_at, founder, false);
 }
 
@@ -385,7 +385,7 @@ fn member_tells_of_an_old_reading_whose_mark_replaces_the_council_that_it_knows(
         node.note_claim_read_at(cluster.now);
         node.note_founder_in_claim(founder);
         let then = cluster.now + Duration::from_secs(60);
-        assert_eq!(node.claim_checks.reading_to_tell(then, node.council(), false).founder, told);
+        assert_eq!(node.claim_checks.readings.to_tell(then, node.council(), false).founder, told);
     }
 }
 

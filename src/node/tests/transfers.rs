@@ -371,9 +371,7 @@ impl Cluster {
     /// The voters in the last version of host 1. Its successor may have added others since.
     fn voters_at_stop(&self) -> List<u8> {
         let configuration = &self.hosts[0].node.council().record().state.configuration;
-        let mut hosts: List<_> = configuration.voters().map(|it| it.address.octets()[15]).collect();
-        hosts.sort_unstable();
-        hosts
+        Self::numbers_of(configuration.voters().map(|it| it.address))
     }
 
     /// The stop of host 1 ends within `ms`, and leaves these `voters`.

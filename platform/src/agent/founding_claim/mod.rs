@@ -16,7 +16,7 @@ use self::doubts::Doubts;
 use self::giving_back::{Step, may_give_back};
 use self::run::{END, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
-use super::children::TIME_LIMIT;
+use super::PROGRAM_TIME_LIMIT;
 use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
@@ -25,8 +25,8 @@ use crate::logger::say;
 const STORING_TIME: Duration = Duration::from_secs(10);
 
 /// A node founds a council only right after a run of the program that has taken this long at most, or twice as long as
-/// the run before, up to the [`TIME_LIMIT`]. An operator may have removed the claim during a longer one, because the
-/// node seemed lost.
+/// the run before, up to the [`PROGRAM_TIME_LIMIT`]. An operator may have removed the claim during a longer one,
+/// because the node seemed lost.
 const PROMPT_RUN: Duration = Duration::from_secs(5);
 
 /// How soon that has to be.
@@ -390,7 +390,7 @@ impl FoundingClaim {
     /// The run that began at `started_at` has just succeeded.
     fn note_run(&mut self, now: Instant, started_at: Instant) {
         let run_time = now.since(started_at);
-        let is_prompt = run_time <= self.run_time.times(2).clamp(PROMPT_RUN, TIME_LIMIT);
+        let is_prompt = run_time <= self.run_time.times(2).clamp(PROMPT_RUN, PROGRAM_TIME_LIMIT);
         self.may_found_until = if is_prompt { now + FOUNDING_TIME } else { Instant::ZERO };
         (self.read_at, self.run_time) = (started_at, run_time);
     }
