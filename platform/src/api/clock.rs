@@ -98,7 +98,6 @@ pub struct TrueTime<'p> {
     /// Whether the log has the warning that the `VMClock` cannot be read.
     pub(super) has_warned: bool,
     disruptions: Disruptions,
-    /// The count wraps after 255.
     disruption_count: u32,
     /// The gravest disruption since [`take_disruption`](Self::take_disruption).
     disruption: Option<Disruption>,

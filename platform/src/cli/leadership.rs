@@ -58,9 +58,9 @@ enum Topic {
 pub(super) struct Leadership {
     requests: Requests,
     topic: Topic,
-    /// These requests ask whether another node certainly leads. They may wait for seconds, so they must not hold up the
-    /// others.
-    successor: Requests,
+    /// These requests may wait for other nodes, so they must not hold up the others, which show a disruption. They ask
+    /// for the length of a lease while the command runs, and for a successor while it ends.
+    slow: Requests,
     /// The number of disruptions in the last answer.
     disruptions: u64,
     /// That number has risen since the last certificate.
@@ -81,7 +81,7 @@ impl Leadership {
         Self {
             requests: Requests::new(path),
             topic: Topic::Leader,
-            successor: Requests::new(path),
+            slow: Requests::new(path),
             disruptions: 0,
             is_disrupted: false,
             is_confirmed: false,
@@ -137,6 +137,35 @@ impl Leadership {
         }
     }
 
+    /// Handles an answer to `GET /v1/config`; returns `None` if it is malformed. No request for a certificate may be
+    /// pending: its answer would count for the new span.
+    fn handle_config(&mut self, body: &[u8]) -> Option<()> {
+        self.lease_ms = number_after(body, b"\"lease_ms\":")? as u32;
+        self.topic = Topic::LeadsFor(self.longest_span_ms());
+        self.certificates = 0;
+        Some(())
+    }
+
+    /// Reads the length of a lease again, if that is due. Call this right after a certificate.
+    fn follow_config(&mut self, now: Instant, space: &mut [u8; PAGE_BYTES]) {
+        if let Some(received) = self.slow.receive(now, space).filter(|it| it.status == 200) {
+            self.handle_config(received.body);
+        }
+        if self.certificates >= CERTIFICATES_PER_CONFIG {
+            self.send_slow_request(now, "GET /v1/config");
+        }
+    }
+
+    /// Sends a [slow](Self::slow) request that begins like this, if one is due.
+    fn send_slow_request(&mut self, now: Instant, start: &str) {
+        if self.slow.is_due(now) {
+            self.slow.next = now + INTERVAL;
+            let mut space = [0; REQUEST_BYTES];
+            // The other requests show whether the agent has ended.
+            self.slow.send(now, &start_request(&mut space, start), QUORUM_TIMEOUT + ANSWER_TIMEOUT);
+        }
+    }
+
     /// Returns what this answer says about the lease; `None` if another request has to follow first.
     fn handle_answer(&mut self, body: &mut [u8], sent_at: Moment, now: Instant) -> Option<Answer> {
         if let Some(count) = number_after(body, b"\"disruptions\":") {
@@ -157,9 +186,9 @@ impl Leadership {
             return None;
         }
         if self.topic == Topic::LeaseLength {
-            self.lease_ms = number_after(body, b"\"lease_ms\":")? as u32;
-            self.topic = Topic::LeadsFor(self.longest_span_ms());
-            self.certificates = 0;
+            self.handle_config(body)?;
+            // That answer would be older.
+            self.slow.abandon();
             self.requests.next = now;
             return None;
         }
@@ -175,9 +204,6 @@ impl Leadership {
                 let token = number_after(body, b"\"token\":")?;
                 self.is_disrupted = false;
                 self.certificates += 1;
-                if self.certificates == CERTIFICATES_PER_CONFIG {
-                    self.topic = Topic::LeaseLength;
-                }
                 // If no newer certificate comes, the command gets SIGTERM after half of the span, and has to end in the
                 // other half.
                 let certificate = Certificate::new(sent_at, span, span.scale(1, 2));
@@ -257,6 +283,9 @@ impl Lease for Leadership {
             if received.status != 200 {
                 self.handle_refusal(received.body);
             } else if let Some(answer) = self.handle_answer(received.body, received.sent_at, now) {
+                if matches!(answer, Answer::Held(..)) {
+                    self.follow_config(now, &mut space);
+                }
                 return Some(answer);
             }
         }
@@ -286,17 +315,15 @@ impl Lease for Leadership {
     }
 
     fn find_successor(&mut self, now: Instant) -> (bool, Instant) {
-        self.topic = Topic::Disruptions;
+        if mem::replace(&mut self.topic, Topic::Disruptions) != Topic::Disruptions {
+            self.requests.abandon();
+            self.slow.abandon();
+        }
         self.poll(now);
         let mut space = [0; PAGE_BYTES];
-        let received = self.successor.receive(now, &mut space);
+        let received = self.slow.receive(now, &mut space);
         let is_found = received.is_some_and(|it| it.status == 200 && names_successor(it.body));
-        if self.successor.is_due(now) {
-            self.successor.next = now + INTERVAL;
-            let mut space = [0; REQUEST_BYTES];
-            let request = start_request(&mut space, "GET /v1/leader?confirm=1");
-            self.successor.send(now, &request, QUORUM_TIMEOUT + ANSWER_TIMEOUT);
-        }
+        self.send_slow_request(now, "GET /v1/leader?confirm=1");
         // The answer to that request does not wake the guard.
         (is_found, self.requests.poll_timeout().min(now + ENDING_INTERVAL))
     }
@@ -395,17 +422,6 @@ mod tests {
         }
         assert_eq!(leadership.trouble(), TOO_LITTLE_LEFT);
         assert!(matches!(handle_answer(&mut leadership, SHORT), Some(Answer::NotHeld)));
-    }
-
-    #[test]
-    fn length_of_the_lease_is_read_again_after_some_certificates() {
-        let mut leadership =
-            Leadership { topic: Topic::LeadsFor(1_250), is_confirmed: true, ..new_leadership() };
-        for _ in 0..CERTIFICATES_PER_CONFIG {
-            assert_eq!(leadership.topic, Topic::LeadsFor(1_250));
-            assert!(matches!(handle_answer(&mut leadership, YES), Some(Answer::Held(7, _))));
-        }
-        assert_eq!(leadership.topic, Topic::LeaseLength);
     }
 
     #[test]

@@ -214,7 +214,10 @@ impl Guard<'_> {
                 let has_exited = matches!(self.shared.outcome(), Some(Outcome::Exited(_)));
                 let has_leftovers = has_exited && !self.has_got_sigterm;
                 self.shared.has_leftovers.store(has_leftovers, Ordering::Relaxed);
-                time_to_kill = self.children.terminate();
+                // A handler of SIGTERM may write something, so it must not run when its time is over.
+                if self.certificate.sigkill_at() > now {
+                    time_to_kill = self.children.terminate();
+                }
             }
             let sigkill_at = self.certificate.sigkill_at() - time_to_kill;
             let (deadline, next) = match is_ending {

@@ -3,8 +3,11 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::harness::{midge, stderr, stdout, takes_less_than};
+use crate::harness::{Running, command, midge, stderr, stdout, takes_less_than};
 use crate::mock_agent::{MockAgent, NO_ANSWER, answer};
+
+/// `midge lead` asks for the length of a lease again after this many certificates.
+const CERTIFICATES_PER_CONFIG: u32 = 16;
 
 /// What `midge lead -- sh` says after a disruption.
 pub(crate) const PAUSED: &str =
@@ -48,7 +51,8 @@ fn command_is_killed_at_once_when_another_node_certainly_leads() {
     });
 }
 
-/// The node is cut off, so no other leader confirms anything. The pause is before SIGTERM, or after it.
+/// The node is cut off, so it leaves all requests unanswered that need another node. The pause is right after the
+/// request for the length of a lease is due, and before SIGTERM or after it.
 #[test]
 fn command_is_killed_at_once_when_the_agent_has_noticed_a_pause() {
     for answers_before_pause in [0, 3] {
@@ -56,9 +60,8 @@ fn command_is_killed_at_once_when_the_agent_has_noticed_a_pause() {
             let (mut certificates, mut refusals) = (0, 0);
             let agent = MockAgent::start(move |request| {
                 certificates += u32::from(request.start.contains("for="));
-                // The command has 1 s to begin to ignore SIGTERM.
-                let leads = certificates <= 10;
-                if !leads && request.start.contains("confirm=1") {
+                let leads = certificates <= CERTIFICATES_PER_CONFIG;
+                if certificates >= CERTIFICATES_PER_CONFIG && request.start.contains("conf") {
                     return NO_ANSWER;
                 }
                 refusals += u32::from(!leads);
@@ -66,14 +69,35 @@ fn command_is_killed_at_once_when_the_agent_has_noticed_a_pause() {
                 let rest = &leader(40_000, leads, leads)[1..];
                 answer(200, &format!("{{\"disruptions\":{disruptions},{rest}"))
             });
-            let job = "trap '' TERM; while :; do sleep 0.1; done";
+            // With many processes, a handler would have time to run between SIGTERM and SIGKILL.
+            let job = "trap '' TERM; for _ in $(seq 100); do sleep 100 & done; trap 'echo ending' TERM; \
+                       while :; do wait; done";
             let start = Instant::now();
             let output =
                 midge(&["lead", "--api", &agent.api(), "--wait", "0", "--", "sh", "-c", job]);
             assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), PAUSED));
+            assert!(answers_before_pause > 0 || output.stdout.is_empty(), "{output:?}");
             start.elapsed()
         });
     }
+}
+
+/// An operator has raised the lease from 8 s to 16 s.
+#[test]
+fn length_of_the_lease_is_read_again_while_the_command_runs() {
+    let mut lease_ms = 8_000;
+    let agent = MockAgent::start(move |request| {
+        if request.start.contains("for=") {
+            lease_ms = 16_000;
+        }
+        answer(200, &leader(lease_ms, true, true))
+    });
+    let _lead =
+        Running::start(&mut command(&["lead", "--api", &agent.api(), "--", "sleep", "100"]));
+    for _ in 0..CERTIFICATES_PER_CONFIG {
+        assert_eq!(agent.next("GET /v1/leader?for=").start, "GET /v1/leader?for=5000");
+    }
+    agent.next("GET /v1/leader?for=10000");
 }
 
 /// After a pause that it has not noticed, the agent takes its lease for valid, but no quorum confirms that.
