@@ -3,6 +3,9 @@
 //! The program runs about once a minute while there is no leader, and more often at first. It also runs once when this
 //! node has learned of a council with a leader, and when `founding_claim` needs the claim for another reason, such as
 //! before this node leads or leaves.
+//!
+//! A store may refuse all writes, and still answer reads. So if a run has failed to restore the claim, the next one only
+//! reads it. Unless the claim needs that write, the reading counts as the restoration.
 
 use midge::{Duration, Instant, Node};
 
@@ -27,11 +30,20 @@ pub(super) struct ClaimCommand {
     founding_failures: u32,
     /// When a run has last failed, or could not start.
     failed_at: Instant,
+    /// The last run has failed to restore the claim.
+    has_failed_to_restore: bool,
+    /// When the last run has started that reads the claim instead of restoring it.
+    reads_instead_since: Option<Instant>,
 }
 
 impl ClaimCommand {
-    pub(super) const NEW: Self =
-        Self { runs_without_council: 0, founding_failures: 0, failed_at: Instant::ZERO };
+    pub(super) const NEW: Self = Self {
+        runs_without_council: 0,
+        founding_failures: 0,
+        failed_at: Instant::ZERO,
+        has_failed_to_restore: false,
+        reads_instead_since: None,
+    };
 
     /// Notes that this node knows a council.
     pub(super) const fn note_council(&mut self) {
@@ -61,6 +73,9 @@ impl ClaimCommand {
             Due::Now(run) => run,
         };
         let claim = &voting.claim;
+        let reads_instead = self.has_failed_to_restore && claim.may_read_instead(run);
+        self.reads_instead_since = reads_instead.then_some(now);
+        let run = if reads_instead { Run::CHECK } else { run };
         let pause = if claim.is_urgent() || node.is_shutting_down() && !claim.waits_as_voter(node) {
             SHORT_PAUSE
         } else if claim.is_outstanding()
@@ -83,11 +98,19 @@ impl ClaimCommand {
     pub(super) fn finish_run(
         &mut self,
         now: Instant,
-        result: RunResult,
+        mut result: RunResult,
         claim: &mut FoundingClaim,
         next_run: &mut Instant,
     ) {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
+        self.has_failed_to_restore = has_failed && Run::restores(result.kind);
+        if self.reads_instead_since == Some(result.started_at) {
+            let Some(restoration) = claim.as_restoration(result) else {
+                *next_run = now;
+                return;
+            };
+            result = restoration;
+        }
         claim.set_result(result);
         if has_failed {
             self.note_failure(now);

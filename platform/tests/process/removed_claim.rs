@@ -1,6 +1,7 @@
 //! An operator removes the founding claim, because the founder or all nodes are gone. Some of them may return later.
 
 use std::fs;
+use std::path::PathBuf;
 
 use midge::council::ClaimMark;
 use nix::sys::signal::Signal;
@@ -58,6 +59,48 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
         assert_eq!(store.claim().len(), 16, "{}", store.claim());
         council.check_claims();
     }
+}
+
+/// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to read.
+fn refusal_marker(store: &Store) -> PathBuf {
+    store.program().with_extension("refuses")
+}
+
+fn store_that_refuses_writes() -> Store {
+    let refuses = r#"if [ -e "$0.refuses" ] && [ -n "${MIDGE_EVENT_ID-}" ]; then exit 1; fi"#;
+    Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
+}
+
+#[test]
+fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    lose_all(&store, &mut council);
+    council.join(store.options(&hosts(1)));
+    council.leader_after(token);
+    store.wait_until_read(&council.agents[3..]);
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart_apart(3);
+    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.check_claims();
+}
+
+/// A reading that has found no claim does not count as its restoration.
+#[test]
+fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
+    let store = store_that_refuses_writes();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    let claim = store.claim();
+    lose_all(&store, &mut council);
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart(&[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
+    fs::remove_file(refusal_marker(&store)).unwrap();
+    eventually("the claim names this cluster again", || {
+        if store.claim().starts_with(&claim[..8]) { Ok(()) } else { Err(store.claim()) }
+    });
 }
 
 fn found_with_the_first_release(store: &Store) -> Council {

@@ -206,6 +206,19 @@ impl FoundingClaim {
         self.known.entry.founder == id && now < self.may_found_until
     }
 
+    /// Whether a reading may make this `run` needless. A node that gives its unused claim away has to write in any case.
+    pub(super) fn may_read_instead(&self, run: Run) -> bool {
+        Run::restores(run.kind) && !self.is_giving
+    }
+
+    /// The result that a restoration would have had instead of this `reading`; `None` if it would have written.
+    pub(super) fn as_restoration(&self, reading: RunResult) -> Option<RunResult> {
+        let needs_write = reading.answer.is_ok_and(|it| {
+            it.entry == NO_ENTRY || it.entry == self.known.entry && self.known.is_outdated()
+        });
+        (!needs_write).then_some(RunResult { kind: RESTORE, ..reading })
+    }
+
     /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store
     /// last. So if the first answer was news, a different second one counts only if it shows a later generation.
     /// Otherwise a new run decides.

@@ -26,11 +26,16 @@ impl Run {
     /// Reads the entry, and whether the program can replace it.
     pub(super) const READ: Self = Self { kind: READ, new_entry: None, replaces: NO_ENTRY };
     /// Only reads the entry.
-    pub(super) const CHECK: Self = Self { kind: CHECK, ..Self::READ };
+    pub(in crate::agent) const CHECK: Self = Self { kind: CHECK, ..Self::READ };
 
     /// Whether a run of this kind writes nothing.
     pub(in crate::agent) fn only_reads(kind: &str) -> bool {
         matches!(kind, READ | CHECK)
+    }
+
+    /// Whether a run of this kind writes the claim of this node's council if that is missing or outdated.
+    pub(in crate::agent) fn restores(kind: &str) -> bool {
+        kind == RESTORE
     }
 
     /// Whether a run of this kind may write the id of this node.
