@@ -49,6 +49,8 @@ enum Topic {
     LeaseLength,
     /// Whether this node leads for this many more milliseconds.
     LeadsFor(u32),
+    /// Whether this node still leads, although too little of its lease was left. The next question is `LeadsFor`.
+    StillLeader,
     /// How many disruptions the agent has noticed. This is the only question while the command ends.
     Disruptions,
 }
@@ -99,7 +101,7 @@ impl Leadership {
         match self.topic {
             Topic::CouncilAge => request.push(b"status"),
             Topic::LeaseLength => request.push(b"config"),
-            Topic::Leader | Topic::Disruptions => request.push(b"leader"),
+            Topic::Leader | Topic::StillLeader | Topic::Disruptions => request.push(b"leader"),
             Topic::Confirmation => request.push(b"leader?confirm=1"),
             Topic::LeadsFor(ms) => {
                 request.push(b"leader?for=");
@@ -146,14 +148,22 @@ impl Leadership {
         Some(())
     }
 
-    /// Reads the length of a lease again, if that is due. Call this right after a certificate.
-    fn follow_config(&mut self, now: Instant, space: &mut [u8; PAGE_BYTES]) {
-        if let Some(received) = self.slow.receive(now, space).filter(|it| it.status == 200) {
+    /// Sends the next request, and reads the length of a lease again beside it if that is due.
+    fn send_requests(&mut self, now: Instant, space: &mut [u8; PAGE_BYTES]) -> Option<Answer> {
+        let needs_length = matches!(self.topic, Topic::LeadsFor(_));
+        // This also frees a descriptor, which the next request may need.
+        if self.topic != Topic::Disruptions
+            && let Some(received) = self.slow.receive(now, space)
+            && received.status == 200
+            && needs_length
+        {
             self.handle_config(received.body);
         }
-        if self.certificates >= CERTIFICATES_PER_CONFIG {
+        let answer = self.send_request(now);
+        if needs_length && self.certificates >= CERTIFICATES_PER_CONFIG {
             self.send_slow_request(now, "GET /v1/config");
         }
+        answer
     }
 
     /// Sends a [slow](Self::slow) request that begins like this, if one is due.
@@ -194,7 +204,7 @@ impl Leadership {
         }
         let leads = says_yes(body);
         // The agent may refuse the confirmation again and again. A plain "yes" in between must not hide that.
-        if leads && self.topic != Topic::Leader {
+        if leads && !matches!(self.topic, Topic::Leader | Topic::StillLeader) {
             self.trouble.clear();
         }
         match self.topic {
@@ -208,6 +218,12 @@ impl Leadership {
                 // other half.
                 let certificate = Certificate::new(sent_at, span, span.scale(1, 2));
                 return Some(Answer::Held(token, certificate));
+            }
+            // An operator may have shortened the lease.
+            Topic::StillLeader if leads && self.is_confirmed => {
+                self.topic = Topic::LeadsFor(self.longest_span_ms());
+                (self.certificates, self.requests.next) = (CERTIFICATES_PER_CONFIG, now);
+                return None;
             }
             _ if leads => {
                 self.is_confirmed |= self.topic == Topic::Confirmation;
@@ -224,7 +240,7 @@ impl Leadership {
                     self.topic = Topic::LeadsFor(less);
                     self.requests.next = now;
                 } else {
-                    self.topic = Topic::Leader;
+                    self.topic = Topic::StillLeader;
                     set_trouble(&mut self.trouble, Some(TOO_LITTLE_LEFT));
                 }
                 return None;
@@ -283,13 +299,10 @@ impl Lease for Leadership {
             if received.status != 200 {
                 self.handle_refusal(received.body);
             } else if let Some(answer) = self.handle_answer(received.body, received.sent_at, now) {
-                if matches!(answer, Answer::Held(..)) {
-                    self.follow_config(now, &mut space);
-                }
                 return Some(answer);
             }
         }
-        if self.requests.is_due(now) { self.send_request(now) } else { None }
+        if self.requests.is_due(now) { self.send_requests(now, &mut space) } else { None }
     }
 
     fn poll_timeout(&self) -> Instant {
@@ -412,7 +425,7 @@ mod tests {
         let mut leadership =
             Leadership { topic: Topic::LeadsFor(1_250), lease_ms: 2_000, ..new_leadership() };
         for less in
-            [Topic::LeadsFor(936), Topic::LeadsFor(702), Topic::LeadsFor(525), Topic::Leader]
+            [Topic::LeadsFor(936), Topic::LeadsFor(702), Topic::LeadsFor(525), Topic::StillLeader]
         {
             assert!(
                 handle_answer(&mut leadership, SHORT).is_none(),

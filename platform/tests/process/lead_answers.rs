@@ -2,8 +2,9 @@
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use std::{iter, mem};
 
-use crate::harness::{Running, command, midge, stderr, stdout, takes_less_than};
+use crate::harness::{Running, command, eventually, midge, stderr, stdout, takes_less_than};
 use crate::mock_agent::{MockAgent, NO_ANSWER, answer};
 
 /// `midge lead` asks for the length of a lease again after this many certificates.
@@ -98,6 +99,43 @@ fn length_of_the_lease_is_read_again_while_the_command_runs() {
         assert_eq!(agent.next("GET /v1/leader?for=").start, "GET /v1/leader?for=5000");
     }
     agent.next("GET /v1/leader?for=10000");
+}
+
+/// An operator has shortened the lease from 40 s to 4 s, so the agent refuses each request for a quarter of the old one.
+/// The first request for the new length gets no answer. It must not hold up the others, which would show a pause.
+#[test]
+fn shorter_lease_is_read_beside_the_other_requests() {
+    let (mut lease_ms, mut has_hung) = (40_000, false);
+    let agent = MockAgent::start(move |request| {
+        let asked = request.start.split_once("for=").and_then(|(_, ms)| ms.parse::<u32>().ok());
+        if request.start.contains("config")
+            && lease_ms == 4_000
+            && !mem::replace(&mut has_hung, true)
+        {
+            return NO_ANSWER;
+        }
+        let body = match asked {
+            Some(ms) if ms > lease_ms => {
+                r#"{"valid":"no","self":true,"trouble":"not so long"}"#.into()
+            }
+            _ => leader(lease_ms, true, true),
+        };
+        if asked.is_some() {
+            lease_ms = 4_000;
+        }
+        answer(200, &body)
+    });
+    let _lead =
+        Running::start(&mut command(&["lead", "--api", &agent.api(), "--", "sleep", "100"]));
+    agent.next("GET /v1/leader?for=25000");
+    let starts = iter::repeat_with(|| agent.next("GET ").start);
+    let before: Vec<_> = starts.take_while(|it| it != "GET /v1/config").collect();
+    assert!(before.iter().all(|it| it.starts_with("GET /v1/leader")), "{before:?}");
+    assert!(before.iter().filter(|it| it.ends_with("for=25000")).count() > 1, "{before:?}");
+    eventually("midge asks for a part of the new lease", || {
+        let start = agent.next("GET /v1/leader?for=").start;
+        if start.ends_with("for=2500") { Ok(()) } else { Err(start) }
+    });
 }
 
 /// After a pause that it has not noticed, the agent takes its lease for valid, but no quorum confirms that.
