@@ -5,7 +5,7 @@
 //! before this node leads or leaves.
 //!
 //! A store may refuse all writes, and still answer reads. So if a run has failed to restore the claim, the next one only
-//! reads it. Unless the claim needs that write, the reading counts as the restoration.
+//! reads it.
 
 use midge::{Duration, Instant, Node};
 
@@ -105,11 +105,7 @@ impl ClaimCommand {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
         self.has_failed_to_restore = has_failed && Run::restores(result.kind);
         if self.reads_instead_since == Some(result.started_at) {
-            let Some(restoration) = claim.as_restoration(result) else {
-                *next_run = now;
-                return;
-            };
-            result = restoration;
+            result = result.instead_of_restoration();
         }
         claim.set_result(result);
         if has_failed {

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use midge::council::ClaimMark;
 use nix::sys::signal::Signal;
 
-use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store, marked_claim};
+use crate::claim_store::{
+    KEEPING_COMMAND, REPLACING_COMMAND, Store, claim_of_recovery, marked_claim,
+};
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, replace_file, run, stdout};
 use crate::marked_claim::{cluster_id, own_claim};
@@ -84,6 +86,21 @@ fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
     council.restart_apart(3);
     council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
     council.check_claims();
+}
+
+/// The recovered cluster could not mark the claim before the lost voter returned.
+#[test]
+fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
+    let store = store_that_refuses_writes();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    let token = council.leader_after(0).token;
+    council.agents[0].crash();
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart(&[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
+    store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
 }
 
 /// A reading that has found no claim does not count as its restoration.

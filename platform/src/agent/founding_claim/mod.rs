@@ -9,15 +9,15 @@ mod run;
 mod tests;
 
 use log::Level;
-use midge::council::{ClaimMark, Constants};
+use midge::council::{ClaimMark, Constants, Council};
 use midge::{Duration, Instant, Node};
 
 use self::doubts::Doubts;
 use self::giving_back::{Step, may_give_back};
-use self::run::{END, FOUND, RESTORE};
+use self::run::{END, FALLBACK, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
 use super::PROGRAM_TIME_LIMIT;
-use super::claim_entry::{Entry, NO_ENTRY};
+use super::claim_entry::{Answer, Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
@@ -211,12 +211,31 @@ impl FoundingClaim {
         Run::restores(run.kind) && !self.is_giving
     }
 
-    /// The result that a restoration would have had instead of this `reading`; `None` if it would have written.
-    pub(super) fn as_restoration(&self, reading: RunResult) -> Option<RunResult> {
-        let needs_write = reading.answer.is_ok_and(|it| {
-            it.entry == NO_ENTRY || it.entry == self.known.entry && self.known.is_outdated()
-        });
-        (!needs_write).then_some(RunResult { kind: RESTORE, ..reading })
+    /// Whether this is a [`FALLBACK`] that cannot replace the restoration: the entry needs a write, or only confirms the
+    /// `council`. A store that refuses writes may have kept a recovered council from marking the entry, too.
+    fn is_useless_fallback(&self, result: &RunResult, council: &Council) -> bool {
+        let (FALLBACK, Ok(Answer { entry, .. })) = (result.kind, result.answer) else {
+            return false;
+        };
+        let is_replaced = council.has_vote() && entry.replaces(council.mark());
+        entry == NO_ENTRY
+            || entry == self.known.entry && self.known.is_outdated()
+            || council.holds_claim(entry.founder)
+                && !is_replaced
+                && !ClaimMark::shows_removal(entry.founder)
+    }
+
+    /// Returns the result of the last run if it counts, and whether the program has to run again because it does not.
+    fn take_result<const N: usize>(&mut self, node: &Node<N>) -> (Option<RunResult>, bool) {
+        match self.result.take() {
+            Some(it)
+                if it.needs_repeating(node) || self.is_useless_fallback(&it, node.council()) =>
+            {
+                (None, true)
+            }
+            Some(it) if it.kind == FALLBACK => (Some(RunResult { kind: RESTORE, ..it }), false),
+            result => (result, false),
+        }
     }
 
     /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store
@@ -343,8 +362,7 @@ impl FoundingClaim {
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
-        let is_discarded = self.result.take_if(|it| it.needs_repeating(node)).is_some();
-        let result = self.result.take();
+        let (result, is_discarded) = self.take_result(node);
         let is_too_early =
             result.is_some_and(|it| it.answer.is_ok() && it.started_at < council_since);
         match &result {

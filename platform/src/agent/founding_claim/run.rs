@@ -11,6 +11,9 @@ pub(super) const CHECK: &str = "bootstrap_check";
 pub(super) const RESTORE: &str = "bootstrap_restore";
 pub(super) const END: &str = "bootstrap_end";
 
+/// The kind in the result of a [`CHECK`] that has run because a [`RESTORE`] had failed. No program sees it.
+pub(super) const FALLBACK: &str = "fallback";
+
 /// What the program has to do when it runs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::agent) struct Run {
@@ -55,6 +58,11 @@ pub(in crate::agent) struct RunResult {
 }
 
 impl RunResult {
+    /// The result of a run that has only read the claim, because the one before had failed to restore it.
+    pub(in crate::agent) const fn instead_of_restoration(self) -> Self {
+        Self { kind: if self.answer.is_ok() { FALLBACK } else { RESTORE }, ..self }
+    }
+
     /// Whether the answer is of no use, because a disruption hides its age. The last node only needs to know that its
     /// replacement has run.
     pub(super) fn needs_repeating<const N: usize>(&self, node: &Node<N>) -> bool {
