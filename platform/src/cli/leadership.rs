@@ -70,6 +70,9 @@ pub(super) struct Leadership {
     /// A quorum has confirmed the leadership for the next start of the command.
     is_confirmed: bool,
     lease_ms: u32,
+    /// The shortest time that a request asks for: a quarter of a lease. A longer lease counts only when the agent has
+    /// granted that much of it, because the voters may need seconds to store the change.
+    shortest_span_ms: u32,
     /// The agent has learned of its council at this instant, or earlier.
     council_known_since: Instant,
     /// The number of certificates since `lease_ms` was read.
@@ -88,6 +91,7 @@ impl Leadership {
             is_disrupted: false,
             is_confirmed: false,
             lease_ms: 0,
+            shortest_span_ms: 0,
             council_known_since: Instant::ZERO,
             certificates: 0,
             trouble: heapless::String::new(),
@@ -143,6 +147,7 @@ impl Leadership {
     /// pending: its answer would count for the new span.
     fn handle_config(&mut self, body: &[u8]) -> Option<()> {
         self.lease_ms = number_after(body, b"\"lease_ms\":")? as u32;
+        self.shortest_span_ms = self.shortest_span_ms.min(self.lease_ms / 4);
         self.topic = Topic::LeadsFor(self.longest_span_ms());
         self.certificates = 0;
         Some(())
@@ -197,6 +202,7 @@ impl Leadership {
         }
         if self.topic == Topic::LeaseLength {
             self.handle_config(body)?;
+            self.shortest_span_ms = self.lease_ms / 4;
             // That answer would be older.
             self.slow.abandon();
             self.requests.next = now;
@@ -212,6 +218,9 @@ impl Leadership {
                 // The agent has already allowed for the drift of the clock, so the whole span counts.
                 let span = Duration::from_millis(ms.into());
                 let token = number_after(body, b"\"token\":")?;
+                if ms >= self.lease_ms / 4 {
+                    self.shortest_span_ms = self.lease_ms / 4;
+                }
                 self.is_disrupted = false;
                 self.certificates += 1;
                 // If no newer certificate comes, the command gets SIGTERM after half of the span, and has to end in the
@@ -233,10 +242,10 @@ impl Leadership {
                 return None;
             }
             // This node leads, but its lease may end within `ms`, for example because a heartbeat was lost. So the next
-            // request asks for less time, but for at least a quarter of a lease.
+            // request asks for less time.
             Topic::LeadsFor(ms) if contains(body, b"\"self\":true,") => {
                 let less = ms / 4 * 3;
-                if less >= self.lease_ms / 4 {
+                if less >= self.shortest_span_ms {
                     self.topic = Topic::LeadsFor(less);
                     self.requests.next = now;
                 } else {
@@ -375,6 +384,13 @@ mod tests {
         Leadership::new(SocketPaths::given("/nowhere").first)
     }
 
+    fn leading_with_lease(ms: u32) -> Leadership {
+        let mut leadership =
+            Leadership { topic: Topic::LeaseLength, is_confirmed: true, ..new_leadership() };
+        handle_answer(&mut leadership, &format!("\"lease_ms\":{ms}"));
+        leadership
+    }
+
     const YES: &str = r#""valid":"yes","valid_until":1,"self":true,"trouble":null"#;
     const UNSURE: &str = r#""valid":"unknown","valid_until":null,"self":true,"trouble":null"#;
     const SHORT: &str = r#""valid":"no","valid_until":null,"self":true,"trouble":"not so long""#;
@@ -422,8 +438,7 @@ mod tests {
 
     #[test]
     fn next_request_asks_for_less_time_if_the_lease_may_end_earlier() {
-        let mut leadership =
-            Leadership { topic: Topic::LeadsFor(1_250), lease_ms: 2_000, ..new_leadership() };
+        let mut leadership = leading_with_lease(2_000);
         for less in
             [Topic::LeadsFor(936), Topic::LeadsFor(702), Topic::LeadsFor(525), Topic::StillLeader]
         {
@@ -435,6 +450,23 @@ mod tests {
         }
         assert_eq!(leadership.trouble(), TOO_LITTLE_LEFT);
         assert!(matches!(handle_answer(&mut leadership, SHORT), Some(Answer::NotHeld)));
+    }
+
+    #[test]
+    fn longer_lease_limits_the_requests_only_when_the_agent_has_granted_a_part_of_it() {
+        for (is_granted, lease_ms) in [(false, 1_000), (true, 30_000)] {
+            let mut leadership = leading_with_lease(1_000);
+            leadership.handle_config(br#"{"lease_ms":30000}"#);
+            if is_granted {
+                handle_answer(&mut leadership, YES);
+            }
+            let mut shortest_ms = 0;
+            while let Topic::LeadsFor(ms) = leadership.topic {
+                shortest_ms = ms;
+                handle_answer(&mut leadership, SHORT);
+            }
+            assert!((lease_ms / 4..lease_ms / 3).contains(&shortest_ms), "{shortest_ms} ms");
+        }
     }
 
     #[test]
