@@ -4,8 +4,8 @@
 //! node has learned of a council with a leader, and when `founding_claim` needs the claim for another reason, such as
 //! before this node leads or leaves.
 //!
-//! A store may refuse all writes, and still answer reads. So if a run has failed to restore the claim, the next one only
-//! reads it.
+//! A store may refuse all writes, and still answer reads. So if a run has failed to restore the claim, or to show that it
+//! can replace it, the next one only reads it.
 
 use midge::{Duration, Instant, Node};
 
@@ -30,9 +30,9 @@ pub(super) struct ClaimCommand {
     founding_failures: u32,
     /// When a run has last failed, or could not start.
     failed_at: Instant,
-    /// The last run has failed to restore the claim.
-    has_failed_to_restore: bool,
-    /// When the last run has started that reads the claim instead of restoring it.
+    /// The last run has failed, perhaps only because it had to write.
+    has_failed_to_write: bool,
+    /// When the last run has started that only reads the claim for that reason.
     reads_instead_since: Option<Instant>,
 }
 
@@ -41,7 +41,7 @@ impl ClaimCommand {
         runs_without_council: 0,
         founding_failures: 0,
         failed_at: Instant::ZERO,
-        has_failed_to_restore: false,
+        has_failed_to_write: false,
         reads_instead_since: None,
     };
 
@@ -73,7 +73,7 @@ impl ClaimCommand {
             Due::Now(run) => run,
         };
         let claim = &voting.claim;
-        let reads_instead = self.has_failed_to_restore && claim.may_read_instead(run);
+        let reads_instead = self.has_failed_to_write && claim.may_read_instead(run);
         self.reads_instead_since = reads_instead.then_some(now);
         let run = if reads_instead { Run::CHECK } else { run };
         let pause = if claim.is_urgent() || node.is_shutting_down() && !claim.waits_as_voter(node) {
@@ -103,9 +103,9 @@ impl ClaimCommand {
         next_run: &mut Instant,
     ) {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
-        self.has_failed_to_restore = has_failed && Run::restores(result.kind);
+        self.has_failed_to_write = has_failed && Run::has_fallback(result.kind);
         if self.reads_instead_since == Some(result.started_at) {
-            result = result.instead_of_restoration();
+            result = result.as_fallback();
         }
         claim.set_result(result);
         if has_failed {

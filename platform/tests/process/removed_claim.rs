@@ -63,13 +63,14 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
     }
 }
 
-/// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to read.
+/// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
 fn refusal_marker(store: &Store) -> PathBuf {
     store.program().with_extension("refuses")
 }
 
 fn store_that_refuses_writes() -> Store {
-    let refuses = r#"if [ -e "$0.refuses" ] && [ -n "${MIDGE_EVENT_ID-}" ]; then exit 1; fi"#;
+    let refuses =
+        r#"if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi"#;
     Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
 }
 
@@ -101,6 +102,41 @@ fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
     council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
     council.agents[0].wait_for_log(&["former_cluster=ended"]);
+}
+
+#[test]
+fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_log(&["event=command_failed", "for=bootstrap_read"]);
+    let other = marked_claim("8123456789abcdef", council.leader_after(0).token);
+    store.put_claim(&other);
+    council.agents[0].wait_for_end();
+    assert_eq!(store.claim(), other);
+}
+
+/// The member has read the claim of an earlier cluster, and tells the voter of it after a power cut.
+#[test]
+fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    store.put_claim("81234567ff000d68");
+    let mut options = store.options(&hosts(2));
+    let founder = options.split_off(1);
+    let mut council = Council::start(options);
+    council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_end();
+    store.remove_claim();
+    council.join(founder);
+    let token = council.leader_after(0).token;
+    store.wait_until_read(&council.agents[1..]);
+    council.agents[1].crash();
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart(&[0, 1]);
+    council.leader_after(token);
 }
 
 /// A reading that has found no claim does not count as its restoration.

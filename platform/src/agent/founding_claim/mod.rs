@@ -9,12 +9,12 @@ mod run;
 mod tests;
 
 use log::Level;
-use midge::council::{ClaimMark, Constants, Council};
+use midge::council::{ClaimMark, Constants};
 use midge::{Duration, Instant, Node};
 
 use self::doubts::Doubts;
 use self::giving_back::{Step, may_give_back};
-use self::run::{END, FALLBACK, FOUND, RESTORE};
+use self::run::{END, FALLBACK, FOUND, READ, RESTORE};
 pub(super) use self::run::{Run, RunResult};
 use super::PROGRAM_TIME_LIMIT;
 use super::claim_entry::{Answer, Entry, NO_ENTRY};
@@ -208,34 +208,48 @@ impl FoundingClaim {
 
     /// Whether a reading may make this `run` needless. A node that gives its unused claim away has to write in any case.
     pub(super) fn may_read_instead(&self, run: Run) -> bool {
-        Run::restores(run.kind) && !self.is_giving
-    }
-
-    /// Whether this is a [`FALLBACK`] that cannot replace the restoration: the entry needs a write, or only confirms the
-    /// `council`. A store that refuses writes may have kept a recovered council from marking the entry, too.
-    fn is_useless_fallback(&self, result: &RunResult, council: &Council) -> bool {
-        let (FALLBACK, Ok(Answer { entry, .. })) = (result.kind, result.answer) else {
-            return false;
-        };
-        let is_replaced = council.has_vote() && entry.replaces(council.mark());
-        entry == NO_ENTRY
-            || entry == self.known.entry && self.known.is_outdated()
-            || council.holds_claim(entry.founder)
-                && !is_replaced
-                && !ClaimMark::shows_removal(entry.founder)
+        Run::has_fallback(run.kind) && !self.is_giving
     }
 
     /// Returns the result of the last run if it counts, and whether the program has to run again because it does not.
-    fn take_result<const N: usize>(&mut self, node: &Node<N>) -> (Option<RunResult>, bool) {
-        match self.result.take() {
-            Some(it)
-                if it.needs_repeating(node) || self.is_useless_fallback(&it, node.council()) =>
-            {
-                (None, true)
+    fn take_result<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &Node<N>,
+    ) -> (Option<RunResult>, bool) {
+        let Some(result) = self.result.take() else { return (None, false) };
+        let counted = match (result.kind, result.answer) {
+            _ if result.needs_repeating(node) => None,
+            (FALLBACK, Ok(Answer { entry, .. })) => {
+                let kind = if self.step == Step::Read { READ } else { RESTORE };
+                let answer = Ok(Answer { entry, can_replace: false });
+                self.counts_as_fallback(now, node, entry).then_some(RunResult {
+                    kind,
+                    answer,
+                    ..result
+                })
             }
-            Some(it) if it.kind == FALLBACK => (Some(RunResult { kind: RESTORE, ..it }), false),
-            result => (result, false),
-        }
+            _ => Some(result),
+        };
+        (counted, counted.is_none())
+    }
+
+    /// Whether a [`FALLBACK`] that has read this `entry` replaces the run that has failed. It does not if the entry
+    /// needs a write. Nor does it confirm the council, unless that is in doubt: the store may have refused the mark of
+    /// a recovered council, too.
+    fn counts_as_fallback<const N: usize>(
+        &self,
+        now: Instant,
+        node: &Node<N>,
+        entry: Entry,
+    ) -> bool {
+        let council = node.council();
+        let needs_write =
+            entry == NO_ENTRY || entry == self.known.entry && self.known.is_outdated();
+        let is_replaced = council.has_vote() && entry.replaces(council.mark());
+        let is_own = council.holds_claim(entry.founder) && !is_replaced;
+        let is_news = ClaimMark::shows_removal(entry.founder) || node.doubts_end(now);
+        !needs_write && (!is_own || is_news && self.step != Step::Read)
     }
 
     /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store
@@ -362,7 +376,7 @@ impl FoundingClaim {
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
-        let (result, is_discarded) = self.take_result(node);
+        let (result, is_discarded) = self.take_result(now, node);
         let is_too_early =
             result.is_some_and(|it| it.answer.is_ok() && it.started_at < council_since);
         match &result {

@@ -11,7 +11,7 @@ pub(super) const CHECK: &str = "bootstrap_check";
 pub(super) const RESTORE: &str = "bootstrap_restore";
 pub(super) const END: &str = "bootstrap_end";
 
-/// The kind in the result of a [`CHECK`] that has run because a [`RESTORE`] had failed. No program sees it.
+/// The kind in the result of a [`CHECK`] that has run after a failed [`RESTORE`] or [`READ`]. No program sees it.
 pub(super) const FALLBACK: &str = "fallback";
 
 /// What the program has to do when it runs next.
@@ -36,9 +36,9 @@ impl Run {
         matches!(kind, READ | CHECK)
     }
 
-    /// Whether a run of this kind writes the claim of this node's council if that is missing or outdated.
-    pub(in crate::agent) fn restores(kind: &str) -> bool {
-        kind == RESTORE
+    /// Whether a run of this kind may fail only because the store refuses writes, although a reading would be news.
+    pub(in crate::agent) fn has_fallback(kind: &str) -> bool {
+        matches!(kind, RESTORE | READ)
     }
 
     /// Whether a run of this kind may write the id of this node.
@@ -58,8 +58,8 @@ pub(in crate::agent) struct RunResult {
 }
 
 impl RunResult {
-    /// The result of a run that has only read the claim, because the one before had failed to restore it.
-    pub(in crate::agent) const fn instead_of_restoration(self) -> Self {
+    /// The result of a run that has only read the claim, because the one before had failed.
+    pub(in crate::agent) const fn as_fallback(self) -> Self {
         Self { kind: if self.answer.is_ok() { FALLBACK } else { RESTORE }, ..self }
     }
 
