@@ -64,13 +64,15 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
 }
 
 /// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
+/// For the node whose address is in the file, it always fails.
 fn refusal_marker(store: &Store) -> PathBuf {
     store.program().with_extension("refuses")
 }
 
 fn store_that_refuses_writes() -> Store {
-    let refuses =
-        r#"if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi"#;
+    let refuses = r#"
+if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi
+if grep -qsxF "$MIDGE_EVENT_ADDR" "$0.refuses"; then exit 1; fi"#;
     Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
 }
 
@@ -118,7 +120,8 @@ fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
     assert_eq!(store.claim(), other);
 }
 
-/// The member has read the claim of an earlier cluster, and tells the voter of it after a power cut.
+/// The member has read the claim of an earlier cluster, and tells the voter of it after a power cut. Only the voter
+/// reaches the store.
 #[test]
 fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
     let store = store_that_refuses_writes();
@@ -134,8 +137,9 @@ fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
     let token = council.leader_after(0).token;
     store.wait_until_read(&council.agents[1..]);
     council.agents[1].crash();
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(refusal_marker(&store), council.agents[0].addr()).unwrap();
     council.restart(&[0, 1]);
+    council.agents[1].wait_for_log(&["former_cluster=doubted"]);
     council.leader_after(token);
 }
 
