@@ -3,13 +3,10 @@
 //! The program runs about once a minute while there is no leader, and more often at first. It also runs once when this
 //! node has learned of a council with a leader, and when `founding_claim` needs the claim for another reason, such as
 //! before this node leads or leaves.
-//!
-//! A store may refuse all writes, and still answer reads. So if a run has failed to restore the claim, or to show that it
-//! can replace it, the next one only reads it.
 
 use midge::{Duration, Instant, Node};
 
-use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
+use super::founding_claim::{Due, Fallbacks, FoundingClaim, Run, RunResult};
 use super::pauses::{ASK_PAUSE, JitterBits, doubling_pause, with_jitter};
 use super::voting::Voting;
 
@@ -30,10 +27,7 @@ pub(super) struct ClaimCommand {
     founding_failures: u32,
     /// When a run has last failed, or could not start.
     failed_at: Instant,
-    /// The last run has failed, perhaps only because it had to write.
-    has_failed_to_write: bool,
-    /// When the last run has started that only reads the claim for that reason.
-    reads_instead_since: Option<Instant>,
+    fallbacks: Fallbacks,
 }
 
 impl ClaimCommand {
@@ -41,8 +35,7 @@ impl ClaimCommand {
         runs_without_council: 0,
         founding_failures: 0,
         failed_at: Instant::ZERO,
-        has_failed_to_write: false,
-        reads_instead_since: None,
+        fallbacks: Fallbacks::NONE,
     };
 
     /// Notes that this node knows a council.
@@ -73,9 +66,11 @@ impl ClaimCommand {
             Due::Now(run) => run,
         };
         let claim = &voting.claim;
-        let reads_instead = self.has_failed_to_write && claim.may_read_instead(run);
-        self.reads_instead_since = reads_instead.then_some(now);
-        let run = if reads_instead { Run::CHECK } else { run };
+        let run = if claim.allows_fallback() {
+            self.fallbacks.choose(now, run, node.inquires_since())
+        } else {
+            run
+        };
         let pause = if claim.is_urgent() || node.is_shutting_down() && !claim.waits_as_voter(node) {
             SHORT_PAUSE
         } else if claim.is_outstanding()
@@ -98,16 +93,12 @@ impl ClaimCommand {
     pub(super) fn finish_run(
         &mut self,
         now: Instant,
-        mut result: RunResult,
+        result: RunResult,
         claim: &mut FoundingClaim,
         next_run: &mut Instant,
     ) {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
-        self.has_failed_to_write = has_failed && Run::has_fallback(result.kind);
-        if self.reads_instead_since == Some(result.started_at) {
-            result = result.as_fallback();
-        }
-        claim.set_result(result);
+        claim.set_result(self.fallbacks.note_result(result));
         if has_failed {
             self.note_failure(now);
         }

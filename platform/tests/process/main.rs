@@ -54,6 +54,7 @@ mod names;
 mod nameserver;
 mod page;
 mod pauses;
+mod refused_writes;
 mod removed_claim;
 mod restored_claim;
 mod scaled_to_zero;

@@ -1,21 +1,18 @@
 //! An operator removes the founding claim, because the founder or all nodes are gone. Some of them may return later.
 
 use std::fs;
-use std::path::PathBuf;
 
 use midge::council::ClaimMark;
 use nix::sys::signal::Signal;
 
-use crate::claim_store::{
-    KEEPING_COMMAND, REPLACING_COMMAND, Store, claim_of_recovery, marked_claim,
-};
+use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, now_us};
 use crate::harness::{Agent, Options, eventually, released, replace_file, run, stdout};
 use crate::marked_claim::{cluster_id, own_claim};
 use crate::scaled_to_zero::{join_next_cluster, leave_all, wait_for_three_voters};
 
 /// All nodes fail. The operator waits until the last lease has ended, and removes the claim.
-fn lose_all(store: &Store, council: &mut Council) {
+pub(crate) fn lose_all(store: &Store, council: &mut Council) {
     council.agents.iter_mut().for_each(Agent::crash);
     let lease_end_us = council.claims().iter().map(|claim| claim.until_us).max();
     eventually("the last lease has ended", || {
@@ -61,103 +58,6 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
         assert_eq!(store.claim().len(), 16, "{}", store.claim());
         council.check_claims();
     }
-}
-
-/// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
-/// For the node whose address is in the file, it always fails.
-fn refusal_marker(store: &Store) -> PathBuf {
-    store.program().with_extension("refuses")
-}
-
-fn store_that_refuses_writes() -> Store {
-    let refuses = r#"
-if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi
-if grep -qsxF "$MIDGE_EVENT_ADDR" "$0.refuses"; then exit 1; fi"#;
-    Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
-}
-
-#[test]
-fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
-    let store = store_that_refuses_writes();
-    let mut council = store.found();
-    let token = council.leader_after(0).token;
-    lose_all(&store, &mut council);
-    council.join(store.options(&hosts(1)));
-    council.leader_after(token);
-    store.wait_until_read(&council.agents[3..]);
-    fs::write(refusal_marker(&store), "").unwrap();
-    council.restart_apart(3);
-    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
-    council.check_claims();
-}
-
-/// The recovered cluster could not mark the claim before the lost voter returned.
-#[test]
-fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
-    let store = store_that_refuses_writes();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
-    let token = council.leader_after(0).token;
-    council.agents[0].crash();
-    fs::write(refusal_marker(&store), "").unwrap();
-    council.restart(&[0]);
-    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
-    store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
-}
-
-#[test]
-fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
-    let store = store_that_refuses_writes();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
-    fs::write(refusal_marker(&store), "").unwrap();
-    council.agents[0].signal(Signal::SIGTERM);
-    council.agents[0].wait_for_log(&["event=command_failed", "for=bootstrap_read"]);
-    let other = marked_claim("8123456789abcdef", council.leader_after(0).token);
-    store.put_claim(&other);
-    council.agents[0].wait_for_end();
-    assert_eq!(store.claim(), other);
-}
-
-/// The member has read the claim of an earlier cluster, and tells the voter of it after a power cut. Only the voter
-/// reaches the store.
-#[test]
-fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
-    let store = store_that_refuses_writes();
-    store.put_claim("81234567ff000d68");
-    let mut options = store.options(&hosts(2));
-    let founder = options.split_off(1);
-    let mut council = Council::start(options);
-    council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
-    council.agents[0].signal(Signal::SIGTERM);
-    council.agents[0].wait_for_end();
-    store.remove_claim();
-    council.join(founder);
-    let token = council.leader_after(0).token;
-    store.wait_until_read(&council.agents[1..]);
-    council.agents[1].crash();
-    fs::write(refusal_marker(&store), council.agents[0].addr()).unwrap();
-    council.restart(&[0, 1]);
-    council.agents[1].wait_for_log(&["former_cluster=doubted"]);
-    council.leader_after(token);
-}
-
-/// A reading that has found no claim does not count as its restoration.
-#[test]
-fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
-    let store = store_that_refuses_writes();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
-    let claim = store.claim();
-    lose_all(&store, &mut council);
-    fs::write(refusal_marker(&store), "").unwrap();
-    council.restart(&[0]);
-    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
-    fs::remove_file(refusal_marker(&store)).unwrap();
-    eventually("the claim names this cluster again", || {
-        if store.claim().starts_with(&claim[..8]) { Ok(()) } else { Err(store.claim()) }
-    });
 }
 
 fn found_with_the_first_release(store: &Store) -> Council {

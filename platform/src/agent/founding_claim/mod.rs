@@ -3,6 +3,7 @@
 //! its format, and [`known_claim`](super::known_claim) what an entry means for the council of this node.
 
 mod doubts;
+mod fallback;
 mod giving_back;
 mod run;
 #[cfg(test)]
@@ -13,11 +14,12 @@ use midge::council::{ClaimMark, Constants};
 use midge::{Duration, Instant, Node};
 
 use self::doubts::Doubts;
+pub(super) use self::fallback::Fallbacks;
 use self::giving_back::{Step, may_give_back};
-use self::run::{END, FALLBACK, FOUND, READ, RESTORE};
+use self::run::{END, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
 use super::PROGRAM_TIME_LIMIT;
-use super::claim_entry::{Answer, Entry, NO_ENTRY};
+use super::claim_entry::{Entry, NO_ENTRY};
 use super::known_claim::{KnownClaim, Occasion, Standing};
 use crate::logger::say;
 
@@ -73,6 +75,8 @@ pub(super) struct FoundingClaim {
     is_unread: bool,
     /// That inquiry is still open, so an elected node may be waiting.
     is_awaited: bool,
+    /// The last run was a [`fallback`], and has found that the entry needs a write.
+    awaits_write: bool,
     /// When the last successful run of the program has started.
     read_at: Instant,
     /// How long that run has taken.
@@ -126,6 +130,7 @@ impl FoundingClaim {
             leaderless_since: None,
             is_unread: false,
             is_awaited: false,
+            awaits_write: false,
             read_at: Instant::ZERO,
             run_time: Duration::ZERO,
             has_changed: false,
@@ -204,52 +209,6 @@ impl FoundingClaim {
     /// Whether the program has just found that the claim names the node with this id.
     pub(super) fn lets_found(&self, now: Instant, id: u64) -> bool {
         self.known.entry.founder == id && now < self.may_found_until
-    }
-
-    /// Whether a reading may make this `run` needless. A node that gives its unused claim away has to write in any case.
-    pub(super) fn may_read_instead(&self, run: Run) -> bool {
-        Run::has_fallback(run.kind) && !self.is_giving
-    }
-
-    /// Returns the result of the last run if it counts, and whether the program has to run again because it does not.
-    fn take_result<const N: usize>(
-        &mut self,
-        now: Instant,
-        node: &Node<N>,
-    ) -> (Option<RunResult>, bool) {
-        let Some(result) = self.result.take() else { return (None, false) };
-        let counted = match (result.kind, result.answer) {
-            _ if result.needs_repeating(node) => None,
-            (FALLBACK, Ok(Answer { entry, .. })) => {
-                let kind = if self.step == Step::Read { READ } else { RESTORE };
-                let answer = Ok(Answer { entry, can_replace: false });
-                self.counts_as_fallback(now, node, entry).then_some(RunResult {
-                    kind,
-                    answer,
-                    ..result
-                })
-            }
-            _ => Some(result),
-        };
-        (counted, counted.is_none())
-    }
-
-    /// Whether a [`FALLBACK`] that has read this `entry` replaces the run that has failed. It does not if the entry
-    /// needs a write. Nor does it confirm the council, unless that is in doubt: the store may have refused the mark of
-    /// a recovered council, too.
-    fn counts_as_fallback<const N: usize>(
-        &self,
-        now: Instant,
-        node: &Node<N>,
-        entry: Entry,
-    ) -> bool {
-        let council = node.council();
-        let needs_write =
-            entry == NO_ENTRY || entry == self.known.entry && self.known.is_outdated();
-        let is_replaced = council.has_vote() && entry.replaces(council.mark());
-        let is_own = council.holds_claim(entry.founder) && !is_replaced;
-        let is_news = ClaimMark::shows_removal(entry.founder) || node.doubts_end(now);
-        !needs_write && (!is_own || is_news && self.step != Step::Read)
     }
 
     /// Keeps the `result` for [`advance`](Self::advance). Of two runs that overlap, either may have read the store
@@ -376,7 +335,14 @@ impl FoundingClaim {
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
-        let (result, is_discarded) = self.take_result(now, node);
+        let ended = self.result.take();
+        let result = ended.and_then(|it| self.judge_fallback(now, node, it));
+        let result = result.filter(|it| !it.needs_repeating(node));
+        let is_discarded = ended.is_some() && result.is_none();
+        if self.awaits_write && self.is_awaited {
+            // The fallback has taken time from the write, without which the tokens of the next leader may be too low.
+            let _ = node.prolong_end_check(now);
+        }
         let is_too_early =
             result.is_some_and(|it| it.answer.is_ok() && it.started_at < council_since);
         match &result {

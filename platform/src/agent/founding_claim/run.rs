@@ -11,9 +11,6 @@ pub(super) const CHECK: &str = "bootstrap_check";
 pub(super) const RESTORE: &str = "bootstrap_restore";
 pub(super) const END: &str = "bootstrap_end";
 
-/// The kind in the result of a [`CHECK`] that has run after a failed [`RESTORE`] or [`READ`]. No program sees it.
-pub(super) const FALLBACK: &str = "fallback";
-
 /// What the program has to do when it runs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::agent) struct Run {
@@ -29,16 +26,11 @@ impl Run {
     /// Reads the entry, and whether the program can replace it.
     pub(super) const READ: Self = Self { kind: READ, new_entry: None, replaces: NO_ENTRY };
     /// Only reads the entry.
-    pub(in crate::agent) const CHECK: Self = Self { kind: CHECK, ..Self::READ };
+    pub(super) const CHECK: Self = Self { kind: CHECK, ..Self::READ };
 
     /// Whether a run of this kind writes nothing.
     pub(in crate::agent) fn only_reads(kind: &str) -> bool {
         matches!(kind, READ | CHECK)
-    }
-
-    /// Whether a run of this kind may fail only because the store refuses writes, although a reading would be news.
-    pub(in crate::agent) fn has_fallback(kind: &str) -> bool {
-        matches!(kind, RESTORE | READ)
     }
 
     /// Whether a run of this kind may write the id of this node.
@@ -58,11 +50,6 @@ pub(in crate::agent) struct RunResult {
 }
 
 impl RunResult {
-    /// The result of a run that has only read the claim, because the one before had failed.
-    pub(in crate::agent) const fn as_fallback(self) -> Self {
-        Self { kind: if self.answer.is_ok() { FALLBACK } else { RESTORE }, ..self }
-    }
-
     /// Whether the answer is of no use, because a disruption hides its age. The last node only needs to know that its
     /// replacement has run.
     pub(super) fn needs_repeating<const N: usize>(&self, node: &Node<N>) -> bool {

@@ -1,0 +1,145 @@
+//! The store of the founding claim refuses some writes or all, and still answers readings.
+
+use std::fs;
+use std::path::PathBuf;
+
+use nix::sys::signal::Signal;
+
+use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_claim};
+use crate::electing::{Council, hosts};
+use crate::harness::eventually;
+use crate::removed_claim::lose_all;
+
+/// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
+/// For the node whose address is in the file, it always fails.
+fn refusal_marker(store: &Store) -> PathBuf {
+    store.program().with_extension("refuses")
+}
+
+fn store_that_refuses_writes() -> Store {
+    let refuses = r#"
+if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi
+if grep -qsxF "$MIDGE_EVENT_ADDR" "$0.refuses"; then exit 1; fi"#;
+    Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
+}
+
+#[test]
+fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    let mut council = store.found();
+    let token = council.leader_after(0).token;
+    lose_all(&store, &mut council);
+    council.join(store.options(&hosts(1)));
+    council.leader_after(token);
+    store.wait_until_read(&council.agents[3..]);
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart_apart(3);
+    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.check_claims();
+}
+
+/// The recovered cluster could not mark the claim before the lost voter returned.
+#[test]
+fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
+    let store = store_that_refuses_writes();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    let token = council.leader_after(0).token;
+    council.agents[0].crash();
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart(&[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
+    store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+}
+
+#[test]
+fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_log(&["event=command_failed", "for=bootstrap_read"]);
+    let other = marked_claim("8123456789abcdef", council.leader_after(0).token);
+    store.put_claim(&other);
+    council.agents[0].wait_for_end();
+    assert_eq!(store.claim(), other);
+}
+
+/// The member has read the claim of an earlier cluster, and tells the voter of it after a power cut. Only the voter
+/// reaches the store.
+#[test]
+fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    store.put_claim("81234567ff000d68");
+    let mut options = store.options(&hosts(2));
+    let founder = options.split_off(1);
+    let mut council = Council::start(options);
+    council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_end();
+    store.remove_claim();
+    council.join(founder);
+    let token = council.leader_after(0).token;
+    store.wait_until_read(&council.agents[1..]);
+    council.agents[1].crash();
+    fs::write(refusal_marker(&store), council.agents[0].addr()).unwrap();
+    council.restart(&[0, 1]);
+    council.agents[1].wait_for_log(&["former_cluster=doubted"]);
+    council.leader_after(token);
+}
+
+/// A reading that has found no claim does not count as its restoration.
+#[test]
+fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
+    let store = store_that_refuses_writes();
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    let claim = store.claim();
+    lose_all(&store, &mut council);
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart(&[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
+    fs::remove_file(refusal_marker(&store)).unwrap();
+    eventually("the claim names this cluster again", || {
+        if store.claim().starts_with(&claim[..8]) { Ok(()) } else { Err(store.claim()) }
+    });
+}
+
+/// A load balancer has one failed server of two.
+#[test]
+fn last_node_gives_the_claim_back_although_every_second_run_fails() {
+    let alternates = r#"
+if [ -e "$0.runs" ]; then
+    echo >>"$0.runs"
+    [ $(($(wc -l <"$0.runs") % 2)) = 0 ] || exit 1
+fi"#;
+    let store = Store::new(&format!("{alternates}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    fs::write(store.program().with_extension("runs"), "").unwrap();
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_end();
+    assert!(store.claim().starts_with("ended-"), "{}", store.claim());
+}
+
+/// The first run takes 4 s to fail, and the next two need 3 s and 5 s. The node would lead after 10 s otherwise.
+#[test]
+fn elected_node_waits_for_the_write_that_a_reading_has_delayed() {
+    let is_slow = r#"
+if [ -e "$0.runs" ]; then
+    echo >>"$0.runs"
+    case $(wc -l <"$0.runs") in 1) sleep 4; exit 1 ;; 2) sleep 3 ;; 3) sleep 5 ;; esac
+fi"#;
+    let store = Store::new(&format!("{is_slow}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    let token = council.leader_after(0).token;
+    lose_all(&store, &mut council);
+    fs::write(store.program().with_extension("runs"), "").unwrap();
+    council.restart(&[0]);
+    council.leader_after(token);
+    let log = council.agents[0].log();
+    assert!(!log.contains("bootstrap_claim=unknown"), "{log}");
+}
