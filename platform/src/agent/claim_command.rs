@@ -6,7 +6,7 @@
 
 use midge::{Duration, Instant, Node};
 
-use super::founding_claim::{Due, Fallbacks, FoundingClaim, Run, RunResult};
+use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
 use super::pauses::{ASK_PAUSE, JitterBits, doubling_pause, with_jitter};
 use super::voting::Voting;
 
@@ -27,16 +27,11 @@ pub(super) struct ClaimCommand {
     founding_failures: u32,
     /// When a run has last failed, or could not start.
     failed_at: Instant,
-    fallbacks: Fallbacks,
 }
 
 impl ClaimCommand {
-    pub(super) const NEW: Self = Self {
-        runs_without_council: 0,
-        founding_failures: 0,
-        failed_at: Instant::ZERO,
-        fallbacks: Fallbacks::NONE,
-    };
+    pub(super) const NEW: Self =
+        Self { runs_without_council: 0, founding_failures: 0, failed_at: Instant::ZERO };
 
     /// Notes that this node knows a council.
     pub(super) const fn note_council(&mut self) {
@@ -66,11 +61,6 @@ impl ClaimCommand {
             Due::Now(run) => run,
         };
         let claim = &voting.claim;
-        let run = if claim.allows_fallback() {
-            self.fallbacks.choose(now, run, node.inquires_since())
-        } else {
-            run
-        };
         let pause = if claim.is_urgent() || node.is_shutting_down() && !claim.waits_as_voter(node) {
             SHORT_PAUSE
         } else if claim.is_outstanding()
@@ -98,7 +88,7 @@ impl ClaimCommand {
         next_run: &mut Instant,
     ) {
         let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
-        claim.set_result(self.fallbacks.note_result(result));
+        claim.set_result(result);
         if has_failed {
             self.note_failure(now);
         }

@@ -9,6 +9,7 @@ use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_cla
 use crate::electing::{Council, hosts};
 use crate::harness::eventually;
 use crate::removed_claim::lose_all;
+use crate::scaled_to_zero::leave;
 
 /// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
 /// For the node whose address is in the file, it always fails.
@@ -107,6 +108,23 @@ fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
     });
 }
 
+/// The store has the claim of the previous cluster from a backup.
+#[test]
+fn last_node_gives_an_outdated_claim_back_after_one_failure() {
+    let fails_once = r#"if rm "$0.down" 2>/dev/null; then exit 1; fi"#;
+    let store = Store::new(&format!("{fails_once}{REPLACING_COMMAND}"));
+    let mut first = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&first.agents);
+    let backup = store.claim();
+    leave(&mut first, &[0]);
+    let mut next = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&next.agents);
+    store.put_claim(&backup);
+    fs::write(store.program().with_extension("down"), "").unwrap();
+    leave(&mut next, &[0]);
+    assert!(store.claim().starts_with("ended-"), "{}", store.claim());
+}
+
 /// A load balancer has one failed server of two.
 #[test]
 fn last_node_gives_the_claim_back_although_every_second_run_fails() {
@@ -124,22 +142,22 @@ fi"#;
     assert!(store.claim().starts_with("ended-"), "{}", store.claim());
 }
 
-/// The first run takes 4 s to fail, and the next two need 3 s and 5 s. The node would lead after 10 s otherwise.
+/// The first run fails, and each later one takes 6 s. The elected node waits for the claim for only 10 s.
 #[test]
-fn elected_node_waits_for_the_write_that_a_reading_has_delayed() {
+fn reading_after_a_failure_does_not_delay_the_next_write() {
     let is_slow = r#"
 if [ -e "$0.runs" ]; then
     echo >>"$0.runs"
-    case $(wc -l <"$0.runs") in 1) sleep 4; exit 1 ;; 2) sleep 3 ;; 3) sleep 5 ;; esac
+    case $(wc -l <"$0.runs") in 1) exit 1 ;; *) sleep 6 ;; esac
 fi"#;
     let store = Store::new(&format!("{is_slow}{REPLACING_COMMAND}"));
     let mut council = Council::start(store.options(&hosts(1)));
     store.wait_until_read(&council.agents);
-    let token = council.leader_after(0).token;
     lose_all(&store, &mut council);
     fs::write(store.program().with_extension("runs"), "").unwrap();
     council.restart(&[0]);
-    council.leader_after(token);
+    council.agents[0].wait_for_log(&["event=leader ", "self=true"]);
     let log = council.agents[0].log();
-    assert!(!log.contains("bootstrap_claim=unknown"), "{log}");
+    let (before_leading, _) = log.split_once("self=true").expect("the node leads");
+    assert!(before_leading.contains("info bootstrap_claim="), "{log}");
 }

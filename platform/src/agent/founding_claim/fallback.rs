@@ -1,101 +1,106 @@
 //! A store may refuse all writes, and still answer reads. So if the program has failed to restore the claim, or to show
-//! that it can replace it, a *fallback* may follow: a run that only reads the claim.
+//! that it can replace it, a *fallback* may follow: a run that only reads the claim. It runs beside the next attempts,
+//! so it takes no time from them.
 
 use midge::council::ClaimMark;
 use midge::{Instant, Node};
 
-use super::run::{READ, RESTORE};
+use super::run::{CHECK, READ, RESTORE};
 use super::{FoundingClaim, Run, RunResult, Step};
-use crate::agent::claim_entry::{Answer, Entry, NO_ENTRY};
+use crate::agent::claim_entry::{Entry, NO_ENTRY};
 
-/// The kind in the result of a successful fallback. The program sees that of [`Run::CHECK`].
-const FALLBACK: &str = "fallback";
+/// The kind in the result of a fallback of the last node. The program sees [`CHECK`].
+pub(super) const FALLBACK: &str = "fallback";
 
-/// Whether a run of this kind may fail only because the store refuses writes, although a reading would be news.
-fn has_fallback(kind: &str) -> bool {
-    matches!(kind, RESTORE | READ)
-}
-
-/// Chooses the runs that are fallbacks.
 #[derive(Debug)]
-pub(in crate::agent) struct Fallbacks {
-    /// How many runs have failed in a row, apart from the fallbacks between them.
+pub(super) struct Fallbacks {
+    /// How many runs have failed in a row, perhaps only because they had to write.
     failures: u32,
-    /// The last run was one of these.
+    /// No fallback has been considered since the last one of these.
     may_follow: bool,
     /// When the last fallback has started.
     started_at: Option<Instant>,
+    /// Its result, until the node has judged it.
+    result: Option<RunResult>,
 }
 
 impl Fallbacks {
-    pub(in crate::agent) const NONE: Self =
-        Self { failures: 0, may_follow: false, started_at: None };
+    pub(super) const NONE: Self =
+        Self { failures: 0, may_follow: false, started_at: None, result: None };
 
-    /// Returns the run that starts `now`: the `due` one, or a fallback. An open inquiry has begun at `inquiry_at`.
-    pub(in crate::agent) fn choose(
-        &mut self,
-        now: Instant,
-        due: Run,
-        inquiry_at: Option<Instant>,
-    ) -> Run {
-        // Two and three runs lie between the fallbacks in turn. With a fixed rhythm, they could get all connections
-        // that work, for example behind a load balancer with one failed server.
-        let is_its_turn = matches!(self.failures % 5, 1 | 3) || inquiry_at > self.started_at;
-        if !(self.may_follow && is_its_turn && has_fallback(due.kind)) {
-            return due;
-        }
-        self.started_at = Some(now);
-        Run::CHECK
+    /// Notes the `result` of a run that is no fallback.
+    pub(super) fn note_result(&mut self, result: &RunResult) {
+        self.may_follow = result.answer.is_err() && matches!(result.kind, RESTORE | READ);
+        self.failures = if self.may_follow { self.failures.wrapping_add(1) } else { 0 };
     }
 
-    /// Notes the `result` of a run, and returns it as [`FoundingClaim::set_result`] needs it.
-    pub(in crate::agent) fn note_result(&mut self, result: RunResult) -> RunResult {
-        self.may_follow = result.answer.is_err() && has_fallback(result.kind);
-        if self.started_at == Some(result.started_at) {
-            return RunResult {
-                kind: if result.answer.is_ok() { FALLBACK } else { RESTORE },
-                ..result
-            };
+    /// Whether the last fallback has `started_at` this instant.
+    pub(super) fn has_started_at(&self, started_at: Instant) -> bool {
+        self.started_at == Some(started_at)
+    }
+
+    /// Returns whether a fallback starts `now`. An open inquiry has begun at `inquiry_at`.
+    fn start(&mut self, now: Instant, inquiry_at: Option<Instant>) -> bool {
+        // Two and three attempts lie between the fallbacks in turn. With a fixed rhythm, the fallbacks could get all
+        // connections that work, for example behind a load balancer with one failed server.
+        let is_its_turn = matches!(self.failures % 5, 1 | 3) || inquiry_at > self.started_at;
+        let starts = core::mem::take(&mut self.may_follow) && is_its_turn;
+        if starts {
+            self.started_at = Some(now);
         }
-        self.failures = if self.may_follow { self.failures.wrapping_add(1) } else { 0 };
-        result
+        starts
     }
 }
 
 impl FoundingClaim {
-    /// Whether a fallback may be of use. A node that gives its unused claim away has to write in any case.
-    pub(in crate::agent) const fn allows_fallback(&self) -> bool {
-        !self.is_giving
+    /// Whether [`start_fallback`](Self::start_fallback) may return a run.
+    pub(in crate::agent) const fn may_need_fallback(&self) -> bool {
+        self.fallbacks.may_follow
     }
 
-    /// Returns the `result` of a fallback as that of the run that has failed; `None` if it cannot replace that run.
-    /// Any other result stays as it is.
-    pub(super) fn judge_fallback<const N: usize>(
+    /// Returns the fallback that has to start `now`, if one is due.
+    pub(in crate::agent) fn start_fallback<const N: usize>(
         &mut self,
         now: Instant,
         node: &Node<N>,
-        result: RunResult,
-    ) -> Option<RunResult> {
-        self.awaits_write = false;
-        let (FALLBACK, Ok(Answer { entry, .. })) = (result.kind, result.answer) else {
-            return Some(result);
-        };
-        self.awaits_write =
-            entry == NO_ENTRY || entry == self.known.entry && self.known.is_outdated();
-        let kind = if self.step == Step::Read { READ } else { RESTORE };
-        let answer = Ok(Answer { entry, can_replace: false });
-        let counts = !self.awaits_write && self.is_news(now, node, entry);
-        counts.then_some(RunResult { kind, answer, ..result })
+    ) -> Option<Run> {
+        // A node that gives its unused claim away has to write in any case.
+        let starts = self.fallbacks.start(now, node.inquires_since()) && !self.is_giving;
+        (starts && self.can_use_earlier_run(now)).then_some(Run::CHECK)
     }
 
-    /// Whether a fallback that has read this `entry` is news. It does not confirm the council, unless that is in doubt:
-    /// the store may have refused the mark of a recovered council, too.
+    /// Keeps the `result` of a run that has gone on beside a later one, if it is of use.
+    pub(in crate::agent) fn set_earlier_result(&mut self, result: RunResult) {
+        // Only the later run shows whether the store fails now.
+        if result.answer.is_err() || !self.can_use_earlier_run(result.started_at) {
+            return;
+        }
+        if result.kind == CHECK && self.fallbacks.has_started_at(result.started_at) {
+            self.fallbacks.result = Some(result);
+        } else {
+            self.set_result(result);
+        }
+    }
+
+    /// If the last fallback has found news, makes it the result of the last run.
+    pub(super) fn judge_fallback<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
+        let Some(result) = self.fallbacks.result.take() else { return };
+        let is_news = result.answer.is_ok_and(|it| self.is_news(now, node, it.entry));
+        if is_news && self.can_use_earlier_run(result.started_at) {
+            let kind = if self.step == Step::Read { FALLBACK } else { RESTORE };
+            self.set_result(RunResult { kind, ..result });
+        }
+    }
+
+    /// An `entry` that needs a write is no news. Nor is one that confirms the council, unless that is in doubt: the
+    /// store may have refused the mark of a recovered council, too.
     fn is_news<const N: usize>(&self, now: Instant, node: &Node<N>, entry: Entry) -> bool {
         let council = node.council();
+        let needs_write =
+            entry == NO_ENTRY || entry == self.known.entry && self.known.is_outdated();
         let is_replaced = council.has_vote() && entry.replaces(council.mark());
         let is_own = council.holds_claim(entry.founder) && !is_replaced;
-        let is_needed = ClaimMark::shows_removal(entry.founder) || node.doubts_end(now);
-        !is_own || is_needed && self.step != Step::Read
+        !needs_write && (!is_own || ClaimMark::shows_removal(entry.founder) || node.doubts_end(now))
     }
 }
 
@@ -109,26 +114,24 @@ mod tests {
         Instant::ZERO + Duration::from_secs(seconds)
     }
 
-    /// The runs of a node whose writes fail, one a second: `w` = the due one, `r` = a fallback.
-    fn runs(inquiry_at: Option<Instant>) -> String {
+    /// One attempt fails each second. Returns the seconds in which a fallback starts.
+    fn starts(inquiry_at: Option<Instant>) -> Vec<u64> {
         let mut fallbacks = Fallbacks::NONE;
-        let run_at = |started_at: Instant| {
-            let run =
-                fallbacks.choose(started_at, Run::READ, inquiry_at.filter(|it| *it <= started_at));
-            let answer = if run == Run::CHECK { Ok(Answer::default()) } else { Err(()) };
-            fallbacks.note_result(RunResult { kind: run.kind, started_at, answer });
-            if answer.is_ok() { 'r' } else { 'w' }
+        let starts = |second: &u64| {
+            let now = at(*second);
+            fallbacks.note_result(&RunResult { kind: RESTORE, started_at: now, answer: Err(()) });
+            fallbacks.start(now, inquiry_at.filter(|it| *it <= now))
         };
-        (1..=16).map(at).map(run_at).collect()
+        (1..=12).filter(starts).collect()
     }
 
     #[test]
     fn fallback_follows_the_first_failure_and_then_has_no_fixed_rhythm() {
-        assert_eq!(runs(None), "wrwwrwwwrwwrwwwr");
+        assert_eq!(starts(None), [1, 3, 6, 8, 11]);
     }
 
     #[test]
     fn fallback_follows_the_first_failure_in_an_inquiry() {
-        assert_eq!(runs(Some(at(6))), "wrwwrwrwwrwwrwww");
+        assert_eq!(starts(Some(at(4))), [1, 3, 4, 6, 8, 11]);
     }
 }

@@ -6,6 +6,7 @@ use midge::council::{EndedCouncil, Role};
 use midge::{Instant, Node};
 
 use super::FoundingClaim;
+use super::fallback::FALLBACK;
 use super::run::{END, READ, RunResult};
 use crate::agent::claim_entry::{Answer, Entry};
 use crate::agent::known_claim::Standing;
@@ -84,6 +85,15 @@ impl FoundingClaim {
             }
             (Step::Read, Some((READ, result))) if !node.status().leaving => {
                 self.end_council(now, node, result);
+            }
+            // A fallback does not show whether the program can replace the claim, so it never ends the council.
+            (Step::Read, Some((FALLBACK, _))) if !node.status().leaving => {
+                if node.last_of_council(now).is_none() {
+                    self.step = Step::None;
+                } else if self.known.loss(node).is_some() {
+                    self.note_kept("other nodes may still run", WHEN_TO_REMOVE);
+                    self.finish(node);
+                }
             }
             // Since the end of its council, this node has heard of another one, which may need the claim. An operator
             // may have recovered the ended council by force, without this node.

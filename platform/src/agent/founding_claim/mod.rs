@@ -14,7 +14,7 @@ use midge::council::{ClaimMark, Constants};
 use midge::{Duration, Instant, Node};
 
 use self::doubts::Doubts;
-pub(super) use self::fallback::Fallbacks;
+use self::fallback::Fallbacks;
 use self::giving_back::{Step, may_give_back};
 use self::run::{END, FOUND, RESTORE};
 pub(super) use self::run::{Run, RunResult};
@@ -75,8 +75,7 @@ pub(super) struct FoundingClaim {
     is_unread: bool,
     /// That inquiry is still open, so an elected node may be waiting.
     is_awaited: bool,
-    /// The last run was a [`fallback`], and has found that the entry needs a write.
-    awaits_write: bool,
+    fallbacks: Fallbacks,
     /// When the last successful run of the program has started.
     read_at: Instant,
     /// How long that run has taken.
@@ -130,7 +129,7 @@ impl FoundingClaim {
             leaderless_since: None,
             is_unread: false,
             is_awaited: false,
-            awaits_write: false,
+            fallbacks: Fallbacks::NONE,
             read_at: Instant::ZERO,
             run_time: Duration::ZERO,
             has_changed: false,
@@ -187,7 +186,9 @@ impl FoundingClaim {
     pub(super) fn can_use_earlier_run(&self, started_at: Instant) -> bool {
         let has_later_answer =
             self.read_at >= started_at || self.result.is_some_and(|it| it.answer.is_ok());
-        !has_later_answer && self.step == Step::None && started_at > self.begun_at
+        let fits_step = self.step == Step::None
+            || self.step == Step::Read && self.fallbacks.has_started_at(started_at);
+        !has_later_answer && fits_step && started_at > self.begun_at
     }
 
     /// Whether this node may have a vote in a council that has had no leader for long. That council may have ended, so
@@ -215,6 +216,7 @@ impl FoundingClaim {
     /// last. So if the first answer was news, a different second one counts only if it shows a later generation.
     /// Otherwise a new run decides.
     pub(super) fn set_result(&mut self, result: RunResult) {
+        self.fallbacks.note_result(&result);
         let waiting = self.result.and_then(|it| it.answer.ok()).map(|it| it.entry);
         let has_news = self.has_changed && self.overlaps_last_run(result.started_at);
         let other =
@@ -335,14 +337,9 @@ impl FoundingClaim {
         self.leaderless_since = is_leaderless.then(|| self.leaderless_since.unwrap_or(now));
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
-        let ended = self.result.take();
-        let result = ended.and_then(|it| self.judge_fallback(now, node, it));
-        let result = result.filter(|it| !it.needs_repeating(node));
-        let is_discarded = ended.is_some() && result.is_none();
-        if self.awaits_write && self.is_awaited {
-            // The fallback has taken time from the write, without which the tokens of the next leader may be too low.
-            let _ = node.prolong_end_check(now);
-        }
+        self.judge_fallback(now, node);
+        let is_discarded = self.result.take_if(|it| it.needs_repeating(node)).is_some();
+        let result = self.result.take();
         let is_too_early =
             result.is_some_and(|it| it.answer.is_ok() && it.started_at < council_since);
         match &result {

@@ -8,14 +8,15 @@
 //!
 //! If a program fails, the output of its last successful run stays valid.
 
+mod claim;
+
 use core::fmt;
 
 use midge::{Duration, Instant, Node};
 
 use super::claim_command::ClaimCommand;
-use super::claim_entry::Answer;
 use super::command_log::{CommandLog, Failure};
-use super::founding_claim::{FoundingClaim, Run, RunResult};
+use super::founding_claim::{FoundingClaim, Run};
 use super::hooks::HookQueue;
 use super::join_command::JoinCommand;
 use super::pauses::{JitterBits, with_jitter};
@@ -26,7 +27,6 @@ use super::{PROGRAM, PROGRAM_TIME_LIMIT, Settings};
 use crate::api::events::{Events, Kind};
 use crate::child::{self, CommandLine, INPUT_BYTES, Limits, Program, Task, next_ended, reap};
 use crate::http::TextBuffer;
-use crate::lines::each_line;
 use crate::os::{self, Reason, Strings};
 use crate::poll::Poll;
 use crate::seeds::{Seeds, Source, Spares};
@@ -34,10 +34,6 @@ use crate::socket::SocketPath;
 
 /// How long all programs of `--on-leader` together may run after the node has left or stopped.
 const FINAL_WAIT: Duration = Duration::from_secs(10);
-
-/// How long a needless run of `--bootstrap-cmd` may delay the last node of a cluster. That node needs two runs to give
-/// the founding claim back, and a cloud may kill it after 30 s.
-const DELAY_LIMIT: Duration = Duration::from_secs(5);
 
 /// When an inquiry needs a new run of `--join-cmd`, a run from before has this long to end.
 const EARLIER_RUN_TIME: Duration = Duration::from_secs(1);
@@ -170,7 +166,7 @@ const LEADERSHIP: usize = 0;
 const SEEDS: usize = 1;
 /// The place of `--bootstrap-cmd`, for the same reason.
 const CLAIM: usize = 2;
-/// Where a run of `--bootstrap-cmd` goes on when an inquiry needs a later one. No program starts here.
+/// Where a run of `--bootstrap-cmd` goes on beside later ones: see [`claim`].
 const EARLIER_CLAIM: usize = 3;
 const OTHERS: usize = 4;
 const PLACES: usize = 5;
@@ -280,49 +276,6 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Handles the output of `--bootstrap-cmd`. If the program only had to read the claim, empty output means that
-    /// there is none. If it had to write the claim, empty output is a failure.
-    fn read_founding_claim(
-        &mut self,
-        at: usize,
-        now: Instant,
-        written: usize,
-        voting: &mut Voting,
-    ) {
-        let mut first = None;
-        each_line(&self.outputs.of(at)[..written], &mut |_, line| {
-            first.get_or_insert_with(|| Answer::read(line));
-        });
-        let answer = first.unwrap_or_default();
-        let kind = self.places[at].kind;
-        let is_failure = answer == Answer::default() && !(first.is_none() && Run::only_reads(kind));
-        let answer = if is_failure { Err(()) } else { Ok(answer) };
-        self.finish_claim_run(at, now, answer, voting);
-        if is_failure {
-            let what = "it printed no node id of 16 hexadecimal digits";
-            self.log_failure(now, (Job::FoundingClaim, kind), (what, -1), &what);
-        }
-    }
-
-    /// Passes the answer of `--bootstrap-cmd` on.
-    fn finish_claim_run(
-        &mut self,
-        at: usize,
-        now: Instant,
-        answer: Result<Answer, ()>,
-        voting: &mut Voting,
-    ) {
-        let Place { kind, started_at, .. } = self.places[at];
-        let result = RunResult { kind, started_at, answer };
-        if at == CLAIM {
-            let next_run = &mut self.not_before[Job::FoundingClaim as usize];
-            self.claim_command.finish_run(now, result, &mut voting.claim, next_run);
-        } else if answer.is_ok() && voting.claim.can_use_earlier_run(started_at) {
-            // Only the later run shows whether the store fails now.
-            voting.claim.set_result(result);
-        }
-    }
-
     /// Lets `--join-cmd` run again, because its earlier output may be out of date. A run from before has to end soon.
     /// It may hang, because it began while the network was away.
     pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
@@ -340,21 +293,6 @@ impl<'m> Children<'m> {
     pub(super) fn seeks_seeds_since(&self, latest: Instant) -> bool {
         let place = &self.places[SEEDS];
         place.task.is_busy() && place.started_at < latest
-    }
-
-    /// Lets `--bootstrap-cmd` run as soon as its place is free. A run that the `claim` no longer needs has to end within
-    /// [`DELAY_LIMIT`].
-    pub(super) fn run_claim_soon<const N: usize>(
-        &mut self,
-        now: Instant,
-        claim: &FoundingClaim,
-        node: &Node<N>,
-    ) {
-        self.not_before[Job::FoundingClaim as usize] = Instant::ZERO;
-        let place = &mut self.places[CLAIM];
-        if claim.is_delayed_by(place.kind, node) {
-            place.task.end_at(now + DELAY_LIMIT, OUTDATED);
-        }
     }
 
     fn log_failure(
@@ -402,38 +340,19 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Lets `--bootstrap-cmd` start beside a run that has begun too early. That run may hang, because it began while
-    /// the network was away. But a slow store may also answer it first, so it goes on for as long as it is of use.
-    fn make_room_for_claim<const N: usize>(
-        &mut self,
+    /// The program of a job, if the job has this place and its pause is over.
+    fn due_command(
+        &self,
+        job: Job,
+        at: usize,
         now: Instant,
         claim: &FoundingClaim,
-        node: &Node<N>,
-    ) {
-        let Place { ref task, kind, started_at, .. } = self.places[CLAIM];
-        let needs_room = task.is_busy() && claim.needs_later_run(kind, started_at, node);
-        if needs_room && !self.places[EARLIER_CLAIM].task.is_busy() {
-            self.places.swap(CLAIM, EARLIER_CLAIM);
-            self.outputs.earlier_claim = self.outputs.claim;
-            self.not_before[Job::FoundingClaim as usize] = now;
-        } else if needs_room || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at) {
-            self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
-        }
-    }
-
-    /// Handles runs of `--bootstrap-cmd` that fail, or cannot start, beside one from before the inquiry. That one may
-    /// hang, and have the last free process or connection. It ends as late as the inquiry allows.
-    pub(super) fn unblock_claim<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) {
-        let Place { task, started_at, .. } = &mut self.places[EARLIER_CLAIM];
-        let may_block = task.is_busy() && self.claim_command.has_failed_after(*started_at);
-        if may_block && !node.prolong_end_check(now) {
-            task.end(now, OUTDATED);
-        }
-    }
-
-    /// The program of a job, if the job has this place and its pause is over.
-    fn due_command(&self, job: Job, at: usize, now: Instant) -> Option<CommandLine> {
-        let is_due = job.place() == at && now >= self.not_before[job as usize];
+    ) -> Option<CommandLine> {
+        let is_due = if at == EARLIER_CLAIM {
+            job == Job::FoundingClaim && claim.may_need_fallback()
+        } else {
+            job.place() == at && now >= self.not_before[job as usize]
+        };
         self.commands[job as usize].filter(|_| is_due)
     }
 
@@ -447,14 +366,18 @@ impl<'m> Children<'m> {
         poll: &Poll,
     ) {
         // In most rounds of the loop, no job is due. The buffers then need not be cleared.
-        if JOBS.into_iter().all(|job| self.due_command(job, at, now).is_none()) {
+        if JOBS.into_iter().all(|job| self.due_command(job, at, now, &voting.claim).is_none()) {
             return;
         }
         let (mut variables, mut input) = ([0; VARIABLES_BYTES], [0; INPUT_BYTES]);
         let (mut variables, mut input) =
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
         let prepared = JOBS.into_iter().find_map(|job| {
-            let command = self.due_command(job, at, now)?;
+            let command = self.due_command(job, at, now, &voting.claim)?;
+            if at == EARLIER_CLAIM {
+                let kind = self.prepare_fallback(now, node, &mut voting.claim, &mut variables)?;
+                return Some((job, command, kind));
+            }
             let kind = self.prepare(
                 job,
                 now,
