@@ -402,7 +402,7 @@ impl<E: Embedder> Driver<'_, E> {
             self.children.run_claim_soon(now, &self.voting.claim, self.node);
         }
         if E::IS_PROCESS {
-            self.children.unblock_claim(now, self.node);
+            self.children.unblock_claim(now, &self.voting.claim, self.node);
         }
     }
 

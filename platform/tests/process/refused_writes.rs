@@ -142,15 +142,12 @@ fi"#;
     assert!(store.claim().starts_with("ended-"), "{}", store.claim());
 }
 
-/// The first run fails, and each later one takes 6 s. The elected node waits for the claim for only 10 s.
-#[test]
-fn reading_after_a_failure_does_not_delay_the_next_write() {
-    let is_slow = r#"
+/// The only voter returns to a removed claim. Its command first runs this `script`, in which `$run` counts the runs.
+fn restores_the_claim_before_it_leads(script: &str) {
+    let counts = r#"
 if [ -e "$0.runs" ]; then
-    echo >>"$0.runs"
-    case $(wc -l <"$0.runs") in 1) exit 1 ;; *) sleep 6 ;; esac
-fi"#;
-    let store = Store::new(&format!("{is_slow}{REPLACING_COMMAND}"));
+    run=$(flock "$0.runs" sh -c 'echo >>"$0"; wc -l <"$0"' "$0.runs")"#;
+    let store = Store::new(&format!("{counts}\n{script}\nfi{REPLACING_COMMAND}"));
     let mut council = Council::start(store.options(&hosts(1)));
     store.wait_until_read(&council.agents);
     lose_all(&store, &mut council);
@@ -160,4 +157,37 @@ fi"#;
     let log = council.agents[0].log();
     let (before_leading, _) = log.split_once("self=true").expect("the node leads");
     assert!(before_leading.contains("info bootstrap_claim="), "{log}");
+}
+
+/// One run after the other would take longer than the 10 s for which the elected node waits.
+#[test]
+fn reading_after_a_failure_does_not_delay_the_next_write() {
+    restores_the_claim_before_it_leads("[ $run != 1 ] || exit 1; sleep 6");
+}
+
+/// The reading gets the connection that works, so only the third write succeeds, after more than 10 s.
+#[test]
+fn elected_node_waits_for_a_write_although_every_second_run_hangs() {
+    restores_the_claim_before_it_leads("[ $((run % 2)) = 0 ] || { sleep 5; exit 1; }");
+}
+
+/// Each reading takes longer than the pause between two writes.
+#[test]
+fn unchecked_leader_gives_way_to_a_slow_reading() {
+    let is_slow = r#"
+if [ -e "$0.refuses" ]; then
+    [ "$MIDGE_EVENT_KIND" = bootstrap_check ] && [ -e "$0.answers" ] || exit 1
+    sleep 8
+fi"#;
+    let store = Store::new(&format!("{is_slow}{REPLACING_COMMAND}"));
+    let mut council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    let token = council.leader_after(0).token;
+    council.agents[0].crash();
+    store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
+    fs::write(refusal_marker(&store), "").unwrap();
+    council.restart(&[0]);
+    council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
+    fs::write(store.program().with_extension("answers"), "").unwrap();
+    council.agents[0].wait_for_log(&["former_cluster=ended"]);
 }

@@ -97,11 +97,14 @@ impl<'m> Children<'m> {
     pub(in crate::agent) fn unblock_claim<const N: usize>(
         &mut self,
         now: Instant,
+        claim: &FoundingClaim,
         node: &mut Node<N>,
     ) {
         let Place { task, started_at, .. } = &mut self.places[EARLIER_CLAIM];
         let may_block = task.is_busy() && self.claim_command.has_failed_after(*started_at);
-        if may_block && !node.prolong_end_check(now) {
+        // Without an inquiry, nothing waits for a write. A slow fallback may be the only run that the store answers.
+        let has_time = claim.is_fallback(*started_at) && node.inquires_since().is_none();
+        if may_block && !has_time && !node.prolong_end_check(now) {
             task.end(now, OUTDATED);
         }
     }

@@ -7,7 +7,7 @@ use midge::{Instant, Node};
 
 use super::run::{CHECK, READ, RESTORE};
 use super::{FoundingClaim, Run, RunResult, Step};
-use crate::agent::claim_entry::{Entry, NO_ENTRY};
+use crate::agent::claim_entry::{Answer, Entry, NO_ENTRY};
 
 /// The kind in the result of a fallback of the last node. The program sees [`CHECK`].
 pub(super) const FALLBACK: &str = "fallback";
@@ -22,21 +22,23 @@ pub(super) struct Fallbacks {
     started_at: Option<Instant>,
     /// Its result, until the node has judged it.
     result: Option<RunResult>,
+    /// When a fallback has last started that has found an entry that needs a write.
+    needed_write_at: Option<Instant>,
 }
 
 impl Fallbacks {
-    pub(super) const NONE: Self =
-        Self { failures: 0, may_follow: false, started_at: None, result: None };
+    pub(super) const NONE: Self = Self {
+        failures: 0,
+        may_follow: false,
+        started_at: None,
+        result: None,
+        needed_write_at: None,
+    };
 
     /// Notes the `result` of a run that is no fallback.
     pub(super) fn note_result(&mut self, result: &RunResult) {
         self.may_follow = result.answer.is_err() && matches!(result.kind, RESTORE | READ);
         self.failures = if self.may_follow { self.failures.wrapping_add(1) } else { 0 };
-    }
-
-    /// Whether the last fallback has `started_at` this instant.
-    pub(super) fn has_started_at(&self, started_at: Instant) -> bool {
-        self.started_at == Some(started_at)
     }
 
     /// Returns whether a fallback starts `now`. An open inquiry has begun at `inquiry_at`.
@@ -75,33 +77,47 @@ impl FoundingClaim {
         if result.answer.is_err() || !self.can_use_earlier_run(result.started_at) {
             return;
         }
-        if result.kind == CHECK && self.fallbacks.has_started_at(result.started_at) {
+        if result.kind == CHECK && self.is_fallback(result.started_at) {
             self.fallbacks.result = Some(result);
         } else {
             self.set_result(result);
         }
     }
 
+    /// Whether the last fallback has `started_at` this instant.
+    pub(in crate::agent) fn is_fallback(&self, started_at: Instant) -> bool {
+        self.fallbacks.started_at == Some(started_at)
+    }
+
     /// If the last fallback has found news, makes it the result of the last run.
     pub(super) fn judge_fallback<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let Some(result) = self.fallbacks.result.take() else { return };
-        let is_news = result.answer.is_ok_and(|it| self.is_news(now, node, it.entry));
-        if is_news && self.can_use_earlier_run(result.started_at) {
+        let Ok(Answer { entry, .. }) = result.answer else { return };
+        if entry == NO_ENTRY || entry == self.known.entry && self.known.is_outdated() {
+            self.fallbacks.needed_write_at = Some(result.started_at);
+        } else if is_news(now, node, entry) && self.can_use_earlier_run(result.started_at) {
             let kind = if self.step == Step::Read { FALLBACK } else { RESTORE };
             self.set_result(RunResult { kind, ..result });
         }
     }
 
-    /// An `entry` that needs a write is no news. Nor is one that confirms the council, unless that is in doubt: the
-    /// store may have refused the mark of a recovered council, too.
-    fn is_news<const N: usize>(&self, now: Instant, node: &Node<N>, entry: Entry) -> bool {
-        let council = node.council();
-        let needs_write =
-            entry == NO_ENTRY || entry == self.known.entry && self.known.is_outdated();
-        let is_replaced = council.has_vote() && entry.replaces(council.mark());
-        let is_own = council.holds_claim(entry.founder) && !is_replaced;
-        !needs_write && (!is_own || ClaimMark::shows_removal(entry.founder) || node.doubts_end(now))
+    /// If a fallback in the present inquiry has shown that the store answers and needs a write, the inquiry lasts as
+    /// long as it can. Without that write, the tokens of the next leader may be too low.
+    pub(super) fn await_write<const N: usize>(&self, now: Instant, node: &mut Node<N>) {
+        let is_needed = |since| self.fallbacks.needed_write_at >= Some(self.read_at.max(since));
+        if self.is_awaited && node.inquires_since().is_some_and(is_needed) {
+            let _ = node.prolong_end_check(now);
+        }
     }
+}
+
+/// An `entry` that confirms the council is no news, unless that is in doubt: the store may have refused the mark of a
+/// recovered council, too.
+fn is_news<const N: usize>(now: Instant, node: &Node<N>, entry: Entry) -> bool {
+    let council = node.council();
+    let is_replaced = council.has_vote() && entry.replaces(council.mark());
+    let is_own = council.holds_claim(entry.founder) && !is_replaced;
+    !is_own || ClaimMark::shows_removal(entry.founder) || node.doubts_end(now)
 }
 
 #[cfg(test)]

@@ -186,8 +186,8 @@ impl FoundingClaim {
     pub(super) fn can_use_earlier_run(&self, started_at: Instant) -> bool {
         let has_later_answer =
             self.read_at >= started_at || self.result.is_some_and(|it| it.answer.is_ok());
-        let fits_step = self.step == Step::None
-            || self.step == Step::Read && self.fallbacks.has_started_at(started_at);
+        let fits_step =
+            self.step == Step::None || self.step == Step::Read && self.is_fallback(started_at);
         !has_later_answer && fits_step && started_at > self.begun_at
     }
 
@@ -338,6 +338,7 @@ impl FoundingClaim {
         let (before, was_outdated) =
             ((self.step, self.known.entry), self.known.standing == Standing::Outdated);
         self.judge_fallback(now, node);
+        self.await_write(now, node);
         let is_discarded = self.result.take_if(|it| it.needs_repeating(node)).is_some();
         let result = self.result.take();
         let is_too_early =
