@@ -165,10 +165,18 @@ fn reading_after_a_failure_does_not_delay_the_next_write() {
     restores_the_claim_before_it_leads("[ $run != 1 ] || exit 1; sleep 6");
 }
 
-/// The reading gets the connection that works, so only the third write succeeds, after more than 10 s.
+/// The second attempt has to get the connection that works.
 #[test]
-fn elected_node_waits_for_a_write_although_every_second_run_hangs() {
-    restores_the_claim_before_it_leads("[ $((run % 2)) = 0 ] || { sleep 5; exit 1; }");
+fn claim_is_restored_in_time_although_every_second_run_hangs() {
+    restores_the_claim_before_it_leads("[ $((run % 2)) = 0 ] || { sleep 7; exit 1; }");
+}
+
+/// Two writes fail, and the third one ends after more than 10 s.
+#[test]
+fn elected_node_waits_longer_for_a_write_if_the_claim_is_missing() {
+    let script =
+        r#"[ "$MIDGE_EVENT_KIND" = bootstrap_check ] || { [ $run -gt 2 ] || exit 1; sleep 9; }"#;
+    restores_the_claim_before_it_leads(script);
 }
 
 /// Each reading takes longer than the pause between two writes.

@@ -83,11 +83,16 @@ impl<'m> Children<'m> {
     ) {
         let Place { ref task, kind, started_at, .. } = self.places[CLAIM];
         let needs_room = task.is_busy() && claim.needs_later_run(kind, started_at, node);
+        let earlier_at = self.places[EARLIER_CLAIM].started_at;
+        // A fallback from before the inquiry may hang, too.
+        let is_in_the_way = claim.is_fallback(earlier_at)
+            && node.inquires_since() > Some(earlier_at)
+            && self.due_fallback(now, claim, node).is_some();
         if needs_room && !self.places[EARLIER_CLAIM].task.is_busy() {
             self.places.swap(CLAIM, EARLIER_CLAIM);
             self.outputs.earlier_claim = self.outputs.claim;
             self.not_before[Job::FoundingClaim as usize] = now;
-        } else if needs_room || !claim.can_use_earlier_run(self.places[EARLIER_CLAIM].started_at) {
+        } else if needs_room || is_in_the_way || !claim.can_use_earlier_run(earlier_at) {
             self.places[EARLIER_CLAIM].task.end(now, OUTDATED);
         }
     }
@@ -102,11 +107,21 @@ impl<'m> Children<'m> {
     ) {
         let Place { task, started_at, .. } = &mut self.places[EARLIER_CLAIM];
         let may_block = task.is_busy() && self.claim_command.has_failed_after(*started_at);
-        // Without an inquiry, nothing waits for a write. A slow fallback may be the only run that the store answers.
-        let has_time = claim.is_fallback(*started_at) && node.inquires_since().is_none();
-        if may_block && !has_time && !node.prolong_end_check(now) {
+        // A slow fallback may be the only run that the store answers.
+        if may_block && !node.prolong_end_check(now) && !claim.is_fallback(*started_at) {
             task.end(now, OUTDATED);
         }
+    }
+
+    /// The number of the attempt that needs a fallback, if one does.
+    pub(super) fn due_fallback<const N: usize>(
+        &self,
+        now: Instant,
+        claim: &FoundingClaim,
+        node: &Node<N>,
+    ) -> Option<u32> {
+        let Place { ref task, kind, started_at, .. } = self.places[CLAIM];
+        claim.due_fallback(now, task.is_busy().then_some((kind, started_at)), node)
     }
 
     /// Writes the variables for a fallback, and returns its kind; `None` if none is due.
@@ -117,7 +132,7 @@ impl<'m> Children<'m> {
         claim: &mut FoundingClaim,
         variables: &mut TextBuffer<'_>,
     ) -> Option<&'static str> {
-        let run = claim.start_fallback(now, node)?;
+        let run = claim.start_fallback(now, self.due_fallback(now, claim, node)?);
         write_for_command(node, (run.kind, Some(run)), self.api, variables);
         Some(run.kind)
     }

@@ -16,7 +16,7 @@ use midge::{Duration, Instant, Node};
 
 use super::claim_command::ClaimCommand;
 use super::command_log::{CommandLog, Failure};
-use super::founding_claim::{FoundingClaim, Run};
+use super::founding_claim::Run;
 use super::hooks::HookQueue;
 use super::join_command::JoinCommand;
 use super::pauses::{JitterBits, with_jitter};
@@ -346,10 +346,10 @@ impl<'m> Children<'m> {
         job: Job,
         at: usize,
         now: Instant,
-        claim: &FoundingClaim,
+        needs_fallback: bool,
     ) -> Option<CommandLine> {
         let is_due = if at == EARLIER_CLAIM {
-            job == Job::FoundingClaim && claim.may_need_fallback()
+            job == Job::FoundingClaim && needs_fallback
         } else {
             job.place() == at && now >= self.not_before[job as usize]
         };
@@ -365,15 +365,17 @@ impl<'m> Children<'m> {
         events: &Events,
         poll: &Poll,
     ) {
+        let needs_fallback =
+            at == EARLIER_CLAIM && self.due_fallback(now, &voting.claim, node).is_some();
         // In most rounds of the loop, no job is due. The buffers then need not be cleared.
-        if JOBS.into_iter().all(|job| self.due_command(job, at, now, &voting.claim).is_none()) {
+        if JOBS.into_iter().all(|job| self.due_command(job, at, now, needs_fallback).is_none()) {
             return;
         }
         let (mut variables, mut input) = ([0; VARIABLES_BYTES], [0; INPUT_BYTES]);
         let (mut variables, mut input) =
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
         let prepared = JOBS.into_iter().find_map(|job| {
-            let command = self.due_command(job, at, now, &voting.claim)?;
+            let command = self.due_command(job, at, now, needs_fallback)?;
             if at == EARLIER_CLAIM {
                 let kind = self.prepare_fallback(now, node, &mut voting.claim, &mut variables)?;
                 return Some((job, command, kind));

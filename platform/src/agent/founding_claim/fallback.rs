@@ -1,9 +1,8 @@
-//! A store may refuse all writes, and still answer reads. So if the program has failed to restore the claim, or to show
-//! that it can replace it, a *fallback* may follow: a run that only reads the claim. It runs beside the next attempts,
-//! so it takes no time from them.
+//! A store may refuse all writes, and still answer reads. An *attempt* is a run of the program that has to restore the
+//! claim, or to show that it can replace it. While attempts fail, a *fallback* runs beside them, which only reads.
 
 use midge::council::ClaimMark;
-use midge::{Instant, Node};
+use midge::{Duration, Instant, Node};
 
 use super::run::{CHECK, READ, RESTORE};
 use super::{FoundingClaim, Run, RunResult, Step};
@@ -12,12 +11,19 @@ use crate::agent::claim_entry::{Answer, Entry, NO_ENTRY};
 /// The kind in the result of a fallback of the last node. The program sees [`CHECK`].
 pub(super) const FALLBACK: &str = "fallback";
 
+/// A fallback starts when an attempt has failed, or has run for this long. So the attempt connects to the store first.
+const HEAD_START: Duration = Duration::from_secs(1);
+
+fn is_attempt(kind: &str) -> bool {
+    matches!(kind, RESTORE | READ)
+}
+
 #[derive(Debug)]
 pub(super) struct Fallbacks {
-    /// How many runs have failed in a row, perhaps only because they had to write.
+    /// How many attempts have failed in a row.
     failures: u32,
-    /// No fallback has been considered since the last one of these.
-    may_follow: bool,
+    /// The number of the last attempt in that row that has had a fallback; 0 = none.
+    accompanied: u32,
     /// When the last fallback has started.
     started_at: Option<Instant>,
     /// Its result, until the node has judged it.
@@ -27,48 +33,62 @@ pub(super) struct Fallbacks {
 }
 
 impl Fallbacks {
-    pub(super) const NONE: Self = Self {
-        failures: 0,
-        may_follow: false,
-        started_at: None,
-        result: None,
-        needed_write_at: None,
-    };
+    pub(super) const NONE: Self =
+        Self { failures: 0, accompanied: 0, started_at: None, result: None, needed_write_at: None };
 
     /// Notes the `result` of a run that is no fallback.
     pub(super) fn note_result(&mut self, result: &RunResult) {
-        self.may_follow = result.answer.is_err() && matches!(result.kind, RESTORE | READ);
-        self.failures = if self.may_follow { self.failures.wrapping_add(1) } else { 0 };
+        if result.answer.is_err() && is_attempt(result.kind) {
+            self.failures = self.failures.saturating_add(1);
+        } else {
+            (self.failures, self.accompanied) = (0, 0);
+        }
     }
 
-    /// Returns whether a fallback starts `now`. An open inquiry has begun at `inquiry_at`.
-    fn start(&mut self, now: Instant, inquiry_at: Option<Instant>) -> bool {
-        // Two and three attempts lie between the fallbacks in turn. With a fixed rhythm, the fallbacks could get all
-        // connections that work, for example behind a load balancer with one failed server.
-        let is_its_turn = matches!(self.failures % 5, 1 | 3) || inquiry_at > self.started_at;
-        let starts = core::mem::take(&mut self.may_follow) && is_its_turn;
-        if starts {
-            self.started_at = Some(now);
-        }
-        starts
+    /// The number of the attempt that needs a fallback `now`, if one does. `running` has the kind and the start of the
+    /// present run. An open inquiry has begun at `inquiry_at`.
+    fn due(
+        &self,
+        now: Instant,
+        running: Option<(&str, Instant)>,
+        inquiry_at: Option<Instant>,
+    ) -> Option<u32> {
+        let attempt = match running {
+            None => self.failures,
+            Some((kind, at)) if is_attempt(kind) && now.since(at) >= HEAD_START => {
+                self.failures.saturating_add(1)
+            }
+            Some(_) => return None,
+        };
+        // Behind a load balancer with a failed server, a fallback may get the connection that works. So the first
+        // attempt has none, and the others have no fixed rhythm.
+        let is_its_turn = matches!(attempt % 5, 2 | 4) || inquiry_at > self.started_at;
+        (is_its_turn && attempt > self.accompanied.max(1)).then_some(attempt)
+    }
+
+    const fn note_start(&mut self, now: Instant, attempt: u32) {
+        (self.started_at, self.accompanied) = (Some(now), attempt);
     }
 }
 
 impl FoundingClaim {
-    /// Whether [`start_fallback`](Self::start_fallback) may return a run.
-    pub(in crate::agent) const fn may_need_fallback(&self) -> bool {
-        self.fallbacks.may_follow
+    /// The number of the attempt that needs a fallback `now`, if one does. `running` has the kind and the start of the
+    /// present run.
+    pub(in crate::agent) fn due_fallback<const N: usize>(
+        &self,
+        now: Instant,
+        running: Option<(&str, Instant)>,
+        node: &Node<N>,
+    ) -> Option<u32> {
+        // A node that gives its unused claim away has to write in any case.
+        let is_of_use = !self.is_giving && matches!(self.step, Step::None | Step::Read);
+        self.fallbacks.due(now, running, node.inquires_since()).filter(|_| is_of_use)
     }
 
-    /// Returns the fallback that has to start `now`, if one is due.
-    pub(in crate::agent) fn start_fallback<const N: usize>(
-        &mut self,
-        now: Instant,
-        node: &Node<N>,
-    ) -> Option<Run> {
-        // A node that gives its unused claim away has to write in any case.
-        let starts = self.fallbacks.start(now, node.inquires_since()) && !self.is_giving;
-        (starts && self.can_use_earlier_run(now)).then_some(Run::CHECK)
+    /// Returns the fallback for this `attempt`, which starts `now`.
+    pub(in crate::agent) const fn start_fallback(&mut self, now: Instant, attempt: u32) -> Run {
+        self.fallbacks.note_start(now, attempt);
+        Run::CHECK
     }
 
     /// Keeps the `result` of a run that has gone on beside a later one, if it is of use.
@@ -122,32 +142,40 @@ fn is_news<const N: usize>(now: Instant, node: &Node<N>, entry: Entry) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use midge::Duration;
-
     use super::*;
 
     fn at(seconds: u64) -> Instant {
         Instant::ZERO + Duration::from_secs(seconds)
     }
 
-    /// One attempt fails each second. Returns the seconds in which a fallback starts.
-    fn starts(inquiry_at: Option<Instant>) -> Vec<u64> {
+    /// An attempt starts every 10 s, and fails after `run_secs`. Returns the seconds in which a fallback starts.
+    fn starts(run_secs: u64, inquiry_at: Option<Instant>) -> Vec<u64> {
         let mut fallbacks = Fallbacks::NONE;
         let starts = |second: &u64| {
-            let now = at(*second);
-            fallbacks.note_result(&RunResult { kind: RESTORE, started_at: now, answer: Err(()) });
-            fallbacks.start(now, inquiry_at.filter(|it| *it <= now))
+            let (now, age) = (at(*second), second % 10);
+            let started_at = at(second - age);
+            if age == run_secs {
+                fallbacks.note_result(&RunResult { kind: RESTORE, started_at, answer: Err(()) });
+            }
+            let running = (age < run_secs).then_some((RESTORE, started_at));
+            let due = fallbacks.due(now, running, inquiry_at.filter(|it| *it <= now));
+            due.map(|attempt| fallbacks.note_start(now, attempt)).is_some()
         };
-        (1..=12).filter(starts).collect()
+        (10..100).filter(starts).collect()
     }
 
     #[test]
-    fn fallback_follows_the_first_failure_and_then_has_no_fixed_rhythm() {
-        assert_eq!(starts(None), [1, 3, 6, 8, 11]);
+    fn fallbacks_begin_with_the_second_attempt_and_have_no_fixed_rhythm() {
+        assert_eq!(starts(0, None), [20, 40, 70, 90]);
     }
 
     #[test]
-    fn fallback_follows_the_first_failure_in_an_inquiry() {
-        assert_eq!(starts(Some(at(4))), [1, 3, 4, 6, 8, 11]);
+    fn attempt_that_hangs_has_a_head_start() {
+        assert_eq!(starts(5, None), [21, 41, 71, 91]);
+    }
+
+    #[test]
+    fn inquiry_gets_a_fallback_out_of_turn() {
+        assert_eq!(starts(0, Some(at(50))), [20, 40, 50, 70, 90]);
     }
 }
