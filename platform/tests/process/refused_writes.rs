@@ -7,12 +7,12 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_claim};
 use crate::electing::{Council, hosts};
-use crate::harness::eventually;
+use crate::harness::{Agent, eventually};
 use crate::removed_claim::lose_all;
 use crate::scaled_to_zero::leave;
 
 /// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
-/// For the node whose address is in the file, it always fails.
+/// For nodes whose addresses are in the file, it always fails.
 fn refusal_marker(store: &Store) -> PathBuf {
     store.program().with_extension("refuses")
 }
@@ -88,6 +88,31 @@ fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
     fs::write(refusal_marker(&store), council.agents[0].addr()).unwrap();
     council.restart(&[0, 1]);
     council.agents[1].wait_for_log(&["former_cluster=doubted"]);
+    council.leader_after(token);
+}
+
+/// As above, but the voter restarts during its doubt, and only another member reaches the store.
+#[test]
+fn reading_of_a_member_refutes_the_doubt_of_a_restarted_voter() {
+    let store = store_that_refuses_writes();
+    store.put_claim("81234567ff000d68");
+    let mut options = store.options(&hosts(3));
+    let mut later = options.split_off(1);
+    later[1].more.push("--voter=never".into());
+    let mut council = Council::start(options);
+    council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
+    leave(&mut council, &[0]);
+    store.remove_claim();
+    council.join(later);
+    let token = council.leader_after(0).token;
+    store.wait_until_read(&council.agents[1..]);
+    council.agents[1..].iter_mut().for_each(Agent::crash);
+    let cut_off = format!("{}\n{}", council.agents[0].addr(), council.agents[1].addr());
+    fs::write(refusal_marker(&store), cut_off).unwrap();
+    council.restart(&[0, 1]);
+    council.agents[1].wait_for_log(&["former_cluster=doubted"]);
+    council.agents[1].wait_for_uptime(5_000);
+    council.restart(&[1, 2]);
     council.leader_after(token);
 }
 
@@ -177,6 +202,12 @@ fn elected_node_waits_longer_for_a_write_if_the_claim_is_missing() {
     let script =
         r#"[ "$MIDGE_EVENT_KIND" = bootstrap_check ] || { [ $run -gt 2 ] || exit 1; sleep 9; }"#;
     restores_the_claim_before_it_leads(script);
+}
+
+/// The repeated write and the reading are both under way when the 10 s end.
+#[test]
+fn elected_node_waits_longer_for_a_repeated_write_that_is_slow() {
+    restores_the_claim_before_it_leads("sleep 5; [ $run != 1 ] || exit 1");
 }
 
 /// Each reading takes longer than the pause between two writes.

@@ -137,7 +137,8 @@ fn is_news<const N: usize>(now: Instant, node: &Node<N>, entry: Entry) -> bool {
     let council = node.council();
     let is_replaced = council.has_vote() && entry.replaces(council.mark());
     let is_own = council.holds_claim(entry.founder) && !is_replaced;
-    !is_own || ClaimMark::shows_removal(entry.founder) || node.doubts_end(now)
+    let is_doubted = node.doubts_end(now) || node.is_asked_for_claim(now);
+    !is_own || is_doubted || ClaimMark::shows_removal(entry.founder)
 }
 
 #[cfg(test)]
