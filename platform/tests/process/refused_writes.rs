@@ -200,14 +200,14 @@ fn claim_is_restored_in_time_although_every_second_run_hangs() {
 #[test]
 fn elected_node_waits_longer_for_a_write_if_the_claim_is_missing() {
     let script =
-        r#"[ "$MIDGE_EVENT_KIND" = bootstrap_check ] || { [ $run -gt 2 ] || exit 1; sleep 9; }"#;
+        r#"[ "$MIDGE_EVENT_KIND" = bootstrap_check ] || { [ $run -gt 2 ] || exit 1; sleep 12; }"#;
     restores_the_claim_before_it_leads(script);
 }
 
 /// The repeated write and the reading are both under way when the 10 s end.
 #[test]
 fn elected_node_waits_longer_for_a_repeated_write_that_is_slow() {
-    restores_the_claim_before_it_leads("sleep 5; [ $run != 1 ] || exit 1");
+    restores_the_claim_before_it_leads("[ $run != 1 ] || { sleep 5; exit 1; }; sleep 8");
 }
 
 /// Each reading takes longer than the pause between two writes.
