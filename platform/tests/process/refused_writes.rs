@@ -97,15 +97,18 @@ fn reading_of_a_member_refutes_the_doubt_of_a_restarted_voter() {
     let store = store_that_refuses_writes();
     store.put_claim("81234567ff000d68");
     let mut options = store.options(&hosts(3));
-    let mut later = options.split_off(1);
-    later[1].more.push("--voter=never".into());
+    let (mut member, founder) = (options.split_off(2), options.split_off(1));
+    member[0].more.push("--voter=never".into());
     let mut council = Council::start(options);
     council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
     leave(&mut council, &[0]);
     store.remove_claim();
-    council.join(later);
+    council.join(founder);
     let token = council.leader_after(0).token;
+    // A member without a vote reads the claim only once, so the mark has to be there by then.
     store.wait_until_read(&council.agents[1..]);
+    council.join(member);
+    store.wait_until_read(&council.agents[2..]);
     council.agents[1..].iter_mut().for_each(Agent::crash);
     let cut_off = format!("{}\n{}", council.agents[0].addr(), council.agents[1].addr());
     fs::write(refusal_marker(&store), cut_off).unwrap();
