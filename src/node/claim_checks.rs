@@ -70,6 +70,8 @@ pub(super) struct ClaimChecks {
     answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
+    /// Until when a voter needs one that has restarted during its doubt.
+    abstains_until: Instant,
     /// Until when this node believes another one that a majority of the voters is live.
     majority_until: Instant,
     /// Candidates of the first release that have asked during a doubt, and have a newer version than this voter.
@@ -102,6 +104,7 @@ impl ClaimChecks {
         denied: 0,
         answers: Vec::new(),
         asked_until: Instant::ZERO,
+        abstains_until: Instant::ZERO,
         majority_until: Instant::ZERO,
         newer_voters: Vec::new(),
         is_asking: false,
@@ -232,6 +235,13 @@ impl<const N: usize> Node<N> {
     pub fn doubts_end(&self, now: Instant) -> bool {
         self.protocols.council.doubts_until().is_some()
             || self.announcements.is_leader_in_doubt(now)
+    }
+
+    /// Whether a voter has restarted during its doubt of an end, and waits until this node has read the claim. Such a
+    /// voter does not vote, so there may be no elected node that [doubts](Self::doubts_end).
+    #[must_use]
+    pub fn is_asked_by_restarted_voter(&self, now: Instant) -> bool {
+        now < self.claim_checks.abstains_until
     }
 
     /// Whether the driver may make a missing or outdated claim again for this node's council. If not, the council may
@@ -395,6 +405,7 @@ impl<const N: usize> Node<N> {
                 return Some((now.millis_since(checks.denied_at), ClaimStep::Denial));
             }
             self.protocols.council.begin_end_check(now);
+            self.claim_checks.abstains_until = now + QUESTION_TIME;
             self.claim_checks.majority_until = now + QUESTION_TIME;
         }
         self.answer_as_member(now, since)

@@ -207,10 +207,12 @@ fn elected_node_waits_longer_for_a_write_if_the_claim_is_missing() {
     restores_the_claim_before_it_leads(script);
 }
 
-/// The repeated write and the reading are both under way when the 10 s end.
+/// The repeated write is still under way when the 10 s end. The reading beside it fails at once.
 #[test]
 fn elected_node_waits_longer_for_a_repeated_write_that_is_slow() {
-    restores_the_claim_before_it_leads("[ $run != 1 ] || { sleep 5; exit 1; }; sleep 8");
+    restores_the_claim_before_it_leads(
+        "[ $run != 3 ] || exit 1; [ $run != 1 ] || { sleep 5; exit 1; }; sleep 8",
+    );
 }
 
 /// Each reading takes longer than the pause between two writes.

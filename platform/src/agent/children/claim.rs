@@ -105,12 +105,12 @@ impl<'m> Children<'m> {
         claim: &FoundingClaim,
         node: &mut Node<N>,
     ) {
-        let has_attempt = self.places[CLAIM].task.is_busy();
-        let Place { task, started_at, .. } = &mut self.places[EARLIER_CLAIM];
-        if has_attempt && task.is_busy() && claim.is_fallback(*started_at) {
-            // A failed run has taken a part of the inquiry's time, and these two may still succeed.
+        let Place { ref task, kind, started_at, .. } = self.places[CLAIM];
+        if task.is_busy() && claim.is_slow_repetition(now, kind, started_at) {
+            // A failed run has taken a part of the inquiry's time, and this one may still succeed.
             let _ = node.prolong_end_check(now);
         }
+        let Place { task, started_at, .. } = &mut self.places[EARLIER_CLAIM];
         let may_block = task.is_busy() && self.claim_command.has_failed_after(*started_at);
         // A slow fallback may be the only run that the store answers.
         if may_block && !node.prolong_end_check(now) && !claim.is_fallback(*started_at) {

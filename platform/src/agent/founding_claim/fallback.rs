@@ -85,6 +85,16 @@ impl FoundingClaim {
         self.fallbacks.due(now, running, node.inquires_since()).filter(|_| is_of_use)
     }
 
+    /// Whether the run of this `kind` that has `started_at` this instant repeats a failed attempt, and is slow.
+    pub(in crate::agent) fn is_slow_repetition(
+        &self,
+        now: Instant,
+        kind: &str,
+        started_at: Instant,
+    ) -> bool {
+        self.fallbacks.failures > 0 && is_attempt(kind) && now.since(started_at) >= HEAD_START
+    }
+
     /// Returns the fallback for this `attempt`, which starts `now`.
     pub(in crate::agent) const fn start_fallback(&mut self, now: Instant, attempt: u32) -> Run {
         self.fallbacks.note_start(now, attempt);
@@ -137,7 +147,7 @@ fn is_news<const N: usize>(now: Instant, node: &Node<N>, entry: Entry) -> bool {
     let council = node.council();
     let is_replaced = council.has_vote() && entry.replaces(council.mark());
     let is_own = council.holds_claim(entry.founder) && !is_replaced;
-    let is_doubted = node.doubts_end(now) || node.is_asked_for_claim(now);
+    let is_doubted = node.doubts_end(now) || node.is_asked_by_restarted_voter(now);
     !is_own || is_doubted || ClaimMark::shows_removal(entry.founder)
 }
 
