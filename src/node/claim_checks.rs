@@ -70,7 +70,7 @@ pub(super) struct ClaimChecks {
     answers: Vec<(u16, ClaimCheck), COUNCIL_PEERS>,
     /// Until when another member needs a new reading.
     asked_until: Instant,
-    /// Until when a voter needs one that has restarted during its doubt.
+    /// The same, if that member is a voter, has restarted during its doubt, and so delays an election.
     abstains_until: Instant,
     /// Until when this node believes another one that a majority of the voters is live.
     majority_until: Instant,

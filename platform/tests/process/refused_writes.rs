@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_claim};
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, eventually};
+use crate::harness::{Agent, Options, eventually};
 use crate::removed_claim::lose_all;
 use crate::scaled_to_zero::leave;
 
@@ -68,22 +68,26 @@ fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
     assert_eq!(store.claim(), other);
 }
 
-/// The member has read the claim of an earlier cluster, and tells the voter of it after a power cut. Only the voter
-/// reaches the store.
-#[test]
-fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
-    let store = store_that_refuses_writes();
+/// The first node reads the claim of an earlier cluster, and stops. After a removal of that claim, the second one founds
+/// the cluster. Also returns its token.
+fn found_after_another_claim(store: &Store, mut options: Vec<Options>) -> (Council, u64) {
     store.put_claim("81234567ff000d68");
-    let mut options = store.options(&hosts(2));
     let founder = options.split_off(1);
     let mut council = Council::start(options);
     council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
-    council.agents[0].signal(Signal::SIGTERM);
-    council.agents[0].wait_for_end();
+    leave(&mut council, &[0]);
     store.remove_claim();
     council.join(founder);
     let token = council.leader_after(0).token;
     store.wait_until_read(&council.agents[1..]);
+    (council, token)
+}
+
+/// The member tells the voter of the earlier claim after a power cut. Only the voter reaches the store.
+#[test]
+fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
+    let store = store_that_refuses_writes();
+    let (mut council, token) = found_after_another_claim(&store, store.options(&hosts(2)));
     council.agents[1].crash();
     fs::write(refusal_marker(&store), council.agents[0].addr()).unwrap();
     council.restart(&[0, 1]);
@@ -95,18 +99,11 @@ fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
 #[test]
 fn reading_of_a_member_refutes_the_doubt_of_a_restarted_voter() {
     let store = store_that_refuses_writes();
-    store.put_claim("81234567ff000d68");
     let mut options = store.options(&hosts(3));
-    let (mut member, founder) = (options.split_off(2), options.split_off(1));
+    let mut member = options.split_off(2);
     member[0].more.push("--voter=never".into());
-    let mut council = Council::start(options);
-    council.agents[0].wait_for_log(&["bootstrap_claim=81234567"]);
-    leave(&mut council, &[0]);
-    store.remove_claim();
-    council.join(founder);
-    let token = council.leader_after(0).token;
-    // A member without a vote reads the claim only once, so the mark has to be there by then.
-    store.wait_until_read(&council.agents[1..]);
+    let (mut council, token) = found_after_another_claim(&store, options);
+    // A member without a vote reads the claim only once, so it joins when the mark is there.
     council.join(member);
     store.wait_until_read(&council.agents[2..]);
     council.agents[1..].iter_mut().for_each(Agent::crash);
@@ -205,6 +202,17 @@ fn elected_node_waits_longer_for_a_write_if_the_claim_is_missing() {
     let script =
         r#"[ "$MIDGE_EVENT_KIND" = bootstrap_check ] || { [ $run -gt 2 ] || exit 1; sleep 12; }"#;
     restores_the_claim_before_it_leads(script);
+}
+
+/// Each write fails at once, so none is under way when the 10 s end. The node would lead 1.5 s later.
+#[test]
+fn elected_node_goes_on_writing_if_a_reading_finds_no_claim() {
+    restores_the_claim_before_it_leads(
+        r#"
+    [ $run != 1 ] || date +%s%3N >"$0.first"
+    age=$(($(date +%s%3N) - $(cat "$0.first")))
+    [ "$MIDGE_EVENT_KIND" = bootstrap_check ] || [ $age -gt 12500 ] || exit 1"#,
+    );
 }
 
 /// The repeated write is still under way when the 10 s end. The reading beside it fails at once.

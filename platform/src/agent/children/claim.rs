@@ -97,8 +97,8 @@ impl<'m> Children<'m> {
         }
     }
 
-    /// Handles runs of `--bootstrap-cmd` that fail, or cannot start, beside an earlier one. That one may
-    /// hang, and have the last free process or connection. It ends as late as the inquiry allows.
+    /// Gives the inquiry more time after a failed run of `--bootstrap-cmd`, while another one goes on. If that is an
+    /// earlier one, it may hang, and have the last free process or connection. It ends as late as the inquiry allows.
     pub(in crate::agent) fn unblock_claim<const N: usize>(
         &mut self,
         now: Instant,
@@ -129,16 +129,17 @@ impl<'m> Children<'m> {
         claim.due_fallback(now, task.is_busy().then_some((kind, started_at)), node)
     }
 
-    /// Writes the variables for a fallback, and returns its kind; `None` if none is due.
+    /// Writes the variables for the fallback of this `attempt`, and returns its kind.
     pub(super) fn prepare_fallback<const N: usize>(
         &self,
         now: Instant,
+        attempt: u32,
         node: &Node<N>,
         claim: &mut FoundingClaim,
         variables: &mut TextBuffer<'_>,
-    ) -> Option<&'static str> {
-        let run = claim.start_fallback(now, self.due_fallback(now, claim, node)?);
+    ) -> &'static str {
+        let run = claim.start_fallback(now, attempt);
         write_for_command(node, (run.kind, Some(run)), self.api, variables);
-        Some(run.kind)
+        run.kind
     }
 }

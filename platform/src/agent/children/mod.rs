@@ -365,8 +365,9 @@ impl<'m> Children<'m> {
         events: &Events,
         poll: &Poll,
     ) {
-        let needs_fallback =
-            at == EARLIER_CLAIM && self.due_fallback(now, &voting.claim, node).is_some();
+        let fallback =
+            if at == EARLIER_CLAIM { self.due_fallback(now, &voting.claim, node) } else { None };
+        let needs_fallback = fallback.is_some();
         // In most rounds of the loop, no job is due. The buffers then need not be cleared.
         if JOBS.into_iter().all(|job| self.due_command(job, at, now, needs_fallback).is_none()) {
             return;
@@ -376,8 +377,9 @@ impl<'m> Children<'m> {
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
         let prepared = JOBS.into_iter().find_map(|job| {
             let command = self.due_command(job, at, now, needs_fallback)?;
-            if at == EARLIER_CLAIM {
-                let kind = self.prepare_fallback(now, node, &mut voting.claim, &mut variables)?;
+            if let Some(attempt) = fallback {
+                let kind =
+                    self.prepare_fallback(now, attempt, node, &mut voting.claim, &mut variables);
                 return Some((job, command, kind));
             }
             let kind = self.prepare(

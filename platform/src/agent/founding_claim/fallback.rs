@@ -18,6 +18,11 @@ fn is_attempt(kind: &str) -> bool {
     matches!(kind, RESTORE | READ)
 }
 
+/// Whether the run of this `kind` that has `started_at` this instant is an attempt, and has had its head start.
+fn is_slow_attempt(now: Instant, kind: &str, started_at: Instant) -> bool {
+    is_attempt(kind) && now.since(started_at) >= HEAD_START
+}
+
 #[derive(Debug)]
 pub(super) struct Fallbacks {
     /// How many attempts have failed in a row.
@@ -55,9 +60,7 @@ impl Fallbacks {
     ) -> Option<u32> {
         let attempt = match running {
             None => self.failures,
-            Some((kind, at)) if is_attempt(kind) && now.since(at) >= HEAD_START => {
-                self.failures.saturating_add(1)
-            }
+            Some((kind, at)) if is_slow_attempt(now, kind, at) => self.failures.saturating_add(1),
             Some(_) => return None,
         };
         // Behind a load balancer with a failed server, a fallback may get the connection that works. So the first
@@ -92,7 +95,7 @@ impl FoundingClaim {
         kind: &str,
         started_at: Instant,
     ) -> bool {
-        self.fallbacks.failures > 0 && is_attempt(kind) && now.since(started_at) >= HEAD_START
+        self.fallbacks.failures > 0 && is_slow_attempt(now, kind, started_at)
     }
 
     /// Returns the fallback for this `attempt`, which starts `now`.
