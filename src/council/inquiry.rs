@@ -161,7 +161,7 @@ impl Council {
             self.attendance.note_last_leader(age, &self.record.state.constants);
         }
         if is_unchecked {
-            self.inquiry.note_unchecked(now);
+            self.note_unchecked(now);
         }
     }
 
@@ -175,7 +175,7 @@ impl Council {
         self.inquiry = OpenInquiry::new(now);
         // The readers do not report to a member without a vote.
         if self.has_vote() {
-            self.inquiry.note_unchecked(now);
+            self.note_unchecked(now);
         }
         self.forget_removal();
         self.peers.clear_readings();

@@ -279,9 +279,10 @@ impl Council {
         if !self.follows(Rule::GiveWayToMark) {
             false
         } else if self.role == Role::Leader {
-            // If this leader has seen the claim without that mark, the recovery has happened beside a running council,
-            // and may have been abandoned.
-            let has_missed_it = self.participation.unreplaced_mark != Some(own);
+            // If this leader has seen the claim without that mark for long, the recovery has happened beside a running
+            // council, and may have been abandoned.
+            let has_missed_it =
+                self.participation.unreplaced_mark != Some(own) || self.awaits_late_mark();
             self.is_acknowledged_in_time(now)
                 && (needs_claim || is_of_other_council && has_missed_it)
         } else if self.has_vote() {

@@ -59,6 +59,7 @@ mod founding;
 mod identity;
 mod inquiry;
 mod known_constants;
+mod late_mark;
 mod leader;
 mod mark;
 mod membership;

@@ -99,6 +99,8 @@ pub enum Rule {
     CheckDisksAtStop,
     /// A node forgets a council that the mark in the founding claim replaces.
     GiveWayToMark,
+    /// After its voters have returned, a leader also gives way to a mark that comes a little later.
+    AwaitLateMark,
     /// A council takes a later generation than a mark that is gone.
     RiseAboveMark,
     /// Voters that return to a removed claim take a term of the present time.

@@ -75,6 +75,7 @@ impl Council {
     /// A reading that began at this instant has named this council, with a mark of this `generation`.
     pub(crate) fn note_held_claim(&mut self, read_at: Instant, generation: u16) {
         if read_at >= self.participation.held_at {
+            self.count_watched_time(read_at.since(self.participation.held_at));
             (self.participation.held_at, self.participation.held_generation) =
                 (read_at, generation);
         }
@@ -172,7 +173,7 @@ impl Council {
             self.note_held_claim(at, generation);
         }
         if is_unchecked {
-            self.inquiry.note_unchecked(now.mono);
+            self.note_unchecked(now.mono);
         }
     }
 

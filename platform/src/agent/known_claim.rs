@@ -223,7 +223,7 @@ impl KnownClaim {
     }
 
     /// Whether the entry is that of this council, and of no later generation.
-    fn confirms(&self, council: &Council) -> bool {
+    pub(super) fn confirms(&self, council: &Council) -> bool {
         council.has_claimant(self.entry.founder) && !self.entry.replaces(council.mark())
     }
 

@@ -100,8 +100,10 @@ impl FoundingClaim {
         };
         // The leader may have missed the news of a removal. Each reading repeats it.
         let awaits_rise = self.removal_since.is_some_and(|at| now.since(at) < REMOVAL_TIME);
+        let awaits_mark = node.council().awaits_late_mark() && self.known.confirms(node.council());
         // An operator may have removed a claim that another council had. And this node may lead by now.
         let may_have_changed = (awaits_rise
+            || awaits_mark
             || self.known.loss(node).is_some()
             || node.has_read_of_replaced_leader(now))
             && now.since(self.read_at) >= patience(node);
