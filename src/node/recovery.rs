@@ -41,7 +41,8 @@ impl fmt::Display for RecoverError {
             Self::Unknown => f.write_str(
                 "this node knows of no council that it can recover. If it has just started, wait 5 s. If no other node \
                  knows one either, and the voters are gone for good, found a new cluster. With --bootstrap-cmd, remove \
-                 the founding claim for that. Voters that still run would then lead beside the new cluster",
+                 the founding claim for that. Voters that still run would then lead beside the new cluster. It lacks \
+                 the settings of `midge config set`, and its fencing tokens can be lower after a recent recovery",
             ),
             Self::Majority => write!(f, "a majority of the voters answers{WAY_OUT}"),
             Self::Suspected => write!(
