@@ -82,6 +82,9 @@ pub enum ClaimStep {
         is_unchecked: bool,
         /// The generation in the mark of that reading; 0 = it had none.
         generation: u16,
+        /// For how many more seconds the leader [watches the claim](Council::awaits_late_mark), as far as the sender
+        /// knows.
+        watch_secs: u8,
     },
     /// The sender votes in a council whose cluster id does not show that it has a claim.
     FirstFounder {
@@ -223,8 +226,13 @@ impl Council {
         let inquires = self.inquiry.is_open() && !self.only_answers();
         // The reader of a told claim may know no council, and then answers no question yet.
         let is_of_told_claim = rumour.is_of_told_claim();
-        // The sender goes on telling, and this node must not stop leading again and again.
+        // The sender goes on telling, and this node must not stop leading again and again. But a mark may have come
+        // right after the last reading, so its news gets one doubt.
+        let opened_at = self.doubt.opened_at;
+        let has_just_doubted = opened_at != Instant::ZERO && now < opened_at + TELLING_TIME;
+        let is_new_mark = rumour.is_final && !has_just_doubted && self.follows(Rule::DoubtNewMark);
         let has_just_read = reads
+            && !is_new_mark
             && !inquires
             && !is_of_told_claim
             && confirmed_at != Instant::ZERO

@@ -5,10 +5,10 @@
 use super::{Council, Role, Rule};
 use crate::time::{Duration, Instant};
 
-/// For how long readings have to name the council. A recovered council repeats a failed write many times meanwhile.
+/// For how long readings have to name the council. A recovered council repeats a failed write meanwhile.
 const WATCH_TIME: Duration = Duration::from_secs(120);
 
-/// The time between two readings counts up to this limit. The store may have failed in a longer gap.
+/// The time between two readings of the leader counts up to this limit. The store may have failed in a longer gap.
 const LONGEST_GAP: Duration = Duration::from_secs(15);
 
 impl Council {
@@ -16,22 +16,53 @@ impl Council {
     pub(super) fn note_unchecked(&mut self, now: Instant) {
         self.inquiry.note_unchecked(now);
         if self.follows(Rule::AwaitLateMark) {
-            self.participation.watch_time_left = WATCH_TIME;
+            self.participation.watches_until = Instant::FAR_FUTURE;
         }
     }
 
-    /// A reading has named this council, and has begun this long after the last one.
-    pub(super) fn count_watched_time(&mut self, gap: Duration) {
-        let left = self.participation.watch_time_left.as_micros();
-        self.participation.watch_time_left =
-            Duration::from_micros(left.saturating_sub(gap.min(LONGEST_GAP).as_micros()));
+    /// A reading that began at `read_at` has named this council. The one before it began at `former_at`.
+    pub(super) fn advance_watch(&mut self, former_at: Instant, read_at: Instant) {
+        let until = self.participation.watches_until;
+        self.participation.watches_until = if self.inquiry.unchecked_since().is_some() {
+            until
+        } else if until == Instant::FAR_FUTURE {
+            read_at + WATCH_TIME
+        } else if self.awaits_late_mark() {
+            let after_gap = read_at + until.since(former_at).min(WATCH_TIME) - LONGEST_GAP;
+            let until = until.max(after_gap);
+            if read_at < until { until } else { Instant::ZERO }
+        } else {
+            until
+        };
+    }
+
+    /// This node is elected. Unless the watch goes on, the last leader has finished it.
+    pub(super) fn take_watch_over(&mut self, now: Instant) {
+        if self.participation.watches_until <= now {
+            self.participation.watches_until = Instant::ZERO;
+        }
+    }
+
+    /// The rest of the watch that this node tells of, in whole seconds; 0 = it has not begun, or is over.
+    pub(super) fn watch_secs(&self, now: Instant) -> u8 {
+        let until = self.participation.watches_until;
+        let rest = if until == Instant::FAR_FUTURE { Duration::ZERO } else { until.since(now) };
+        (rest.min(WATCH_TIME).as_millis() / 1_000) as u8
+    }
+
+    /// Another member has told of the rest of the watch. This node may have restarted, or have got its vote since.
+    pub(crate) fn note_told_watch(&mut self, now: Instant, secs: u8) {
+        if secs > 0 {
+            let until = now + Duration::from_secs(secs.into()).min(WATCH_TIME);
+            self.participation.watches_until = self.participation.watches_until.max(until);
+        }
     }
 
     /// Whether this elected node gives way to the mark of another recovery, although it has seen the claim without that
-    /// mark. Its driver then has to read the claim at least every 15 s. This lasts for about two minutes in which the
-    /// store answers.
+    /// mark. Its driver then has to read the claim at least every 15 s. This lasts for two minutes in which the store
+    /// answers.
     #[must_use]
     pub fn awaits_late_mark(&self) -> bool {
-        self.role == Role::Leader && self.participation.watch_time_left > Duration::ZERO
+        self.role == Role::Leader && self.participation.watches_until != Instant::ZERO
     }
 }

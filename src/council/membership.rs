@@ -228,6 +228,7 @@ impl Council {
         self.participation.has_old_origin = false;
         self.participation.has_bound_voter = false;
         self.participation.forget_held_claim();
+        self.participation.watches_until = Instant::ZERO;
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;
         self.removal = Removal::NONE;

@@ -101,6 +101,8 @@ pub enum Rule {
     GiveWayToMark,
     /// After its voters have returned, a leader also gives way to a mark that comes a little later.
     AwaitLateMark,
+    /// A voter doubts the news of a mark even if it has just read the claim.
+    DoubtNewMark,
     /// A council takes a later generation than a mark that is gone.
     RiseAboveMark,
     /// Voters that return to a removed claim take a term of the present time.

@@ -74,8 +74,8 @@ impl Council {
 
     /// A reading that began at this instant has named this council, with a mark of this `generation`.
     pub(crate) fn note_held_claim(&mut self, read_at: Instant, generation: u16) {
-        if read_at >= self.participation.held_at {
-            self.count_watched_time(read_at.since(self.participation.held_at));
+        let former_at = self.participation.held_at;
+        if read_at >= former_at {
             (self.participation.held_at, self.participation.held_generation) =
                 (read_at, generation);
         }
@@ -83,6 +83,7 @@ impl Council {
         if !self.has_vote() || !self.is_behind_generation(generation) {
             self.inquiry.note_check(read_at);
         }
+        self.advance_watch(former_at, self.participation.held_at);
         self.refute_doubt_from_before(read_at);
     }
 
@@ -107,7 +108,7 @@ impl Council {
     /// The news of the last reading that has named this council, if that has begun after `since`.
     pub(crate) fn held_since(&self, now: Instant, since: Instant) -> Option<ClaimCheck> {
         let held_at = self.participation.held_at;
-        self.held_claim(now.millis_since(held_at)).filter(|_| held_at > since)
+        self.held_claim(now.millis_since(held_at), self.watch_secs(now)).filter(|_| held_at > since)
     }
 
     /// What this leader sends with a version, so that new voters can refute what earlier ones could. A reading from
@@ -122,15 +123,16 @@ impl Council {
 
     /// The news that this node leads an unchecked council, if it does.
     pub(crate) fn unchecked_news(&self) -> Option<ClaimCheck> {
-        self.held_claim(u32::MAX)
+        self.held_claim(u32::MAX, 0)
             .filter(|it| matches!(it.step, ClaimStep::Held { is_unchecked: true, .. }))
     }
 
-    fn held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
+    fn held_claim(&self, age_ms: u32, watch_secs: u8) -> Option<ClaimCheck> {
         let leads = self.role == Role::Leader && !self.inquiry.is_open();
         let is_unchecked = leads && self.inquiry.unchecked_since().is_some();
         let generation = self.participation.held_generation;
-        let (cluster, step) = (self.record.cluster, ClaimStep::Held { is_unchecked, generation });
+        let cluster = self.record.cluster;
+        let step = ClaimStep::Held { is_unchecked, generation, watch_secs };
         (cluster != 0 && self.follows(Rule::ShareHeldClaim)).then_some(ClaimCheck {
             cluster,
             age_ms,

@@ -38,6 +38,7 @@ mod killed_leavers;
 mod known_leader;
 mod last_node;
 mod lasting_doubts;
+mod late_marks;
 mod late_readings;
 mod leases_elsewhere;
 mod lost_recoveries;

@@ -48,7 +48,7 @@ pub(super) enum Standing {
     /// This council has to replace the entry: it names no founder that may have another council, or lacks the mark of
     /// the present generation.
     Outdated,
-    /// The entry is outdated, and the program has not replaced it. One attempt is enough.
+    /// The entry is outdated, and the program has not replaced it. No node waits for another attempt.
     Unrepaired,
     /// The entry names another founder. It may be from a backup, but that founder may also be a real one.
     Foreign,
@@ -227,6 +227,13 @@ impl KnownClaim {
         council.has_claimant(self.entry.founder) && !self.entry.replaces(council.mark())
     }
 
+    /// Whether the entry lets another council lead beside this one, because the program has not replaced it: it lacks
+    /// the mark of a recovery, or names no founder. An operator may still give the program the right to do so.
+    pub(super) fn needs_late_repair(&self, council: &Council) -> bool {
+        self.standing == Standing::Unrepaired
+            && (is_recovered(council.record().cluster) || self.entry.founder == 0)
+    }
+
     /// Whether the entry lacks the mark of this council, and the council cannot write that yet.
     pub(super) fn awaits_commit(&self, council: &Council) -> bool {
         self.standing == Standing::Outdated
@@ -339,7 +346,8 @@ impl KnownClaim {
         occasion: Option<Occasion>,
     ) {
         let former_loss = self.loss(node);
-        let is_later = self.follows_unknown_founder(node, entry);
+        let is_later =
+            self.follows_unknown_founder(node, entry) || follows_late_mark(node.council(), entry);
         let occasion = occasion.map(|it| if is_later { Occasion::Doubt } else { it });
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
@@ -540,6 +548,13 @@ impl KnownClaim {
 /// release has made it for this council, or its own council has merged into this one.
 fn is_due_to_council<const N: usize>(now: Instant, node: &Node<N>, founder: u64) -> bool {
     node.has_voter_as_founder(now, founder) || node.has_absorbed(now, founder)
+}
+
+/// Whether a recovered council has marked the claim and ended between two readings of a leader that watches for that
+/// mark. No backup has the end of a later generation.
+fn follows_late_mark(council: &Council, entry: Entry) -> bool {
+    let is_later = |ended: EndedCouncil| ended.term.generation() > council.mark().generation();
+    council.awaits_late_mark() && entry.ended.is_some_and(is_later)
 }
 
 /// The mark that this node has to write unless the claim has it already.

@@ -31,6 +31,7 @@ mod join_cmd;
 mod keep_vote;
 mod key_groups;
 mod key_orders;
+mod late_marks;
 mod late_network;
 mod lead;
 mod lead_answers;

@@ -83,22 +83,6 @@ fn lost_voter_gives_way_to_the_mark_that_a_new_machine_reads() {
     council.check_claims();
 }
 
-/// The recovered cluster could not mark the claim before the lost voters had read it.
-#[test]
-fn lost_voters_give_way_to_a_mark_that_comes_after_their_reading() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = store.found();
-    let token = council.leader_after(0).token;
-    council.agents.iter_mut().for_each(Agent::crash);
-    council.restart(&[0, 1, 2]);
-    let token = council.leader_after(token).token;
-    store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
-    eventually("too few voters are left for a leader", || {
-        let ended = council.agents.iter().filter(|it| it.log().contains("former_cluster=ended"));
-        if ended.count() >= 2 { Ok(()) } else { Err(store.claim()) }
-    });
-}
-
 /// Another council has taken over the claim, so this one must not rise above it. In the same generation, this node has
 /// restarted before it could mark the claim.
 #[test]

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use nix::sys::signal::Signal;
 
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_claim};
-use crate::electing::{Council, hosts};
+use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Agent, Options, eventually};
 use crate::removed_claim::lose_all;
 use crate::scaled_to_zero::leave;
@@ -22,6 +22,13 @@ fn store_that_refuses_writes() -> Store {
 if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi
 if grep -qsxF "$MIDGE_EVENT_ADDR" "$0.refuses"; then exit 1; fi"#;
     Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
+}
+
+/// Starts a cluster of one node, and waits until that has marked the claim.
+fn start_alone(store: &Store) -> Council {
+    let council = Council::start(store.options(&hosts(1)));
+    store.wait_until_read(&council.agents);
+    council
 }
 
 #[test]
@@ -43,8 +50,7 @@ fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
 #[test]
 fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
     let store = store_that_refuses_writes();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
+    let mut council = start_alone(&store);
     let token = council.leader_after(0).token;
     council.agents[0].crash();
     fs::write(refusal_marker(&store), "").unwrap();
@@ -57,8 +63,7 @@ fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
 #[test]
 fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
     let store = store_that_refuses_writes();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
+    let mut council = start_alone(&store);
     fs::write(refusal_marker(&store), "").unwrap();
     council.agents[0].signal(Signal::SIGTERM);
     council.agents[0].wait_for_log(&["event=command_failed", "for=bootstrap_read"]);
@@ -120,8 +125,7 @@ fn reading_of_a_member_refutes_the_doubt_of_a_restarted_voter() {
 #[test]
 fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
     let store = store_that_refuses_writes();
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
+    let mut council = start_alone(&store);
     let claim = store.claim();
     lose_all(&store, &mut council);
     fs::write(refusal_marker(&store), "").unwrap();
@@ -138,16 +142,31 @@ fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
 fn last_node_gives_an_outdated_claim_back_after_one_failure() {
     let fails_once = r#"if rm "$0.down" 2>/dev/null; then exit 1; fi"#;
     let store = Store::new(&format!("{fails_once}{REPLACING_COMMAND}"));
-    let mut first = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&first.agents);
+    let mut first = start_alone(&store);
     let backup = store.claim();
     leave(&mut first, &[0]);
-    let mut next = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&next.agents);
+    let mut next = start_alone(&store);
     store.put_claim(&backup);
     fs::write(store.program().with_extension("down"), "").unwrap();
     leave(&mut next, &[0]);
     assert!(store.claim().starts_with("ended-"), "{}", store.claim());
+}
+
+/// The claim is from a backup, and names no founder. The command lacks the right to replace it, and does not fail.
+#[test]
+fn leader_repairs_the_claim_when_it_gets_the_right() {
+    let keeps = r#"[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES="#;
+    let store = Store::new(&format!("{keeps}{REPLACING_COMMAND}"));
+    leave(&mut start_alone(&store), &[0]);
+    let backup = store.claim();
+    let mut council = start_alone(&store);
+    let claim = store.claim();
+    fs::write(refusal_marker(&store), "").unwrap();
+    store.put_claim(&backup);
+    council.join(voters_at(&hosts(1), &[&format!("--join={}", council.agents[0].addr())]));
+    council.agents[0].wait_for_log(&["bootstrap_claim=outdated"]);
+    fs::remove_file(refusal_marker(&store)).unwrap();
+    store.wait_for_claim(&claim);
 }
 
 /// A load balancer has one failed server of two.
@@ -159,8 +178,7 @@ if [ -e "$0.runs" ]; then
     [ $(($(wc -l <"$0.runs") % 2)) = 0 ] || exit 1
 fi"#;
     let store = Store::new(&format!("{alternates}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
+    let mut council = start_alone(&store);
     fs::write(store.program().with_extension("runs"), "").unwrap();
     council.agents[0].signal(Signal::SIGTERM);
     council.agents[0].wait_for_end();
@@ -173,8 +191,7 @@ fn restores_the_claim_before_it_leads(script: &str) {
 if [ -e "$0.runs" ]; then
     run=$(flock "$0.runs" sh -c 'echo >>"$0"; wc -l <"$0"' "$0.runs")"#;
     let store = Store::new(&format!("{counts}\n{script}\nfi{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
+    let mut council = start_alone(&store);
     lose_all(&store, &mut council);
     fs::write(store.program().with_extension("runs"), "").unwrap();
     council.restart(&[0]);
@@ -232,8 +249,7 @@ if [ -e "$0.refuses" ]; then
     sleep 8
 fi"#;
     let store = Store::new(&format!("{is_slow}{REPLACING_COMMAND}"));
-    let mut council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
+    let mut council = start_alone(&store);
     let token = council.leader_after(0).token;
     council.agents[0].crash();
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));

@@ -287,9 +287,11 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
         },
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
-        step @ (HELD | HELD_UNCHECKED) => {
-            ClaimStep::Held { is_unchecked: step == HELD_UNCHECKED, generation: r.u16() }
-        }
+        step @ (HELD | HELD_UNCHECKED) => ClaimStep::Held {
+            is_unchecked: step == HELD_UNCHECKED,
+            generation: r.u16(),
+            watch_secs: r.byte(),
+        },
         step => {
             r.check(step == REFUTATION);
             ClaimStep::Refutation { news: r.varint() }
@@ -459,9 +461,10 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
                 put_term(b, term);
             }
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),
-            ClaimStep::Held { is_unchecked, generation } => {
+            ClaimStep::Held { is_unchecked, generation, watch_secs } => {
                 b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
                 b.put(&generation.to_le_bytes());
+                b.put(&[watch_secs]);
             }
             ClaimStep::FirstFounder { founder } => {
                 b.put(&[FIRST_FOUNDER]);

@@ -38,8 +38,9 @@ pub(crate) struct Participation {
     pub(crate) has_new_recovery: bool,
     /// The mark of this node's council when the node last read a claim that did not replace that council.
     pub(crate) unreplaced_mark: Option<ClaimMark>,
-    /// See [`Council::awaits_late_mark`](crate::council::Council::awaits_late_mark).
-    pub(crate) watch_time_left: Duration,
+    /// Until when the leader [watches the claim](crate::council::Council::awaits_late_mark); zero = it does not.
+    /// [`Instant::FAR_FUTURE`] = no reading has named the council since the voters returned.
+    pub(crate) watches_until: Instant,
     /// The latest generation in the marks and ends that the node has read.
     pub(crate) marked_generation: u16,
     /// The generation in the last mark of its origin, if that names no other recovery; otherwise 0.
@@ -87,7 +88,7 @@ impl Participation {
         has_given_way: false,
         has_new_recovery: false,
         unreplaced_mark: None,
-        watch_time_left: Duration::ZERO,
+        watches_until: Instant::ZERO,
         marked_generation: 0,
         own_marked_generation: 0,
         predecessor: EndedCouncil::NONE,

@@ -5,7 +5,7 @@ use crate::council::{ClaimMark, Inquiry, LostCouncil, ToldClaim};
 
 /// The founder in the claim of this node's council, if that was `later` by some generations, and made by this
 /// `recovery`.
-fn mark<const N: usize>(node: &Node<N>, later: u64, recovery: u64) -> u64 {
+pub(super) fn mark<const N: usize>(node: &Node<N>, later: u64, recovery: u64) -> u64 {
     let Record { cluster, term, .. } = *node.council().record();
     let term = Term::from_token(term.token() + (later << 40)).unwrap();
     ClaimMark::of(cluster | recovery, term).written_into(cluster)
@@ -43,66 +43,6 @@ fn outside_an_inquiry_only_a_leader_that_has_missed_the_recovery_gives_way() {
         node.handle_own_claim(cluster.now, mark(node, 1, recovery));
         cluster.run(DOUBT_MS);
         assert!(cluster.hosts.iter().all(|host| host.node.council().has_council() != ends));
-    }
-}
-
-impl Cluster {
-    /// The hosts at these positions read the claim of their council.
-    fn confirm_claim(&mut self, readers: &[usize]) {
-        for at in readers {
-            let node = &mut self.hosts[*at].node;
-            node.note_claim_read_at(self.now);
-            node.handle_own_claim(self.now, mark(node, 0, 0));
-            node.dismiss_told_end(self.now);
-            node.pass_end_check(self.now);
-        }
-    }
-
-    /// All voters restart, and find the claim of their council. Their leader reads it again after each of these pauses.
-    fn returned_and_read_after(pauses_secs: &[u64]) -> Self {
-        let mut cluster = Self::founded_with_the_claim(1_000);
-        cluster.elect_after_a_restart();
-        cluster.run(500);
-        cluster.confirm_claim(&[0, 1, 2]);
-        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
-        for secs in pauses_secs {
-            cluster.run(secs * 1_000);
-            cluster.confirm_claim(&[cluster.leader().unwrap()]);
-        }
-        cluster
-    }
-}
-
-/// The store has refused the mark of a recovery until the lost voters were back. It may fail again after their reading.
-#[test]
-fn voters_that_have_returned_give_way_to_a_late_mark_for_two_minutes() {
-    for (pauses_secs, recovery, ends) in [
-        (&[][..], 5, true),
-        (&[][..], 0, false),
-        (&[10; 9], 5, true),
-        (&[10; 11], 5, false),
-        (&[200], 5, true),
-    ] {
-        let mut cluster = Cluster::returned_and_read_after(pauses_secs);
-        let leader = cluster.leader().unwrap();
-        let node = &mut cluster.hosts[leader].node;
-        node.note_claim_read_at(cluster.now);
-        node.handle_own_claim(cluster.now, mark(node, 1, recovery));
-        cluster.run(15_000);
-        let has_ended = |host: &Host| !host.node.council().has_council();
-        assert!(cluster.hosts.iter().all(|host| has_ended(host) == ends), "{pauses_secs:?}");
-    }
-}
-
-#[test]
-fn next_leader_watches_the_claim_for_the_rest_of_the_time() {
-    for (readings, awaits) in [(2, true), (12, false)] {
-        let mut cluster = Cluster::returned_and_read_after(&[10; 12][..readings]);
-        cluster.run(5_000);
-        cluster.remove(cluster.leader().unwrap());
-        cluster.run_until("the next leader", |cluster| cluster.leader().is_some());
-        let council = cluster.hosts[cluster.leader().unwrap()].node.council();
-        assert_eq!(council.awaits_late_mark(), awaits, "{readings}");
     }
 }
 
@@ -444,10 +384,6 @@ fn rules_of_the_mark_are_needed() {
     assert_needed(
         Rule::GiveWayToMark,
         mark_of_a_later_generation_or_a_rival_ends_the_council_in_an_inquiry,
-    );
-    assert_needed(
-        Rule::AwaitLateMark,
-        voters_that_have_returned_give_way_to_a_late_mark_for_two_minutes,
     );
     assert_needed(Rule::RiseAboveMark, council_rises_above_a_mark_that_was_removed);
     assert_needed(

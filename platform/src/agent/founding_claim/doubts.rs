@@ -21,6 +21,9 @@ const PATIENCE_JITTER_MS: u64 = 5_000;
 /// A node reads a claim that shows a removal again for this long. The leader may be unable to clear it.
 const REMOVAL_TIME: Duration = Duration::from_secs(300);
 
+/// A leader repeats a [needed repair](crate::agent::known_claim::KnownClaim::needs_late_repair) this often.
+const REPAIR_PAUSE: Duration = Duration::from_secs(30);
+
 /// While members join, a voter reads the claim at most this often.
 const JOIN_PAUSE: Duration = Duration::from_secs(5);
 
@@ -112,7 +115,10 @@ impl FoundingClaim {
         let may_get_mark = node.council().role() == Role::Leader
             && self.known.names_unknown_founder(node)
             && now.since(self.read_at) >= patience(node).max(age.scale(1, 4));
-        let is_outdated = self.known.standing == Standing::Outdated;
+        let repeats_repair = node.council().role() == Role::Leader
+            && self.known.needs_late_repair(node.council())
+            && now.since(self.read_at) >= REPAIR_PAUSE;
+        let is_outdated = self.known.standing == Standing::Outdated || repeats_repair;
         (is_unread || may_be_from_backup || may_have_changed || may_get_mark || is_outdated)
             && node.council().claimant().is_some()
             && node.may_have_leader(now)

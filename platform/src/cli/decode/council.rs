@@ -90,9 +90,10 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
                 ("last_leader", None)
             }
             ClaimStep::HeldQuestion => ("held_question", None),
-            ClaimStep::Held { is_unchecked, generation } => {
+            ClaimStep::Held { is_unchecked, generation, watch_secs } => {
                 output.flag("unchecked", is_unchecked);
                 output.number("generation", generation.into());
+                output.number("watch_secs", watch_secs.into());
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
