@@ -82,10 +82,10 @@ pub enum ClaimStep {
         is_unchecked: bool,
         /// The generation in the mark of that reading; 0 = it had none.
         generation: u16,
-        /// For how many more seconds the leader [watches the claim](Council::awaits_late_mark), as far as the sender
-        /// knows.
-        watch_secs: u8,
     },
+    /// The sender leads, and [watches the claim](Council::awaits_late_mark). The age says for how many more
+    /// milliseconds the store has to answer it.
+    Watch,
     /// The sender votes in a council whose cluster id does not show that it has a claim.
     FirstFounder {
         /// The founder in the first claim that was read for the council.

@@ -134,7 +134,9 @@ impl Council {
         append: &Append,
     ) -> Option<ClaimCheck> {
         let unchecked = self.unchecked_news().filter(|_| append.state.is_some());
-        let Some(at) = self.last_leader_to_tell(to) else { return unchecked };
+        let Some(at) = self.last_leader_to_tell(to) else {
+            return unchecked.or_else(|| self.watch_news(now));
+        };
         let step =
             ClaimStep::LastLeader { term: self.record.term, is_unchecked: unchecked.is_some() };
         Some(ClaimCheck { cluster: self.record.cluster, age_ms: now.millis_since(at), step })

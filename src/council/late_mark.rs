@@ -2,7 +2,8 @@
 //! may have failed for both councils. So the leader of voters that have returned goes on *watching* the claim for a
 //! while. The section "The inquiry" of `docs/council.md` has the rules.
 
-use super::{Council, Role, Rule};
+use super::local::Participation;
+use super::{ClaimCheck, ClaimStep, Council, Role, Rule};
 use crate::time::{Duration, Instant};
 
 /// For how long readings have to name the council. A recovered council repeats a failed write meanwhile.
@@ -43,17 +44,22 @@ impl Council {
         }
     }
 
-    /// The rest of the watch that this node tells of, in whole seconds; 0 = it has not begun, or is over.
-    pub(super) fn watch_secs(&self, now: Instant) -> u8 {
-        let until = self.participation.watches_until;
-        let rest = if until == Instant::FAR_FUTURE { Duration::ZERO } else { until.since(now) };
-        (rest.min(WATCH_TIME).as_millis() / 1_000) as u8
+    /// The rest of the watch, which this leader adds to each heartbeat. So the next leader knows it, even if that node
+    /// has just restarted, or the store has failed for long.
+    pub(super) fn watch_news(&self, now: Instant) -> Option<ClaimCheck> {
+        let Participation { watches_until, held_at, checks_end, .. } = self.participation;
+        // A claim of the first release may never name the council.
+        let is_open = watches_until != Instant::FAR_FUTURE || self.end_check_since().is_some();
+        let end = watches_until.min(held_at + WATCH_TIME);
+        let age_ms = end.millis_since(now.min(held_at + LONGEST_GAP));
+        let news = ClaimCheck { cluster: self.record.cluster, age_ms, step: ClaimStep::Watch };
+        (checks_end && is_open && age_ms > 0 && self.follows(Rule::TellOfWatch)).then_some(news)
     }
 
-    /// Another member has told of the rest of the watch. This node may have restarted, or have got its vote since.
-    pub(crate) fn note_told_watch(&mut self, now: Instant, secs: u8) {
-        if secs > 0 {
-            let until = now + Duration::from_secs(secs.into()).min(WATCH_TIME);
+    /// Handles [`ClaimStep::Watch`], which has this `rest`.
+    pub(crate) fn handle_watch(&mut self, now: Instant, rest: Duration) {
+        if self.role != Role::Leader {
+            let until = now + rest.min(WATCH_TIME);
             self.participation.watches_until = self.participation.watches_until.max(until);
         }
     }

@@ -101,6 +101,8 @@ pub enum Rule {
     GiveWayToMark,
     /// After its voters have returned, a leader also gives way to a mark that comes a little later.
     AwaitLateMark,
+    /// It tells the other voters for how long it still does so.
+    TellOfWatch,
     /// A voter doubts the news of a mark even if it has just read the claim.
     DoubtNewMark,
     /// A council takes a later generation than a mark that is gone.

@@ -108,7 +108,7 @@ impl Council {
     /// The news of the last reading that has named this council, if that has begun after `since`.
     pub(crate) fn held_since(&self, now: Instant, since: Instant) -> Option<ClaimCheck> {
         let held_at = self.participation.held_at;
-        self.held_claim(now.millis_since(held_at), self.watch_secs(now)).filter(|_| held_at > since)
+        self.held_claim(now.millis_since(held_at)).filter(|_| held_at > since)
     }
 
     /// What this leader sends with a version, so that new voters can refute what earlier ones could. A reading from
@@ -123,16 +123,15 @@ impl Council {
 
     /// The news that this node leads an unchecked council, if it does.
     pub(crate) fn unchecked_news(&self) -> Option<ClaimCheck> {
-        self.held_claim(u32::MAX, 0)
+        self.held_claim(u32::MAX)
             .filter(|it| matches!(it.step, ClaimStep::Held { is_unchecked: true, .. }))
     }
 
-    fn held_claim(&self, age_ms: u32, watch_secs: u8) -> Option<ClaimCheck> {
+    fn held_claim(&self, age_ms: u32) -> Option<ClaimCheck> {
         let leads = self.role == Role::Leader && !self.inquiry.is_open();
         let is_unchecked = leads && self.inquiry.unchecked_since().is_some();
         let generation = self.participation.held_generation;
-        let cluster = self.record.cluster;
-        let step = ClaimStep::Held { is_unchecked, generation, watch_secs };
+        let (cluster, step) = (self.record.cluster, ClaimStep::Held { is_unchecked, generation });
         (cluster != 0 && self.follows(Rule::ShareHeldClaim)).then_some(ClaimCheck {
             cluster,
             age_ms,

@@ -326,11 +326,12 @@ impl<const N: usize> Node<N> {
                 self.claim_checks.majority_until = now + QUESTION_TIME;
                 None
             }
-            ClaimStep::Held { is_unchecked, generation, watch_secs } => {
+            ClaimStep::Held { is_unchecked, generation } => {
                 council.handle_held_claim(&clocks, read_at, generation, is_unchecked);
-                if !has_waited {
-                    council.note_told_watch(now, watch_secs);
-                }
+                None
+            }
+            ClaimStep::Watch => {
+                council.handle_watch(now, age);
                 None
             }
             ClaimStep::HeldQuestion => self.first_founder_news().map(|it| (it.age_ms, it.step)),

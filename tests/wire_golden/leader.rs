@@ -217,7 +217,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
         (any::<u32>(), prop_oneof![Just(0), any::<u32>()]).prop_map(voter_limits),
         (1..=u64::MAX, any_term())
             .prop_map(|(cluster, term)| OwnedSection::Predecessor(EndedCouncil { cluster, term })),
-        (1..=u64::MAX, any::<[u32; 2]>(), any_announcement(), any_remarks(), 0..17_usize).prop_map(
+        (1..=u64::MAX, any::<[u32; 2]>(), any_announcement(), any_remarks(), 0..18_usize).prop_map(
             |(cluster, [age_ms, news], other, remarks, step)| {
                 let (term, version, address) = (other.id.term, other.id, other.addresses[0]);
                 let step = [
@@ -228,16 +228,13 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                     ClaimStep::QuestionAfterRestart { term, news, delays_election: true },
                     ClaimStep::Denial,
                     ClaimStep::Majority,
+                    ClaimStep::Watch,
                     ClaimStep::LastLeader { term, is_unchecked: false },
                     ClaimStep::LastLeader { term, is_unchecked: true },
                     ClaimStep::HeldQuestion,
                     ClaimStep::Refutation { news },
-                    ClaimStep::Held {
-                        is_unchecked: false,
-                        generation: term.generation(),
-                        watch_secs: news as u8,
-                    },
-                    ClaimStep::Held { is_unchecked: true, generation: 0, watch_secs: 0 },
+                    ClaimStep::Held { is_unchecked: false, generation: term.generation() },
+                    ClaimStep::Held { is_unchecked: true, generation: 0 },
                     ClaimStep::FirstFounder { founder: !cluster },
                     ClaimStep::Announced(remarks),
                     ClaimStep::Awaited(AwaitedLeader { address, version, rises: false }),

@@ -48,6 +48,7 @@ const QUESTION_OF_ELECTED: u8 = 10;
 const FIRST_FOUNDER: u8 = 11;
 const LAST_LEADER: u8 = 12;
 const LAST_LEADER_UNCHECKED: u8 = 13;
+const WATCH: u8 = 14;
 const AWAITED: u8 = 20;
 const AWAITED_WITH_RISE: u8 = 21;
 /// The steps from the first to the last of these follow an announcement. Their lower six bits are the remarks.
@@ -281,17 +282,16 @@ fn read_claim_check(r: &mut Reader<'_>) -> ClaimCheck {
             ClaimStep::Awaited(AwaitedLeader { address, version, rises: step == AWAITED_WITH_RISE })
         }
         MAJORITY => ClaimStep::Majority,
+        WATCH => ClaimStep::Watch,
         step @ (LAST_LEADER | LAST_LEADER_UNCHECKED) => ClaimStep::LastLeader {
             term: read_term(r),
             is_unchecked: step == LAST_LEADER_UNCHECKED,
         },
         HELD_QUESTION => ClaimStep::HeldQuestion,
         FIRST_FOUNDER => ClaimStep::FirstFounder { founder: r.u64() },
-        step @ (HELD | HELD_UNCHECKED) => ClaimStep::Held {
-            is_unchecked: step == HELD_UNCHECKED,
-            generation: r.u16(),
-            watch_secs: r.byte(),
-        },
+        step @ (HELD | HELD_UNCHECKED) => {
+            ClaimStep::Held { is_unchecked: step == HELD_UNCHECKED, generation: r.u16() }
+        }
         step => {
             r.check(step == REFUTATION);
             ClaimStep::Refutation { news: r.varint() }
@@ -456,15 +456,15 @@ pub fn encode_claim_check(check: &ClaimCheck, builder: &mut Builder<'_>) -> bool
             }
             ClaimStep::Denial => b.put(&[DENIAL]),
             ClaimStep::Majority => b.put(&[MAJORITY]),
+            ClaimStep::Watch => b.put(&[WATCH]),
             ClaimStep::LastLeader { term, is_unchecked } => {
                 b.put(&[if is_unchecked { LAST_LEADER_UNCHECKED } else { LAST_LEADER }]);
                 put_term(b, term);
             }
             ClaimStep::HeldQuestion => b.put(&[HELD_QUESTION]),
-            ClaimStep::Held { is_unchecked, generation, watch_secs } => {
+            ClaimStep::Held { is_unchecked, generation } => {
                 b.put(&[if is_unchecked { HELD_UNCHECKED } else { HELD }]);
                 b.put(&generation.to_le_bytes());
-                b.put(&[watch_secs]);
             }
             ClaimStep::FirstFounder { founder } => {
                 b.put(&[FIRST_FOUNDER]);

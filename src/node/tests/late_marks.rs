@@ -93,9 +93,30 @@ fn voters_that_restart_learn_of_the_watch() {
     let mut cluster = Cluster::returned();
     for host in cluster.followers_of_three().map(|at| at as u8 + 1) {
         cluster.restart_host(host);
-        cluster.run(5_000);
+        cluster.confirm_claim(cluster.position(host));
+        cluster.run(900);
     }
+    cluster.run(3_000);
     assert!(cluster.does_next_leader_watch());
+}
+
+/// The store fails before the first reading, or right after it.
+#[test]
+fn next_leader_watches_the_claim_after_a_long_failure_of_the_store() {
+    for has_read in [false, true] {
+        let mut cluster = Cluster::returned();
+        if !has_read {
+            cluster.elect_after_a_restart();
+            cluster.run(30_000);
+            let followers = cluster.followers_of_three().map(|at| at as u8 + 1);
+            for host in followers {
+                cluster.restart_host(host);
+                cluster.run(5_000);
+            }
+        }
+        cluster.run(200_000);
+        assert!(cluster.does_next_leader_watch(), "{has_read}");
+    }
 }
 
 /// Otherwise the mark of an abandoned recovery would end the council at any later change of leader.
@@ -118,4 +139,9 @@ fn rules_of_a_late_mark_are_needed() {
     for rule in [Rule::AwaitLateMark, Rule::DoubtNewMark] {
         assert_needed(rule, voters_that_have_returned_give_way_to_a_late_mark_for_two_minutes);
     }
+    assert_needed(Rule::TellOfWatch, voters_that_restart_learn_of_the_watch);
+    assert_needed(
+        Rule::TellOfWatch,
+        next_leader_watches_the_claim_after_a_long_failure_of_the_store,
+    );
 }

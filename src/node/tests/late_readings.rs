@@ -180,9 +180,7 @@ fn member_no_longer_tells_of_a_reading_when_a_later_one_has_named_the_council() 
 /// The news may have waited in the socket, and the claim may have changed meanwhile.
 #[test]
 fn reading_of_which_a_voter_hears_right_after_a_pause_refutes_no_doubt() {
-    for step in
-        [ClaimStep::Answer, ClaimStep::Held { is_unchecked: false, generation: 0, watch_secs: 0 }]
-    {
+    for step in [ClaimStep::Answer, ClaimStep::Held { is_unchecked: false, generation: 0 }] {
         for (pause_ms, is_refuted) in [(0, true), (20_000, false)] {
             let mut cluster = doubting_beside_a_spare();
             let (id, now) = (cluster.cluster_id(), cluster.now + Duration::from_millis(pause_ms));

@@ -84,16 +84,16 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             }
             ClaimStep::Denial => ("denial", None),
             ClaimStep::Majority => ("majority", None),
+            ClaimStep::Watch => ("watch", None),
             ClaimStep::LastLeader { term, is_unchecked } => {
                 output.number("term", term.token());
                 output.flag("unchecked", is_unchecked);
                 ("last_leader", None)
             }
             ClaimStep::HeldQuestion => ("held_question", None),
-            ClaimStep::Held { is_unchecked, generation, watch_secs } => {
+            ClaimStep::Held { is_unchecked, generation } => {
                 output.flag("unchecked", is_unchecked);
                 output.number("generation", generation.into());
-                output.number("watch_secs", watch_secs.into());
                 ("held", None)
             }
             ClaimStep::Refutation { news } => ("refutation", Some(news)),
