@@ -256,7 +256,6 @@ impl Council {
         self.role = Role::Leader;
         self.participation.has_given_way = false;
         self.old_race = OldRace::NONE;
-        self.take_watch_over(now.mono);
         // This node is one of the voters that have elected it. So it also waits for the end of the promises that it has
         // itself made to other leaders.
         let own = self.promises.report(now.mono);

@@ -37,8 +37,8 @@ impl Council {
         };
     }
 
-    /// This node is elected. Unless the watch goes on, the last leader has finished it.
-    pub(super) fn take_watch_over(&mut self, now: Instant) {
+    /// Another node leads. If it still watched the claim, its heartbeats would have prolonged the watch of this node.
+    pub(super) fn drop_finished_watch(&mut self, now: Instant) {
         if self.participation.watches_until <= now {
             self.participation.watches_until = Instant::ZERO;
         }

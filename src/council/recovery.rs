@@ -249,6 +249,7 @@ impl Council {
         self.participation.has_seen_lease = true;
         self.inquiry.close();
         self.inquiry.note_leading(now.mono);
+        self.drop_finished_watch(now.mono);
         // The claim goes on showing a removal until a leader has risen.
         self.removal = Removal::NONE;
         self.election.own_vote = OwnVote::NONE;

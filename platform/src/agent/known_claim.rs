@@ -329,10 +329,12 @@ impl KnownClaim {
             Some(mark) if shows_removal => mark.written_after_removal(claimant),
             Some(mark) => mark.written_into(claimant),
         };
-        let replaces = if self.is_outdated() { self.entry } else { NO_ENTRY };
+        let outdated = if self.is_outdated() { self.entry } else { NO_ENTRY };
+        // The reading of an unrepaired entry may be old. So this run only finds out whether somebody has removed it.
+        let replaces = if self.standing == Standing::Outdated { outdated } else { NO_ENTRY };
         // Only a command that has ended a council is known to accept an entry of two words.
         let known = self.predecessor.filter(|it| !it.is_founded_by(founder) && !it.is_inferred());
-        let ended = known.into_iter().chain(replaces.ended).max_by_key(|it| it.term);
+        let ended = known.into_iter().chain(outdated.ended).max_by_key(|it| it.term);
         Some((Entry { founder, ended }, replaces))
     }
 

@@ -160,13 +160,14 @@ fn leader_repairs_the_claim_when_it_gets_the_right() {
     leave(&mut start_alone(&store), &[0]);
     let backup = store.claim();
     let mut council = start_alone(&store);
-    let claim = store.claim();
+    let (claim, token) = (store.claim(), council.leader_after(0).token);
     fs::write(refusal_marker(&store), "").unwrap();
     store.put_claim(&backup);
     council.join(voters_at(&hosts(1), &[&format!("--join={}", council.agents[0].addr())]));
     council.agents[0].wait_for_log(&["bootstrap_claim=outdated"]);
     fs::remove_file(refusal_marker(&store)).unwrap();
     store.wait_for_claim(&claim);
+    assert_eq!(council.leader_after(0).token, token, "nobody has removed the claim");
 }
 
 /// A load balancer has one failed server of two.

@@ -119,6 +119,20 @@ fn next_leader_watches_the_claim_after_a_long_failure_of_the_store() {
     }
 }
 
+#[test]
+fn leader_that_is_elected_again_goes_on_watching_after_a_long_failure_of_the_store() {
+    let mut cluster = Cluster::returned();
+    cluster.run(200_000);
+    let leader = cluster.leader().unwrap();
+    let (token, now) = (cluster.token(leader), cluster.now);
+    let protocols = &mut cluster.hosts[leader].node.protocols;
+    let clocks = protocols.clocks(now);
+    protocols.council.start_election(&clocks);
+    cluster.run(5_000);
+    assert!(cluster.leader() == Some(leader) && cluster.token(leader) > token);
+    assert!(cluster.hosts[leader].node.council().awaits_late_mark());
+}
+
 /// Otherwise the mark of an abandoned recovery would end the council at any later change of leader.
 #[test]
 fn watch_also_ends_for_voters_that_miss_the_readings() {
