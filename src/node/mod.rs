@@ -46,7 +46,6 @@ mod key_notices;
 mod keys;
 mod last_resort;
 mod last_term;
-mod last_voter;
 mod leadership;
 mod links;
 mod locks;

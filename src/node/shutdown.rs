@@ -4,7 +4,6 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
-use super::last_voter::outlasts_leavers;
 use super::protocols::{Protocols, RESTART_TIME, is_live};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
@@ -232,9 +231,7 @@ impl Shutdown {
             // The last node may be waiting for this one.
             _ => until + extra,
         };
-        if now < end && ending.delays_leaving(protocols, announcements)
-            || now < until && outlasts_leavers(protocols, now)
-        {
+        if now < end && ending.delays_leaving(protocols, announcements) {
             return true;
         }
         *self = Self::None;

@@ -37,7 +37,6 @@ mod key_notices;
 mod killed_leavers;
 mod known_leader;
 mod last_node;
-mod last_voter;
 mod lasting_doubts;
 mod late_marks;
 mod late_readings;
