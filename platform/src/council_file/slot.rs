@@ -147,8 +147,9 @@ const WITHOUT_VOTE: &str = "Move it away to start this node without its vote. If
                             this file, there is no leader until you run `midge recover --force`, and nodes with an \
                             option for founding may found another cluster. If this node has no other members, \
                             found a new cluster: remove the founding claim, if there is one, and start it with \
-                            its usual option for founding. The new cluster lacks the settings of `midge config set`. Its \
-                            fencing tokens can be lower if a clock is wrong, or a recovery was forced in the last weeks";
+                            its usual option for founding. The new cluster lacks the settings of `midge config \
+                            set`. Its fencing tokens can be lower if a clock is wrong, or a recovery was forced in the \
+                            last weeks";
 
 /// The message names the state directory before this text. "In it" means in that directory.
 impl fmt::Display for Refusal {

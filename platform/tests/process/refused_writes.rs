@@ -73,8 +73,8 @@ fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
     assert_eq!(store.claim(), other);
 }
 
-/// The first node reads the claim of an earlier cluster, and stops. After a removal of that claim, the second one founds
-/// the cluster. Also returns its token.
+/// The first node reads the claim of an earlier cluster, and stops. After a removal of that claim, the second one
+/// founds the cluster. Also returns its token.
 fn found_after_another_claim(store: &Store, mut options: Vec<Options>) -> (Council, u64) {
     store.put_claim("81234567ff000d68");
     let founder = options.split_off(1);
