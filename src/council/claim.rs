@@ -15,7 +15,7 @@ impl Council {
         if self.role != Role::Leader {
             return Err(NoClaim::NotElected);
         }
-        if self.leadership.transfer().is_some() && self.follows(Rule::ReleaseEnds) {
+        if self.leadership.transfer().is_some() && self.follows(Rule::ReleaseEnds) || self.rests() {
             return Err(NoClaim::Released);
         }
         if !self.has_committed_in_term() {
@@ -32,6 +32,18 @@ impl Council {
         self.effective_lease_end(readings)
             .filter(|end| end.is_ahead(now))
             .ok_or(NoClaim::NotAcknowledged)
+    }
+
+    /// Sets whether this node [rests](Self::rests).
+    pub(crate) fn set_rests(&mut self, rests: bool) {
+        self.participation.rests = rests && self.follows(Rule::RestAsLastVoter);
+    }
+
+    /// Whether this node leaves as the last voter, and only waits in case another member can take over. Meanwhile it
+    /// stays elected, but does not claim to lead: new nodes that do not reach it may found another council.
+    #[must_use]
+    pub const fn rests(&self) -> bool {
+        self.participation.rests
     }
 
     /// Whether this voter has seen no leader with a lease since its start. An elected node may still wait for earlier

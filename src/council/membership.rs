@@ -1,6 +1,7 @@
 //! Which council a node belongs to, and what it does when it learns of another one.
 
 use super::doubt::Doubt;
+use super::late_mark::Watch;
 use super::local::{OpenInquiry, Removal};
 use super::recovery::OtherPromise;
 use super::slewed_clocks::MissedVersions;
@@ -228,7 +229,7 @@ impl Council {
         self.participation.has_old_origin = false;
         self.participation.has_bound_voter = false;
         self.participation.forget_held_claim();
-        self.participation.watches_until = Instant::ZERO;
+        self.participation.watch = Watch::Off;
         self.other_promise = OtherPromise::NONE;
         self.inquiry = OpenInquiry::NONE;
         self.removal = Removal::NONE;

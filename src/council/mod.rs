@@ -102,6 +102,7 @@ pub(crate) use ended::{
 };
 pub use inquiry::{Inquiry, Reading};
 pub use known_constants::{AnnouncedPromise, KnownConstants};
+pub use late_mark::LONGEST_WATCH_GAP;
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;
@@ -168,7 +169,7 @@ pub enum Role {
 pub enum NoClaim {
     /// It is not elected.
     NotElected,
-    /// It has released its leadership.
+    /// It has released its leadership, or [rests](Council::rests).
     Released,
     /// The first version of its term is not committed yet.
     NotCommitted,

@@ -97,6 +97,12 @@ pub enum Rule {
     CountUsefulVoters,
     /// When a voter stops, the other voters check their disks.
     CheckDisksAtStop,
+    /// The last voter leaves only after the other members, which may tell new nodes of the council.
+    OutlastLeavers,
+    /// The last voter does not lead while it only waits to leave.
+    RestAsLastVoter,
+    /// A leader without locks gives way to a voter that has them.
+    PreferLeaderWithLocks,
     /// A node forgets a council that the mark in the founding claim replaces.
     GiveWayToMark,
     /// After its voters have returned, a leader also gives way to a mark that comes a little later.

@@ -46,6 +46,7 @@ mod key_notices;
 mod keys;
 mod last_resort;
 mod last_term;
+mod last_voter;
 mod leadership;
 mod links;
 mod locks;

@@ -4,6 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
+use super::last_voter::{has_staying_member, is_last_without_claim, outlasts_members};
 use super::protocols::{Protocols, RESTART_TIME, is_live};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
@@ -200,10 +201,13 @@ impl Shutdown {
             (true, false) => until + extra,
             (false, _) => until,
         };
-        if now < deadline
+        let seeks_successor = now < deadline
             && departure.needs_successor()
-            && departure.may_get_successor(id_conflicts)
-        {
+            && departure.may_get_successor(id_conflicts);
+        let is_last_voter = is_leaving && is_last_without_claim(protocols, ending);
+        let has_work = seeks_successor && has_staying_member(protocols);
+        protocols.council.set_rests(is_last_voter && !has_work);
+        if seeks_successor {
             look_for_successor(protocols, announcements, is_leaving, begun_at, now);
             return true;
         }
@@ -231,7 +235,9 @@ impl Shutdown {
             // The last node may be waiting for this one.
             _ => until + extra,
         };
-        if now < end && ending.delays_leaving(protocols, announcements) {
+        let is_awaited = ending.delays_leaving(protocols, announcements)
+            || is_last_voter && outlasts_members(protocols, until, now);
+        if now < end && is_awaited {
             return true;
         }
         *self = Self::None;

@@ -211,6 +211,26 @@ impl KnownClaim {
             && founder == self.first_founder(node.council())
     }
 
+    /// Whether the `entry` that follows the present one shows another council, and is not from a backup.
+    fn is_no_backup<const N: usize>(&self, node: &Node<N>, entry: Entry) -> bool {
+        let council = node.council();
+        // The lost council has kept the claim, and has given it to the next one.
+        let follows_refused_mark = self.leads_unmarked_recovery(council)
+            && entry != self.entry
+            && entry.founder != 0
+            && !council.has_claimant(entry.founder);
+        follows_refused_mark
+            || self.follows_unknown_founder(node, entry)
+            || follows_late_mark(council, entry)
+    }
+
+    /// Whether this node is elected in a recovered council, and the entry still lacks the mark of that council.
+    fn leads_unmarked_recovery(&self, council: &Council) -> bool {
+        self.is_outdated()
+            && council.role() == Role::Leader
+            && is_recovered(council.record().cluster)
+    }
+
     /// Whether the first claim that this node has read was not known to be its own, and a later release than the first
     /// has replaced it by the `entry` of another council. Then that entry is not from a backup.
     fn follows_unknown_founder<const N: usize>(&self, node: &Node<N>, entry: Entry) -> bool {
@@ -348,8 +368,7 @@ impl KnownClaim {
         occasion: Option<Occasion>,
     ) {
         let former_loss = self.loss(node);
-        let is_later =
-            self.follows_unknown_founder(node, entry) || follows_late_mark(node.council(), entry);
+        let is_later = self.is_no_backup(node, entry);
         let occasion = occasion.map(|it| if is_later { Occasion::Doubt } else { it });
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
@@ -478,11 +497,14 @@ impl KnownClaim {
                 return Standing::Foreign;
             }
         }
+        // A recovered council may outlive the end of the lost one. No new node may take the claim then.
+        let takes_free_claim = self.leads_unmarked_recovery(council);
         if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
             Standing::Fitting
         } else if founder != 0 {
             self.apply_founder(now, node)
-        } else if ended.is_some_and(|ended| is_of_other_origin(node.council(), ended)) {
+        } else if ended.is_some_and(|it| takes_free_claim || is_of_other_origin(node.council(), it))
+        {
             Standing::Outdated
         } else {
             Standing::Fitting

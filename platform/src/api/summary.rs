@@ -340,6 +340,7 @@ impl<const N: usize> Summary<'_, N> {
             return write!(f, "waits for {what}, for {seconds} s at most{seeds}");
         }
         f.write_str(match council.claim(&self.now) {
+            Err(NoClaim::Released) if council.rests() => "leaves, and has found no successor",
             Err(NoClaim::Released) => "transfers its leadership",
             Err(NoClaim::NoClock) => return write!(f, "{}", self.no_clock()),
             _ if council.record().state.configuration.voters().count() == 1 => "waits for its disk",

@@ -114,6 +114,13 @@ fi"#;
         voters_at(hosts, &[&command, &join, "--state-dir=STATE", "--on-term=leave"])
     }
 
+    /// Starts a cluster of one node, and waits until that has marked the claim.
+    pub(crate) fn found_alone(&self) -> Council {
+        let council = Council::start(self.options(&hosts(1)));
+        self.wait_until_read(&council.agents);
+        council
+    }
+
     /// Starts three agents, and waits until all of them vote, and have read the mark if the command can write one.
     pub(crate) fn found(&self) -> Council {
         let council = Council::start(self.options(&hosts(3)));

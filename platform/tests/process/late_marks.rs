@@ -1,9 +1,12 @@
 //! A recovered cluster cannot mark the founding claim at first, so lost voters that return find no mark.
 
+use std::fs;
+
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_claim};
 use crate::electing::Council;
-use crate::harness::Agent;
-use crate::marked_claim::cluster_id;
+use crate::harness::{Agent, eventually, run};
+use crate::marked_claim::{cluster_id, own_claim};
+use crate::scaled_to_zero::voter_and_member;
 
 /// Three voters return, and find their claim. Also returns a token of the next generation.
 fn return_to(store: &Store) -> (Council, u64) {
@@ -15,16 +18,12 @@ fn return_to(store: &Store) -> (Council, u64) {
     (council, token + (1 << 40))
 }
 
-fn wait_until_forgotten(council: &Council) {
-    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
-}
-
 #[test]
 fn lost_voters_give_way_to_a_mark_that_comes_after_their_reading() {
     let store = Store::new(REPLACING_COMMAND);
     let (council, token) = return_to(&store);
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token));
-    wait_until_forgotten(&council);
+    council.agents.iter().for_each(Agent::wait_until_cluster_is_forgotten);
 }
 
 /// The recovered cluster ends between two readings, and the next one begins.
@@ -34,5 +33,45 @@ fn lost_voters_give_way_to_the_cluster_after_the_recovered_one() {
     let (council, token) = return_to(&store);
     let (founder, origin) = (marked_claim("81234567", token), cluster_id(&council.agents[0]));
     store.put_claim(&format!("{founder} ended-{}00000005-{token:016x}", &origin[..8]));
-    wait_until_forgotten(&council);
+    council.agents.iter().for_each(Agent::wait_until_cluster_is_forgotten);
+}
+
+/// The only voter is lost, and an operator recovers the cluster on the member, whose command succeeds without replacing
+/// the claim. Also returns the store, and the end with which the lost voter would give the claim back.
+fn recover_without_the_right_to_mark() -> (Store, Council, String) {
+    let keeps = r#"[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES="#;
+    let store = Store::new(&format!("{keeps}{REPLACING_COMMAND}"));
+    let mut council = voter_and_member(&store);
+    let token = council.leader_after(0).token;
+    let end = format!("ended-{}-{:016x}", cluster_id(&council.agents[0]), token + 9);
+    fs::write(store.program().with_extension("refuses"), "").unwrap();
+    council.agents[0].crash();
+    council.wait_for_possible_recovery(1);
+    run(&council.agents[1], &["recover", "--force"]);
+    council.leader_after(token);
+    council.agents[1].wait_for_log(&["bootstrap_claim=outdated"]);
+    (store, council, end)
+}
+
+#[test]
+fn recovered_cluster_without_a_mark_gives_way_to_the_next_founder() {
+    let (store, council, end) = recover_without_the_right_to_mark();
+    let founder = marked_claim("81234567", council.leader_after(0).token - (1 << 40));
+    store.put_claim(&format!("{founder} {end}"));
+    council.agents[1].wait_until_cluster_is_forgotten();
+}
+
+/// Otherwise the next node that reaches nobody would found a cluster beside it.
+#[test]
+fn recovered_cluster_takes_the_claim_that_was_given_back_when_it_gets_the_right() {
+    let (store, council, end) = recover_without_the_right_to_mark();
+    let token = council.leader_after(0).token;
+    let marked = own_claim(&council.agents[1], &store.claim(), token);
+    store.put_claim(&end);
+    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    eventually("the claim has the mark", || {
+        if store.claim().starts_with(&marked) { Ok(()) } else { Err(store.claim()) }
+    });
+    council.agents[1].wait_for_log(&[&format!("bootstrap_claim={marked}")]);
+    assert_eq!(council.leader_after(0).token, token);
 }

@@ -60,7 +60,7 @@ fn lost_voter_neither_leads_nor_takes_the_claim_of_a_recovered_cluster() {
     let (mut council, marked) = recover_on_the_member(&store);
     council.agents[1].signal(Signal::SIGSTOP);
     council.restart(&[0]);
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
     leave(&mut council, &[0]);
     assert_eq!(store.claim(), marked);
     council.agents[1].signal(Signal::SIGCONT);
@@ -78,7 +78,7 @@ fn lost_voter_gives_way_to_the_mark_that_a_new_machine_reads() {
     council.agents[1].crash();
     council.restart_apart(1);
     council.join(new_node(&store, &lost));
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
     assert_eq!(store.claim(), marked);
     council.check_claims();
 }
@@ -95,7 +95,7 @@ fn recovered_node_that_returns_gives_way_to_the_mark_of_another_recovery() {
         council.agents[1].crash();
         store.put_claim(&other);
         council.restart(&[1]);
-        council.agents[1].wait_for_log(&["former_cluster=ended"]);
+        council.agents[1].wait_until_cluster_is_forgotten();
         assert_eq!(store.claim(), other);
         assert!(run(&council.agents[1], &["status"]).contains("this node has forgotten its own"));
     }
@@ -280,7 +280,7 @@ fn founder_that_hears_of_the_end_founds_the_next_cluster() {
     council.agents[0].signal(Signal::SIGSTOP);
     council.agents[1].wait_for_log(&["bootstrap_claim=", &marked]);
     council.agents[0].signal(Signal::SIGCONT);
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
     council.agents[1].crash();
     fs::remove_file(marker).unwrap();
     store.remove_claim();

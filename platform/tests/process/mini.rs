@@ -189,6 +189,23 @@ fn mini_keeps_its_vote_after_a_restart_and_leads_when_the_agents_have_left() {
     assert_eq!(conflict(&claims), None, "{claims:#?}");
 }
 
+/// The other agent has no locks either, so the first one has to transfer its leadership to such a voter.
+#[test]
+fn leader_without_locks_gives_way_to_an_agent_that_has_restarted() {
+    let mut council = two_agents(&[]);
+    council.agents[1].client(&["tag", "set", "locks=no"]);
+    let _mini = Mini::start(&council, &[]);
+    council.wait_for_three_live_voters();
+    let token = council.leader_after(0).token;
+    council.agents[0].signal(Signal::SIGTERM);
+    council.agents[0].wait_for_end();
+    council.restart(&[0]);
+    eventually("the agent leads again", || {
+        let claim = council.leader_after(token);
+        if claim.agent == 0 { Ok(()) } else { Err(format!("{claim:?}")) }
+    });
+}
+
 #[test]
 fn status_of_an_agent_warns_while_a_mini_leads() {
     let council = two_agents(&[]);

@@ -24,13 +24,6 @@ if grep -qsxF "$MIDGE_EVENT_ADDR" "$0.refuses"; then exit 1; fi"#;
     Store::new(&format!("{refuses}{REPLACING_COMMAND}"))
 }
 
-/// Starts a cluster of one node, and waits until that has marked the claim.
-fn start_alone(store: &Store) -> Council {
-    let council = Council::start(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents);
-    council
-}
-
 #[test]
 fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
     let store = store_that_refuses_writes();
@@ -42,7 +35,7 @@ fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
     store.wait_until_read(&council.agents[3..]);
     fs::write(refusal_marker(&store), "").unwrap();
     council.restart_apart(3);
-    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
     council.check_claims();
 }
 
@@ -50,20 +43,20 @@ fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
 #[test]
 fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
     let store = store_that_refuses_writes();
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     let token = council.leader_after(0).token;
     council.agents[0].crash();
     fs::write(refusal_marker(&store), "").unwrap();
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
 }
 
 #[test]
 fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
     let store = store_that_refuses_writes();
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     fs::write(refusal_marker(&store), "").unwrap();
     council.agents[0].signal(Signal::SIGTERM);
     council.agents[0].wait_for_log(&["event=command_failed", "for=bootstrap_read"]);
@@ -125,7 +118,7 @@ fn reading_of_a_member_refutes_the_doubt_of_a_restarted_voter() {
 #[test]
 fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
     let store = store_that_refuses_writes();
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     let claim = store.claim();
     lose_all(&store, &mut council);
     fs::write(refusal_marker(&store), "").unwrap();
@@ -142,10 +135,10 @@ fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
 fn last_node_gives_an_outdated_claim_back_after_one_failure() {
     let fails_once = r#"if rm "$0.down" 2>/dev/null; then exit 1; fi"#;
     let store = Store::new(&format!("{fails_once}{REPLACING_COMMAND}"));
-    let mut first = start_alone(&store);
+    let mut first = store.found_alone();
     let backup = store.claim();
     leave(&mut first, &[0]);
-    let mut next = start_alone(&store);
+    let mut next = store.found_alone();
     store.put_claim(&backup);
     fs::write(store.program().with_extension("down"), "").unwrap();
     leave(&mut next, &[0]);
@@ -157,9 +150,9 @@ fn last_node_gives_an_outdated_claim_back_after_one_failure() {
 fn leader_repairs_the_claim_when_it_gets_the_right() {
     let keeps = r#"[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES="#;
     let store = Store::new(&format!("{keeps}{REPLACING_COMMAND}"));
-    leave(&mut start_alone(&store), &[0]);
+    leave(&mut store.found_alone(), &[0]);
     let backup = store.claim();
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     let (claim, token) = (store.claim(), council.leader_after(0).token);
     fs::write(refusal_marker(&store), "").unwrap();
     store.put_claim(&backup);
@@ -179,7 +172,7 @@ if [ -e "$0.runs" ]; then
     [ $(($(wc -l <"$0.runs") % 2)) = 0 ] || exit 1
 fi"#;
     let store = Store::new(&format!("{alternates}{REPLACING_COMMAND}"));
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     fs::write(store.program().with_extension("runs"), "").unwrap();
     council.agents[0].signal(Signal::SIGTERM);
     council.agents[0].wait_for_end();
@@ -192,7 +185,7 @@ fn restores_the_claim_before_it_leads(script: &str) {
 if [ -e "$0.runs" ]; then
     run=$(flock "$0.runs" sh -c 'echo >>"$0"; wc -l <"$0"' "$0.runs")"#;
     let store = Store::new(&format!("{counts}\n{script}\nfi{REPLACING_COMMAND}"));
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     lose_all(&store, &mut council);
     fs::write(store.program().with_extension("runs"), "").unwrap();
     council.restart(&[0]);
@@ -250,7 +243,7 @@ if [ -e "$0.refuses" ]; then
     sleep 8
 fi"#;
     let store = Store::new(&format!("{is_slow}{REPLACING_COMMAND}"));
-    let mut council = start_alone(&store);
+    let mut council = store.found_alone();
     let token = council.leader_after(0).token;
     council.agents[0].crash();
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
@@ -258,5 +251,5 @@ fi"#;
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
     fs::write(store.program().with_extension("answers"), "").unwrap();
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
 }

@@ -49,7 +49,7 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
         let token = council.leader_after(token).token;
         council.restart_apart(3);
         for agent in &council.agents[..3] {
-            agent.wait_for_log(&["former_cluster=ended"]);
+            agent.wait_until_cluster_is_forgotten();
         }
         // The next cluster is lost, too. A command of the first release would refuse a claim of two words.
         lose_all(&store, &mut council);
@@ -124,7 +124,7 @@ fn upgraded_nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
     council.join(store.options(&hosts(1)));
     council.leader_after(token);
     council.restart_apart(3);
-    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
     join_next_cluster(&council, &[0, 1, 2]);
 }
 
@@ -137,7 +137,7 @@ fn nodes_that_are_upgraded_as_they_return_do_not_lead_beside_a_lone_founder() {
     council.join(store.options(&hosts(1)));
     store.wait_until_read(&council.agents[3..]);
     council.upgrade_apart(3);
-    council.agents[..3].iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
 }
 
 /// The voter has never read its claim, and finds that of a node which has not founded its cluster yet.
@@ -153,7 +153,7 @@ fn leader_gives_way_when_the_claim_of_an_unknown_founder_gets_a_mark() {
     let token = council.leader_after(0).token;
     council.agents[0].wait_for_log(&[&format!("bootstrap_claim={OTHER_FOUNDER}")]);
     store.put_claim(&marked_claim(OTHER_FOUNDER, token));
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
 }
 
 /// The store refuses the first two attempts.
@@ -244,7 +244,7 @@ fn nodes_that_have_never_read_their_claim_do_not_lead_beside_the_founder_of_a_ne
     store.put_claim(OTHER_FOUNDER);
     fs::write(store.hanging_marker(), "").unwrap();
     council.restart(&[1]);
-    council.agents[1].wait_for_log(&["former_cluster=ended"]);
+    council.agents[1].wait_until_cluster_is_forgotten();
 }
 
 /// All voters fail, return to the claim of another founder, and forget their cluster.
@@ -252,7 +252,7 @@ fn forget_for_another_founder(store: &Store, council: &mut Council) {
     lose_all(store, council);
     store.put_claim(OTHER_FOUNDER);
     council.restart(&[0, 1, 2]);
-    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.agents.iter().for_each(Agent::wait_until_cluster_is_forgotten);
 }
 
 /// The holder of an unused claim gives it to a cluster whose voters have just read it. The test plays that node. Then
@@ -304,7 +304,7 @@ fn cluster_survives_a_voter_that_has_read_an_unused_claim() {
     council.agents.iter_mut().for_each(Agent::crash);
     replace_file(store.hanging_marker(), council.agents[0].addr());
     council.restart(&[0, 1, 2]);
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
     fs::remove_file(store.hanging_marker()).unwrap();
     council.leader_after(token);
     council.wait_for_three_live_voters();
@@ -321,9 +321,9 @@ fn two_voters_lead_again_although_one_has_read_an_unused_claim() {
     council.agents.iter_mut().for_each(Agent::crash);
     replace_file(store.hanging_marker(), council.agents[0].addr());
     council.restart(&[0, 1]);
-    council.agents[0].wait_for_log(&["former_cluster=ended"]);
+    council.agents[0].wait_until_cluster_is_forgotten();
     fs::remove_file(store.hanging_marker()).unwrap();
-    council.agents[1].wait_for_log(&["former_cluster=ended"]);
+    council.agents[1].wait_until_cluster_is_forgotten();
     council.leader_after(token);
     council.check_claims();
 }
@@ -446,7 +446,7 @@ fn voters_that_abstain_forget_their_cluster_when_a_member_reads_another_claim() 
     restart_two_voters_in_a_doubt(&store, &mut council);
     store.put_claim(OTHER_FOUNDER);
     council.restart(&[0]);
-    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["former_cluster=ended"]));
+    council.agents.iter().for_each(Agent::wait_until_cluster_is_forgotten);
 }
 
 #[test]

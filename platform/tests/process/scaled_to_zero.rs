@@ -133,7 +133,7 @@ fn last_voter_gives_the_claim_back_beside_a_member_that_never_votes() {
     member.wait_for_log(&["event=leader"]);
     leave(&mut council, &[0]);
     assert!(store.claim().starts_with("ended-"), "{}", council.agents[0].log());
-    member.wait_for_log(&["former_cluster=ended"]);
+    member.wait_until_cluster_is_forgotten();
     fs::remove_dir_all(council.state(0)).unwrap();
     council.restart(&[0]);
     let next = council.leader_after(token).token;

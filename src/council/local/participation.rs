@@ -1,6 +1,7 @@
 //! Why a node does less in its council than other voters. For example, it must not vote while another member has the
 //! same id.
 
+use crate::council::late_mark::Watch;
 use crate::council::{
     ClaimMark, EndedCouncil, FORMER_COUNCILS, FormerCouncil, Past, Term, Version,
 };
@@ -12,6 +13,8 @@ pub(crate) struct Participation {
     pub(crate) is_leaving: bool,
     /// When it has first chosen other voters since then.
     pub(crate) handover_since: Option<Instant>,
+    /// See [`Council::set_rests`](crate::council::Council::set_rests).
+    pub(crate) rests: bool,
     /// The node has learned that it was replaced as a voter. So it starts no elections.
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
@@ -38,9 +41,8 @@ pub(crate) struct Participation {
     pub(crate) has_new_recovery: bool,
     /// The mark of this node's council when the node last read a claim that did not replace that council.
     pub(crate) unreplaced_mark: Option<ClaimMark>,
-    /// Until when the leader [watches the claim](crate::council::Council::awaits_late_mark); zero = it does not.
-    /// [`Instant::FAR_FUTURE`] = no reading has named the council since the voters returned.
-    pub(crate) watches_until: Instant,
+    /// Whether the leader [watches the claim](crate::council::Council::awaits_late_mark).
+    pub(crate) watch: Watch,
     /// The latest generation in the marks and ends that the node has read.
     pub(crate) marked_generation: u16,
     /// The generation in the last mark of its origin, if that names no other recovery; otherwise 0.
@@ -76,6 +78,7 @@ impl Participation {
     pub(crate) const FULL: Self = Self {
         is_leaving: false,
         handover_since: None,
+        rests: false,
         is_replaced: false,
         shares_id: false,
         unsaved_for: Duration::ZERO,
@@ -88,7 +91,7 @@ impl Participation {
         has_given_way: false,
         has_new_recovery: false,
         unreplaced_mark: None,
-        watches_until: Instant::ZERO,
+        watch: Watch::Off,
         marked_generation: 0,
         own_marked_generation: 0,
         predecessor: EndedCouncil::NONE,

@@ -1,6 +1,7 @@
 //! The leader regularly checks whether to change the voters. `council::choice` chooses the voters.
 
 mod inquiry;
+mod lockless;
 mod members;
 mod placement;
 mod search;
@@ -91,7 +92,11 @@ pub(super) fn update_voters<const N: usize>(
     now: Instant,
 ) {
     protocols.links.update(&protocols.council, now);
-    if protocols.council.keeps_voters_in_doubt(now, protocols.is_any_voter_going()) {
+    let is_any_voter_going = protocols.is_any_voter_going();
+    if is_any_voter_going {
+        watch.transfers.note_voter_going(now);
+    }
+    if protocols.council.keeps_voters_in_doubt(now, is_any_voter_going) {
         return;
     }
     let clocks = protocols.clocks(now);
@@ -338,7 +343,7 @@ impl<const N: usize> Review<'_, N> {
             return Some(Step::CheckDisks);
         }
         if self.are_voters_right() {
-            return self.improve_placement();
+            return self.optional_step();
         }
         if let Some(successor) = self.next_leader().filter(|_| !self.replaces_voter_first()) {
             return Some(Step::Transfer(successor));
@@ -361,8 +366,13 @@ impl<const N: usize> Review<'_, N> {
             Some(next) if self.needs_disk_check(&next) => Some(Step::CheckDisks),
             Some(next) => Some(Step::Change(next)),
             None if needs_successor() => Some(Step::RetryLearners),
-            None => self.improve_placement(),
+            None => self.optional_step(),
         }
+    }
+
+    /// What the leader does if the voters need no change, or it can make none.
+    fn optional_step(&self) -> Option<Step> {
+        self.successor_with_locks().map(Step::Transfer).or_else(|| self.improve_placement())
     }
 
     /// Whether these are a single voter whose disk has to show that it works. If it has failed, the other voters store

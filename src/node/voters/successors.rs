@@ -147,7 +147,7 @@ impl<const N: usize> Review<'_, N> {
     }
 
     /// Whether a transfer to this voter may work. While voters go, there is no time to check one again.
-    fn may_succeed(&self, voter: &Voter) -> bool {
+    pub(super) fn may_succeed(&self, voter: &Voter) -> bool {
         let council = &self.protocols.council;
         let is_hopeless = || {
             council.failed_check_at(self.now, voter.id).is_some()

@@ -16,11 +16,13 @@ pub(in crate::node) struct Transfers {
     /// The same for an urgent transfer, which it makes while a voter leaves. Such a transfer fails more easily, so it
     /// delays no ordinary one.
     urgent_at: Option<Instant>,
+    /// When it has last seen a voter stop or leave.
+    going_at: Instant,
 }
 
 impl Transfers {
     pub(in crate::node) const NONE: Self =
-        Self { has_passed_on: false, ordinary_at: None, urgent_at: None };
+        Self { has_passed_on: false, ordinary_at: None, urgent_at: None, going_at: Instant::ZERO };
 
     pub(super) const fn has_passed_on(&self) -> bool {
         self.has_passed_on
@@ -39,6 +41,14 @@ impl Transfers {
     pub(super) const fn note_given_way(&mut self, now: Instant, is_urgent: bool) {
         let last = if is_urgent { &mut self.urgent_at } else { &mut self.ordinary_at };
         *last = Some(now);
+    }
+
+    pub(super) const fn note_voter_going(&mut self, now: Instant) {
+        self.going_at = now;
+    }
+
+    pub(super) fn has_seen_voter_go_since(&self, at: Instant) -> bool {
+        self.going_at >= at
     }
 
     /// This node has no vote, so its transfers have succeeded. It may get a vote again, and have to give way again.

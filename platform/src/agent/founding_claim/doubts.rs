@@ -2,7 +2,7 @@
 //! changed the claim.
 
 use log::Level;
-use midge::council::Role;
+use midge::council::{LONGEST_WATCH_GAP, Role};
 use midge::{Duration, Instant, Node};
 
 use super::FoundingClaim;
@@ -17,6 +17,11 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A node adds up to this many milliseconds to [`PATIENCE`], depending on its id.
 const PATIENCE_JITTER_MS: u64 = 5_000;
+
+const _: () = assert!(
+    PATIENCE.as_millis() + PATIENCE_JITTER_MS <= LONGEST_WATCH_GAP.as_millis(),
+    "a leader that watches the claim has to read it this often"
+);
 
 /// A node reads a claim that shows a removal again for this long. The leader may be unable to clear it.
 const REMOVAL_TIME: Duration = Duration::from_secs(300);

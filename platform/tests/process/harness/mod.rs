@@ -184,6 +184,11 @@ impl Agent {
         })
     }
 
+    /// Waits until the agent has learned that its cluster has ended.
+    pub(crate) fn wait_until_cluster_is_forgotten(&self) {
+        self.wait_for_log(&["former_cluster=ended"]);
+    }
+
     /// Sends a GET request, and returns the JSON of the answer.
     pub(crate) fn get(&self, path: &str) -> Result<Value, String> {
         let (status, body) = request(&self.api, "GET", path)?;

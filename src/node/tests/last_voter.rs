@@ -1,0 +1,80 @@
+//! All nodes leave together, and founders with empty disks start meanwhile. The cluster has no founding claim.
+
+use super::*;
+
+impl Cluster {
+    /// The nodes of an old cluster begin to leave. All but the founder have these tags.
+    fn all_leaving(others: u8, tags: &str) -> Self {
+        let mut cluster = Self::founded(others);
+        for host in &mut cluster.hosts[1..] {
+            host.node.set_tags(cluster.now, tags).unwrap();
+        }
+        cluster.run(40_000);
+        cluster.hosts.iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster
+    }
+
+    /// Starts two founders. They have all hosts as seeds.
+    fn start_replacements(&mut self) {
+        let founders = [8, 9].map(|host| self.start(host, None));
+        let seeds: List<_> = self.hosts.iter().map(|host| host.address).collect();
+        for at in founders {
+            let node = &mut self.hosts[at].node;
+            seeds.iter().for_each(|seed| node.join(self.now, *seed).unwrap());
+            node.found(self.now, Constants::DEFAULT).unwrap();
+        }
+    }
+}
+
+/// A new node gets the last vote, or founds another council.
+#[test]
+fn replacements_have_a_leader_whenever_they_start() {
+    for (others, tags) in [(0, ""), (1, ""), (2, ""), (2, "voter=never")] {
+        for ms in (0..6_000).step_by(400) {
+            let mut cluster = Cluster::all_leaving(others, tags);
+            cluster.run_and_exit(ms);
+            cluster.start_replacements();
+            cluster.run_and_exit(90_000);
+            let has_leader = cluster.hosts.len() == 2 && cluster.leader().is_some();
+            assert!(has_leader, "{others} {tags}, {ms} ms");
+        }
+    }
+}
+
+#[test]
+fn last_voter_has_to_outlast_the_other_members() {
+    assert_needed(Rule::OutlastLeavers, replacements_have_a_leader_whenever_they_start);
+}
+
+/// Replacements that do not reach it may found a council after a second.
+#[test]
+fn last_voter_does_not_lead_while_it_waits() {
+    for (others, tags) in [(1, ""), (2, ""), (2, "voter=never")] {
+        let mut cluster = Cluster::all_leaving(others, tags);
+        cluster.run_and_exit(500);
+        while !cluster.hosts.is_empty() {
+            assert_eq!(cluster.leader(), None, "{others} {tags}");
+            cluster.run_and_exit(10);
+        }
+    }
+}
+
+#[test]
+fn last_voter_has_to_rest() {
+    assert_needed(Rule::RestAsLastVoter, last_voter_does_not_lead_while_it_waits);
+}
+
+/// The member that may vote is only cut off, and a member without a vote still needs a leader.
+#[test]
+fn last_voter_leads_for_members_that_stay_while_it_expects_a_successor() {
+    let mut cluster = Cluster::founded_with(Constants { voters: 1, ..Constants::DEFAULT }, 2);
+    cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(40_000);
+    cluster.hosts[2].cut = true;
+    cluster.run(20_000);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(20_000);
+    assert_eq!(cluster.leader(), Some(0));
+    cluster.hosts[2].cut = false;
+    cluster.run_until("the member leads", |cluster| cluster.leader() == Some(2));
+}

@@ -1,0 +1,66 @@
+//! A leader with the tag `locks=no` lets a voter with locks lead, because clients can do little without them.
+
+use super::*;
+
+impl Cluster {
+    /// Three voters, of which only the first one has locks, and leads.
+    fn with_two_lockless_voters() -> Self {
+        let mut cluster = Self::founded(2);
+        for host in &mut cluster.hosts[1..] {
+            host.node.set_tags(cluster.now, "locks=no").unwrap();
+        }
+        cluster.run(40_000);
+        assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), 3));
+        cluster
+    }
+
+    /// The host with this number begins to lead, and stays the leader.
+    fn assert_settles_on(&mut self, host: u8) {
+        let at = self.position(host);
+        self.run_until("the host leads", |cluster| cluster.leader() == Some(at));
+        let term = self.hosts[at].node.council().record().term;
+        self.run(400_000);
+        assert_eq!((self.leader(), self.hosts[at].node.council().record().term), (Some(at), term));
+    }
+}
+
+/// The leader has crashed, or has stopped and transferred its leadership.
+#[test]
+fn voter_with_locks_leads_again_after_its_restart() {
+    for (stops, pause_ms) in [(false, 1_000), (true, 0), (true, 20_000)] {
+        let mut cluster = Cluster::with_two_lockless_voters();
+        if stops {
+            cluster.hosts[0].node.stop(cluster.now);
+            cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
+        }
+        let disk = cluster.remove(0).disk;
+        cluster.run_until("another leader", |cluster| cluster.leader().is_some());
+        cluster.run(pause_ms);
+        cluster.start(1, disk.as_ref());
+        cluster.assert_settles_on(1);
+    }
+}
+
+#[test]
+fn leader_without_locks_has_to_give_way() {
+    assert_needed(Rule::PreferLeaderWithLocks, voter_with_locks_leads_again_after_its_restart);
+}
+
+/// No member can replace the lost voter.
+#[test]
+fn remaining_voter_with_locks_leads_after_a_crash_of_the_leader() {
+    for seed in 0..6 {
+        let mut cluster = Cluster::founded_after(seed, Constants::DEFAULT, 2);
+        cluster.hosts[1].node.set_tags(cluster.now, "locks=no").unwrap();
+        cluster.run(40_000);
+        cluster.remove(0);
+        cluster.assert_settles_on(3);
+    }
+}
+
+#[test]
+fn leader_without_locks_stays_if_an_operator_has_chosen_it() {
+    let mut cluster = Cluster::with_two_lockless_voters();
+    cluster.transfer_to(1);
+    cluster.assert_settles_on(2);
+}
