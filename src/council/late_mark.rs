@@ -9,8 +9,8 @@ use crate::time::{Duration, Instant};
 /// For how long readings have to name the council. A recovered council repeats a failed write meanwhile.
 const WATCH_TIME: Duration = Duration::from_secs(120);
 
-/// While a leader [watches the claim](Council::awaits_late_mark), the time between two of its readings counts up to this
-/// limit. The store may have failed in a longer gap.
+/// While a leader [watches the claim](Council::awaits_late_mark), the time between two of its readings counts up to
+/// this limit. The store may have failed in a longer gap.
 pub const LONGEST_WATCH_GAP: Duration = Duration::from_secs(15);
 
 /// The state of the watch. A greater value lasts longer.

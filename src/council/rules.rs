@@ -101,6 +101,8 @@ pub enum Rule {
     OutlastLeavers,
     /// The last voter does not lead while it only waits to leave.
     RestAsLastVoter,
+    /// Meanwhile it announces the council only to members that may vote.
+    TellOnlySuccessors,
     /// A leader without locks gives way to a voter that has them.
     PreferLeaderWithLocks,
     /// A node forgets a council that the mark in the founding claim replaces.

@@ -4,6 +4,8 @@
 
 use super::ending::Ending;
 use super::protocols::Protocols;
+use super::voters::must_not_vote;
+use crate::address::Address;
 use crate::council::Rule;
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
@@ -20,11 +22,23 @@ pub(super) fn is_last_without_claim<const N: usize>(
     council.is_only_voter() && !council.checks_end() && ending == Ending::No
 }
 
-/// Whether another member is live, and neither stops nor leaves.
-pub(super) fn has_staying_member<const N: usize>(protocols: &Protocols<N>) -> bool {
-    let swim = &protocols.swim;
-    swim.members(0)
-        .any(|(_, it)| !it.own && it.is_live() && !swim.condition(it.address).is_stopping())
+/// Whether the last voter leads for a live member that neither stops nor leaves. Once it rests, it does so only for one
+/// that may take over.
+pub(super) fn has_member_to_lead<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    swim.members(0).any(|(_, it)| {
+        let stays = it.is_live() && !swim.condition(it.address).is_stopping();
+        !it.own && stays && !(council.rests() && must_not_vote(&it))
+    })
+}
+
+/// Whether this node rests, and the node at this address is not known as one that could take over. Such a node would
+/// remember the council, and keep the next founder from founding another one.
+pub(super) fn hides_council_from<const N: usize>(protocols: &Protocols<N>, to: Address) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    council.rests()
+        && !swim.member(to).is_some_and(|it| it.is_live() && !must_not_vote(&it))
+        && council.follows(Rule::TellOnlySuccessors)
 }
 
 /// Whether the last voter, which finds no successor, stays because other members may still tell new nodes of the

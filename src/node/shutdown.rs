@@ -4,7 +4,7 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
-use super::last_voter::{has_staying_member, is_last_without_claim, outlasts_members};
+use super::last_voter::{has_member_to_lead, is_last_without_claim, outlasts_members};
 use super::protocols::{Protocols, RESTART_TIME, is_live};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
@@ -205,7 +205,7 @@ impl Shutdown {
             && departure.needs_successor()
             && departure.may_get_successor(id_conflicts);
         let is_last_voter = is_leaving && is_last_without_claim(protocols, ending);
-        let has_work = seeks_successor && has_staying_member(protocols);
+        let has_work = seeks_successor && has_member_to_lead(protocols);
         protocols.council.set_rests(is_last_voter && !has_work);
         if seeks_successor {
             look_for_successor(protocols, announcements, is_leaving, begun_at, now);

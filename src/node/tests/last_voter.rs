@@ -64,6 +64,30 @@ fn last_voter_has_to_rest() {
     assert_needed(Rule::RestAsLastVoter, last_voter_does_not_lead_while_it_waits);
 }
 
+/// The founders start only when the last voter is gone.
+#[test]
+fn new_member_without_a_vote_learns_nothing_from_the_last_voter() {
+    for others in [1, 2] {
+        let mut cluster = Cluster::all_leaving(others, "");
+        while cluster.hosts.len() > 1 {
+            cluster.run_and_exit(10);
+        }
+        let worker = cluster.start(7, None);
+        cluster.hosts[worker].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run_and_exit(10);
+        assert!(cluster.hosts[0].node.member(address(7)).is_some(), "it has joined");
+        cluster.run_and_exit(20_000);
+        cluster.start_replacements();
+        cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    }
+}
+
+#[test]
+fn last_voter_must_tell_only_possible_successors() {
+    let test = new_member_without_a_vote_learns_nothing_from_the_last_voter;
+    assert_needed(Rule::TellOnlySuccessors, test);
+}
+
 /// The member that may vote is only cut off, and a member without a vote still needs a leader.
 #[test]
 fn last_voter_leads_for_members_that_stay_while_it_expects_a_successor() {
