@@ -1,7 +1,7 @@
 //! Whether this node leads right now, and the limits of its promises: rules 8 to 10 and 12 of `docs/council.md`.
 
 use super::promise::{NO_TRUE_TIME, Promise};
-use super::{Constants, Council, LeaseEnd, NOBODY, NoClaim, Now, Record, Role, Rule};
+use super::{Constants, Council, LeaseEnd, NOBODY, NoClaim, Now, Record, Rest, Role, Rule};
 use crate::time::{Duration, Instant, TimeWindow};
 
 impl Council {
@@ -34,16 +34,19 @@ impl Council {
             .ok_or(NoClaim::NotAcknowledged)
     }
 
-    /// Sets whether this node [rests](Self::rests).
-    pub(crate) fn set_rests(&mut self, rests: bool) {
-        self.participation.rests = rests && self.follows(Rule::RestAsLastVoter);
+    pub(crate) const fn set_rest(&mut self, rest: Rest) {
+        self.participation.rest = rest;
+    }
+
+    pub(crate) const fn rest(&self) -> Rest {
+        self.participation.rest
     }
 
     /// Whether this node leaves as the last voter, and only waits in case another member can take over. Meanwhile it
     /// stays elected, but does not claim to lead: new nodes that do not reach it may found another council.
     #[must_use]
-    pub const fn rests(&self) -> bool {
-        self.participation.rests
+    pub fn rests(&self) -> bool {
+        self.participation.rest != Rest::None && self.follows(Rule::RestAsLastVoter)
     }
 
     /// Whether this voter has seen no leader with a lease since its start. An elected node may still wait for earlier

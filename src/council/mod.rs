@@ -106,7 +106,7 @@ pub use late_mark::LONGEST_WATCH_GAP;
 pub(crate) use leader::LONGEST_WRITE;
 pub use lease::{LeaseEnd, Now, Round};
 pub use local::PeerStatus;
-pub(crate) use local::{Gossip, NEWS_TIME};
+pub(crate) use local::{Gossip, NEWS_TIME, Rest};
 pub use mark::ClaimMark;
 pub(crate) use mark::{MarkOutcome, unmarked};
 pub use message::{Ack, Append, Body, Message};

@@ -209,6 +209,11 @@ impl Council {
         }
     }
 
+    /// Whether the previous leader has asked this elected node to start its election.
+    pub(crate) const fn is_elected_by_transfer(&self) -> bool {
+        self.election.is_transfer()
+    }
+
     /// Whether the leader of the previous term has released its leadership.
     pub(crate) fn predecessor_has_released(&self) -> bool {
         self.record.state.release.is_some_and(|release| release.term.next() == self.record.term)

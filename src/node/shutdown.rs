@@ -4,12 +4,12 @@ use super::announcements::Announcements;
 use super::ending::Ending;
 use super::founding::DISCOVERY_TIME;
 use super::id_conflicts::IdConflicts;
-use super::last_voter::{has_member_to_lead, is_last_without_claim, outlasts_members};
+use super::last_voter::{outlasts_members, rest};
 use super::protocols::{Protocols, RESTART_TIME, is_live};
 use super::quorum_check::QuorumCheck;
 use super::voter_watch::VoterWatch;
 use super::voters::{must_not_vote, possible_voter};
-use crate::council::{Council, NEWS_TIME, NOBODY, Role, Rule, Term, Version, Voter};
+use crate::council::{Council, NEWS_TIME, NOBODY, Rest, Role, Rule, Term, Version, Voter};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -204,9 +204,9 @@ impl Shutdown {
         let seeks_successor = now < deadline
             && departure.needs_successor()
             && departure.may_get_successor(id_conflicts);
-        let is_last_voter = is_leaving && is_last_without_claim(protocols, ending);
-        let has_work = seeks_successor && has_member_to_lead(protocols);
-        protocols.council.set_rests(is_last_voter && !has_work);
+        let is_last_voter = is_leaving && protocols.council.is_only_voter() && ending == Ending::No;
+        let rest = if is_last_voter { rest(protocols, seeks_successor) } else { Rest::None };
+        protocols.council.set_rest(rest);
         if seeks_successor {
             look_for_successor(protocols, announcements, is_leaving, begun_at, now);
             return true;
@@ -374,11 +374,19 @@ impl<const N: usize> Departure<'_, N> {
         !keeps_vote
             && (self.can_be_replaced()
                 || self.leaves_after_restart()
-                || council.awaits_learners()
+                || self.awaits_learner()
                 || self.awaits_own_removal()
                 || self.is_leaving
                     && council.tells_removed_voters(&|it| is_live(&self.protocols.swim, it))
                 || self.can_member_take_over(id_conflicts))
+    }
+
+    /// Whether this leader waits for learners. The only voter gives up when all of them have left.
+    fn awaits_learner(&self) -> bool {
+        let Protocols { council, swim, .. } = self.protocols;
+        let has_left =
+            |it: &Voter| swim.member(it.address).is_some_and(|it| it.state == State::Left);
+        council.awaits_learners() && !(council.is_only_voter() && council.learners().all(has_left))
     }
 
     /// Whether this node leaves, and a voter may still lack the version without it. That voter may leave, too, and can

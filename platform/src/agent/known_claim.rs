@@ -7,6 +7,7 @@ use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
 use super::former_voters::FormerVoters;
+use super::unmarked_recovery::{follows_late_mark, lacks_mark_of_recovery, outlives_end};
 use crate::api::LostClaim;
 use crate::council_file::Offer;
 use crate::logger::say;
@@ -211,24 +212,11 @@ impl KnownClaim {
             && founder == self.first_founder(node.council())
     }
 
-    /// Whether the `entry` that follows the present one shows another council, and is not from a backup.
+    /// Whether the `entry`, which follows the present one, cannot be from a backup that is older than this council.
     fn is_no_backup<const N: usize>(&self, node: &Node<N>, entry: Entry) -> bool {
-        let council = node.council();
-        // The lost council has kept the claim, and has given it to the next one.
-        let follows_refused_mark = self.leads_unmarked_recovery(council)
-            && entry != self.entry
-            && entry.founder != 0
-            && !council.has_claimant(entry.founder);
-        follows_refused_mark
-            || self.follows_unknown_founder(node, entry)
-            || follows_late_mark(council, entry)
-    }
-
-    /// Whether this node is elected in a recovered council, and the entry still lacks the mark of that council.
-    fn leads_unmarked_recovery(&self, council: &Council) -> bool {
-        self.is_outdated()
-            && council.role() == Role::Leader
-            && is_recovered(council.record().cluster)
+        self.follows_unknown_founder(node, entry)
+            || follows_late_mark(node.council(), entry)
+            || outlives_end(node.council(), entry)
     }
 
     /// Whether the first claim that this node has read was not known to be its own, and a later release than the first
@@ -252,6 +240,8 @@ impl KnownClaim {
     pub(super) fn needs_late_repair(&self, council: &Council) -> bool {
         self.standing == Standing::Unrepaired
             && (is_recovered(council.record().cluster) || self.entry.founder == 0)
+            // This node may have read the entry before its election.
+            || lacks_mark_of_recovery(council, self.entry)
     }
 
     /// Whether the entry lacks the mark of this council, and the council cannot write that yet.
@@ -368,8 +358,10 @@ impl KnownClaim {
         occasion: Option<Occasion>,
     ) {
         let former_loss = self.loss(node);
-        let is_later = self.is_no_backup(node, entry);
-        let occasion = occasion.map(|it| if is_later { Occasion::Doubt } else { it });
+        let occasion = match occasion {
+            Some(Occasion::Precaution) if self.is_no_backup(node, entry) => Some(Occasion::Doubt),
+            other => other,
+        };
         let has_changed = core::mem::replace(&mut self.entry, entry) != entry;
         let Entry { founder, ended } = entry;
         if has_changed && entry != NO_ENTRY {
@@ -497,13 +489,12 @@ impl KnownClaim {
                 return Standing::Foreign;
             }
         }
-        // A recovered council may outlive the end of the lost one. No new node may take the claim then.
-        let takes_free_claim = self.leads_unmarked_recovery(council);
         if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
             Standing::Fitting
         } else if founder != 0 {
             self.apply_founder(now, node)
-        } else if ended.is_some_and(|it| takes_free_claim || is_of_other_origin(node.council(), it))
+        } else if ended.is_some_and(|ended| is_of_other_origin(node.council(), ended))
+            || outlives_end(node.council(), self.entry)
         {
             Standing::Outdated
         } else {
@@ -525,7 +516,9 @@ impl KnownClaim {
     /// Tells the node of the founder in the entry, and of the mark.
     fn apply_founder<const N: usize>(&self, now: Instant, node: &mut Node<N>) -> Standing {
         let founder = self.entry.founder;
-        if !node.handle_claimed_founder(now, founder, self.has_other_founder(node.council())) {
+        let council = node.council();
+        let has_changed = self.has_other_founder(council) || outlives_end(council, self.entry);
+        if !node.handle_claimed_founder(now, founder, has_changed) {
             let has_forgotten = node.council().ended().is_some();
             return if has_forgotten { Standing::Fitting } else { Standing::Foreign };
         }
@@ -572,13 +565,6 @@ impl KnownClaim {
 /// release has made it for this council, or its own council has merged into this one.
 fn is_due_to_council<const N: usize>(now: Instant, node: &Node<N>, founder: u64) -> bool {
     node.has_voter_as_founder(now, founder) || node.has_absorbed(now, founder)
-}
-
-/// Whether a recovered council has marked the claim and ended between two readings of a leader that watches for that
-/// mark. No backup has the end of a later generation.
-fn follows_late_mark(council: &Council, entry: Entry) -> bool {
-    let is_later = |ended: EndedCouncil| ended.term.generation() > council.mark().generation();
-    council.awaits_late_mark() && entry.ended.is_some_and(is_later)
 }
 
 /// The mark that this node has to write unless the claim has it already.

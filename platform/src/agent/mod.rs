@@ -54,6 +54,7 @@ mod start_error;
 mod state_dir;
 mod systemd;
 mod udp;
+mod unmarked_recovery;
 mod variables;
 mod voting;
 

@@ -2,11 +2,13 @@
 
 use std::fs;
 
+use nix::sys::signal::Signal;
+
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery, marked_claim};
-use crate::electing::Council;
+use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Agent, eventually, run};
 use crate::marked_claim::{cluster_id, own_claim};
-use crate::scaled_to_zero::voter_and_member;
+use crate::scaled_to_zero::{leave, voter_and_member};
 
 /// Three voters return, and find their claim. Also returns a token of the next generation.
 fn return_to(store: &Store) -> (Council, u64) {
@@ -74,4 +76,39 @@ fn recovered_cluster_takes_the_claim_that_was_given_back_when_it_gets_the_right(
     });
     council.agents[1].wait_for_log(&[&format!("bootstrap_claim={marked}")]);
     assert_eq!(council.leader_after(0).token, token);
+}
+
+/// The next leader has read the claim only as a member without a vote.
+#[test]
+fn next_leader_of_a_recovered_cluster_without_a_mark_gives_way_too() {
+    let (store, mut council, end) = recover_without_the_right_to_mark();
+    let token = council.leader_after(0).token;
+    let join = format!("--join={}", council.agents[1].addr());
+    council.join(voters_at(&hosts(1), &[&store.option(), &join, "--state-dir=STATE"]));
+    council.agents[2].wait_for_log(&["bootstrap_claim="]);
+    council.agents[1].signal(Signal::SIGINT);
+    council.leader_after(token);
+    store.put_claim(&format!("{} {end}", marked_claim("81234567", token - (1 << 40))));
+    council.agents[2].wait_until_cluster_is_forgotten();
+}
+
+/// A backup of the store may have that claim, and its founder may be long gone.
+#[test]
+fn recovered_cluster_without_a_mark_only_warns_of_a_founder_without_that_end() {
+    let (store, council, _) = recover_without_the_right_to_mark();
+    let token = council.leader_after(0).token;
+    store.put_claim(&marked_claim("81234567", token - (1 << 40)));
+    council.agents[1].wait_for_log(&["bootstrap_claim=other"]);
+    assert_eq!(council.agents[1].get("/v1/leader").unwrap()["token"], token);
+}
+
+/// So the next cluster has greater tokens. The lost voter has failed, so this node may be cut off.
+#[test]
+fn last_node_of_a_recovered_cluster_replaces_the_end_of_the_lost_one() {
+    let (store, mut council, end) = recover_without_the_right_to_mark();
+    let own_end = format!("ended-{}", cluster_id(&council.agents[1]));
+    store.put_claim(&end);
+    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    leave(&mut council, &[1]);
+    assert!(store.claim().starts_with(&own_end), "{}", store.claim());
 }

@@ -25,6 +25,7 @@ pub(super) use inquiry::{CLAIM_TIME, OpenInquiry};
 pub(super) use leadership::{DiskCheck, EndCheck, Leadership, Transfer};
 pub(super) use own_vote::OwnVote;
 pub(super) use participation::Participation;
+pub(crate) use participation::Rest;
 pub(crate) use peers::Gossip;
 pub use peers::PeerStatus;
 pub(super) use peers::{Peer, Peers};

@@ -7,14 +7,23 @@ use crate::council::{
 };
 use crate::time::{Duration, Instant};
 
+/// Whether the last voter [rests](crate::council::Council::rests) before it leaves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Rest {
+    None,
+    /// It still expects a successor, but no member stays that would need a leader meanwhile.
+    Hopeful,
+    /// It expects no successor, unless a new member joins.
+    Final,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Participation {
     /// The node is about to leave, and asks the leader to replace it as a voter.
     pub(crate) is_leaving: bool,
     /// When it has first chosen other voters since then.
     pub(crate) handover_since: Option<Instant>,
-    /// See [`Council::set_rests`](crate::council::Council::set_rests).
-    pub(crate) rests: bool,
+    pub(crate) rest: Rest,
     /// The node has learned that it was replaced as a voter. So it starts no elections.
     pub(crate) is_replaced: bool,
     /// Another live member has the same node id, so this node must not vote.
@@ -78,7 +87,7 @@ impl Participation {
     pub(crate) const FULL: Self = Self {
         is_leaving: false,
         handover_since: None,
-        rests: false,
+        rest: Rest::None,
         is_replaced: false,
         shares_id: false,
         unsaved_for: Duration::ZERO,

@@ -88,6 +88,24 @@ fn last_voter_must_tell_only_possible_successors() {
     assert_needed(Rule::TellOnlySuccessors, test);
 }
 
+/// The council may go on, so a founder with `voter=never` has to learn of it.
+#[test]
+fn last_voter_announces_the_council_to_all_while_it_expects_a_successor() {
+    let mut cluster = Cluster::founded(1);
+    cluster.run(40_000);
+    cluster.hosts[1].cut = true;
+    cluster.run(20_000);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run(1_000);
+    let founder = cluster.start(7, None);
+    cluster.hosts[founder].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run(20_000);
+    assert!(!cluster.hosts[founder].node.council().has_vote());
+    cluster.hosts[1].cut = false;
+    cluster.run_until("the member leads", |cluster| cluster.leader() == Some(1));
+}
+
 /// The member that may vote is only cut off, and a member without a vote still needs a leader.
 #[test]
 fn last_voter_leads_for_members_that_stay_while_it_expects_a_successor() {

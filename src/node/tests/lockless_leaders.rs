@@ -59,6 +59,16 @@ fn remaining_voter_with_locks_leads_after_a_crash_of_the_leader() {
 }
 
 #[test]
+fn voter_with_locks_leads_again_when_it_may_vote_again() {
+    let mut cluster = Cluster::with_two_lockless_voters();
+    cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run_until("another leader", |cluster| cluster.leader().is_some_and(|it| it != 0));
+    cluster.run(5_000);
+    cluster.hosts[0].node.set_tags(cluster.now, "").unwrap();
+    cluster.assert_settles_on(1);
+}
+
+#[test]
 fn leader_without_locks_stays_if_an_operator_has_chosen_it() {
     let mut cluster = Cluster::with_two_lockless_voters();
     cluster.transfer_to(1);

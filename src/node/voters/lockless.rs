@@ -1,37 +1,48 @@
-//! While a node with the tag `locks=no` leads, the cluster grants no locks, and passes no messages to the leader. So such
-//! a leader gives way to a voter that has locks. Rule 12 of `docs/council.md` has the conditions.
+//! While a node with the tag `locks=no` leads, the cluster grants no locks, and passes no messages to the leader. So
+//! such a leader gives way to a voter that has locks. Rule 12 of `docs/council.md` has the conditions.
 
-use super::Review;
-use crate::council::{PossibleVoter, Rule};
+use super::{Review, must_not_vote};
+use crate::council::{Rule, Voter};
+use crate::member::{Member, State};
+use crate::node::protocols::Protocols;
+
+/// The voters that have locks, and are fit to lead as far as gossip shows.
+pub(super) fn voters_with_locks<const N: usize>(
+    protocols: &Protocols<N>,
+) -> impl Iterator<Item = &Voter> {
+    let Protocols { council, swim, .. } = protocols;
+    council.record().state.configuration.voters().filter(|voter| {
+        let is_fit = |it: Member<'_>| it.state == State::Alive && !must_not_vote(&it);
+        swim.member(voter.address).is_some_and(is_fit)
+            && !swim.lacks_locks(voter.address)
+            && !swim.condition(voter.address).is_stopping()
+    })
+}
 
 impl<const N: usize> Review<'_, N> {
     /// The voter to which this leader transfers its leadership, because it has no locks itself.
     pub(super) fn successor_with_locks(&self) -> Option<u64> {
-        let (protocols, now) = (self.protocols, self.now);
+        let (protocols, transfers, now) = (self.protocols, &self.watch.transfers, self.now);
         let council = &protocols.council;
         let own = protocols.swim.member(protocols.own_address())?;
+        // Only an operator transfers the leadership to this node while a voter with locks could have it.
+        let is_chosen = council.is_elected_by_transfer()
+            && !transfers.has_lacked_voter_with_locks_since(council.elected_at()?);
         if !own.refuses_locks()
+            || is_chosen
             || protocols.is_any_voter_going()
-            || self.watch.transfers.has_just_given_way(now, false)
+            || transfers.has_just_given_way(now, false)
             || council.claim(&protocols.clocks(now)).is_err()
             || !council.follows(Rule::PreferLeaderWithLocks)
         {
             return None;
         }
-        let elected_at = council.elected_at()?;
-        // An operator may have chosen this leader among the members that were there.
-        let is_chosen = council.predecessor_has_released()
-            && !self.watch.transfers.has_seen_voter_go_since(elected_at);
-        let is_better = |it: &PossibleVoter| {
-            let was_passed_over = is_chosen && it.stable >= now.since(elected_at);
-            it.has_locks
-                && it.is_suitable
-                && !was_passed_over
-                && council.is_answering(now, it.voter.id)
-                && council.failed_check_at(now, it.voter.id).is_none()
-                && self.may_succeed(&it.voter)
+        let is_ready = |it: &&Voter| {
+            self.is_well(it)
+                && self.may_succeed(it)
+                && council.is_answering(now, it.id)
+                && council.failed_check_at(now, it.id).is_none()
         };
-        let voters = self.voters().iter().filter_map(|it| self.describe_voter(it));
-        voters.filter(is_better).max_by_key(|it| it.stable).map(|it| it.voter.id)
+        voters_with_locks(protocols).find(is_ready).map(|it| it.id)
     }
 }

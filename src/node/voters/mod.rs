@@ -92,11 +92,10 @@ pub(super) fn update_voters<const N: usize>(
     now: Instant,
 ) {
     protocols.links.update(&protocols.council, now);
-    let is_any_voter_going = protocols.is_any_voter_going();
-    if is_any_voter_going {
-        watch.transfers.note_voter_going(now);
+    if lockless::voters_with_locks(protocols).next().is_none() {
+        watch.transfers.note_no_voter_with_locks(now);
     }
-    if protocols.council.keeps_voters_in_doubt(now, is_any_voter_going) {
+    if protocols.council.keeps_voters_in_doubt(now, protocols.is_any_voter_going()) {
         return;
     }
     let clocks = protocols.clocks(now);

@@ -1,0 +1,31 @@
+//! What an entry means while a forced recovery has not marked the founding claim. The lost council and the recovered
+//! one may both lead then, and either may give the claim back. The section "Ending" of `docs/council.md` has the rules.
+
+use midge::council::{ClaimMark, Council, EndedCouncil, Role, is_recovered};
+
+use super::claim_entry::Entry;
+
+/// Whether this council was recovered, and the entry is still that of the lost one, or names its end.
+pub(super) fn lacks_mark_of_recovery(council: &Council, entry: Entry) -> bool {
+    let generation = entry.mark().map_or(0, ClaimMark::generation);
+    let is_earlier =
+        council.has_claimant(entry.founder) && generation < council.mark().generation();
+    is_recovered(council.record().cluster) && is_earlier || outlives_end(council, entry)
+}
+
+/// Whether this node is elected in a recovered council, and the lost one has given the claim back. A founder in the
+/// entry has come after that end, so the entry is not from a backup.
+pub(super) fn outlives_end(council: &Council, entry: Entry) -> bool {
+    let cluster = council.record().cluster;
+    council.role() == Role::Leader
+        && is_recovered(cluster)
+        && !council.has_claimant(entry.founder)
+        && entry.ended.is_some_and(|it| it.is_founded_by(cluster))
+}
+
+/// Whether a recovered council has marked the claim and ended between two readings of a leader that watches for that
+/// mark. No backup has the end of a later generation.
+pub(super) fn follows_late_mark(council: &Council, entry: Entry) -> bool {
+    let is_later = |ended: EndedCouncil| ended.term.generation() > council.mark().generation();
+    council.awaits_late_mark() && entry.ended.is_some_and(is_later)
+}
