@@ -101,7 +101,7 @@ pub enum Rule {
     OutlastLeavers,
     /// The last voter does not lead while it only waits to leave.
     RestAsLastVoter,
-    /// When it expects no successor, it announces the council only to members that may vote.
+    /// When it expects no successor, it announces the council only to members that may vote or found one.
     TellOnlySuccessors,
     /// A leader without locks gives way to a voter that has them.
     PreferLeaderWithLocks,

@@ -2,6 +2,7 @@
 //! no other one, so it has to get the last vote. One that learns nothing founds the next council, so the last voter
 //! must not lead while it waits. A last node that can give the founding claim back ends the council instead.
 
+use super::announcements::may_found;
 use super::protocols::Protocols;
 use super::voters::must_not_vote;
 use crate::address::Address;
@@ -27,17 +28,22 @@ pub(super) fn rest<const N: usize>(protocols: &Protocols<N>, seeks_successor: bo
     }
 }
 
-/// Whether this node expects no successor any more, and the node at this address is not known as one that could take
-/// over. Such a node would remember the council, and keep the next founder from founding another one.
+/// Whether this node expects no successor any more, and the member at this address neither takes over nor founds a
+/// council. Such a member would remember this council, and keep the next founder from founding another one.
 pub(super) fn hides_council_from<const N: usize>(protocols: &Protocols<N>, to: Address) -> bool {
     let Protocols { council, swim, .. } = protocols;
+    // The id of a node of the first release does not show whether it is a founder.
+    let is_bystander = |it: Member<'_>| {
+        it.is_live() && must_not_vote(&it) && !may_found(&it) && swim.runs_later_release(to, it.id)
+    };
     council.rest() == Rest::Final
-        && !swim.member(to).is_some_and(|it| it.is_live() && !must_not_vote(&it))
+        && swim.member(to).is_some_and(is_bystander)
         && council.follows(Rule::TellOnlySuccessors)
 }
 
 /// Whether the last voter, which finds no successor, stays because other members may still tell new nodes of the
-/// council. Live members may stay for good, so they count only before `live_until`.
+/// council. Live members may stay for good, so they count only before `live_until`. A node that can read the founding
+/// claim does not stay: it may have kept the claim because another council has replaced this one.
 pub(super) fn outlasts_members<const N: usize>(
     protocols: &Protocols<N>,
     live_until: Instant,
@@ -48,5 +54,7 @@ pub(super) fn outlasts_members<const N: usize>(
         let has_just_left = it.state == State::Left && now.since(since) < TIME_AFTER_LEAVE;
         !it.own && (has_just_left || it.is_live() && now < live_until)
     };
-    swim.members_with_last_change().any(may_tell) && council.follows(Rule::OutlastLeavers)
+    !council.checks_end()
+        && swim.members_with_last_change().any(may_tell)
+        && council.follows(Rule::OutlastLeavers)
 }

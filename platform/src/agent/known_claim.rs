@@ -39,6 +39,8 @@ pub(super) struct KnownClaim {
     first_founder: u64,
     /// The cluster id of that council, or the id of its founder.
     first_read_for: u64,
+    /// The cluster id of the last council whose mark this node has read.
+    marked_cluster: u64,
 }
 
 /// How the entry fits the council of this node.
@@ -91,6 +93,7 @@ impl KnownClaim {
         former_voters: FormerVoters::NONE,
         first_founder: 0,
         first_read_for: 0,
+        marked_cluster: 0,
     };
 
     pub(super) const fn is_outdated(&self) -> bool {
@@ -216,7 +219,13 @@ impl KnownClaim {
     fn is_no_backup<const N: usize>(&self, node: &Node<N>, entry: Entry) -> bool {
         self.follows_unknown_founder(node, entry)
             || follows_late_mark(node.council(), entry)
-            || outlives_end(node.council(), entry)
+            || self.follows_lost_council(node.council(), entry)
+    }
+
+    /// Whether the `entry` has come after the council that this leader's one has replaced by force. If the recovery has
+    /// marked the claim, only a backup can have that end.
+    fn follows_lost_council(&self, council: &Council, entry: Entry) -> bool {
+        outlives_end(council, entry) && self.marked_cluster != council.record().cluster
     }
 
     /// Whether the first claim that this node has read was not known to be its own, and a later release than the first
@@ -393,6 +402,9 @@ impl KnownClaim {
             // The offer has lost, or the council has got the claim.
             self.offered_id = 0;
         }
+        if self.confirms(council) && !lacks_mark_of_recovery(council, entry) {
+            self.marked_cluster = council.record().cluster;
+        }
         let before_own = ended.filter(|_| council.has_claimant(founder));
         self.predecessor = council.ended().or(before_own).or(self.predecessor);
         node.set_first_founder(self.first_founder(node.council()));
@@ -517,7 +529,8 @@ impl KnownClaim {
     fn apply_founder<const N: usize>(&self, now: Instant, node: &mut Node<N>) -> Standing {
         let founder = self.entry.founder;
         let council = node.council();
-        let has_changed = self.has_other_founder(council) || outlives_end(council, self.entry);
+        let has_changed =
+            self.has_other_founder(council) || self.follows_lost_council(council, self.entry);
         if !node.handle_claimed_founder(now, founder, has_changed) {
             let has_forgotten = node.council().ended().is_some();
             return if has_forgotten { Standing::Fitting } else { Standing::Foreign };

@@ -13,8 +13,7 @@ pub(super) fn lacks_mark_of_recovery(council: &Council, entry: Entry) -> bool {
     is_recovered(council.record().cluster) && is_earlier || outlives_end(council, entry)
 }
 
-/// Whether this node is elected in a recovered council, and the lost one has given the claim back. A founder in the
-/// entry has come after that end, so the entry is not from a backup.
+/// Whether this node is elected in a recovered council, and the lost one has given the claim back.
 pub(super) fn outlives_end(council: &Council, entry: Entry) -> bool {
     let cluster = council.record().cluster;
     council.role() == Role::Leader

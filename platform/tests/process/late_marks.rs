@@ -112,3 +112,19 @@ fn last_node_of_a_recovered_cluster_replaces_the_end_of_the_lost_one() {
     leave(&mut council, &[1]);
     assert!(store.claim().starts_with(&own_end), "{}", store.claim());
 }
+
+/// The operator has removed the claim of the next founder, and the store is later restored from a backup that has it.
+#[test]
+fn recovered_cluster_with_a_mark_only_warns_of_the_founder_after_the_lost_one() {
+    let (store, mut council, end) = recover_without_the_right_to_mark();
+    let token = council.leader_after(0).token;
+    let marked = own_claim(&council.agents[1], &store.claim(), token);
+    store.put_claim(&end);
+    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    council.agents[1].wait_for_log(&[&format!("bootstrap_claim={marked}")]);
+    store.put_claim(&format!("{} {end}", marked_claim("81234567", token - (1 << 40))));
+    // A voter reads the claim when a member has joined.
+    council.join(voters_at(&hosts(1), &[&format!("--join={}", council.agents[1].addr())]));
+    council.agents[1].wait_for_log(&["bootstrap_claim=other"]);
+    assert_eq!(council.agents[1].get("/v1/leader").unwrap()["token"], token);
+}

@@ -5,6 +5,7 @@
 use super::Announcements;
 use crate::council::Role;
 use crate::member::Member;
+use crate::node::last_voter::hides_council_from;
 use crate::node::protocols::Protocols;
 use crate::time::{Duration, Instant};
 use crate::wire::Outgoing;
@@ -110,8 +111,9 @@ impl Announcements {
         let founding = self.founding_announcement(protocols);
         // Nothing is left to announce if the founder has given up, or the leader has stepped down.
         let is_needed = founding.is_some() || protocols.council.role() == Role::Leader;
-        let is_receiver =
-            |(_, member): &(usize, Member<'_>)| is_needed && !member.own && member.is_live();
+        let is_receiver = |(_, it): &(usize, Member<'_>)| {
+            is_needed && !it.own && it.is_live() && !hides_council_from(protocols, it.address)
+        };
         let first = usize::from(self.broadcast.next_slot);
         let next = protocols.swim.members(first).find(is_receiver);
         let Some((slot, member)) = next else {

@@ -5,7 +5,6 @@ use crate::address::Address;
 use crate::council::{
     AnnouncedPromise, Announcement, Constants, Council, KnownConstants, Relation, Role, Version,
 };
-use crate::node::last_voter::hides_council_from;
 use crate::node::protocols::Protocols;
 use crate::node::recovery::planned_constants;
 use crate::time::Instant;
@@ -87,7 +86,7 @@ impl Announcements {
     }
 
     /// Encodes an announcement, with the newest constants of its council and any [remarks](crate::council::Remarks).
-    /// Returns `false` if the announcement has no room, or is not for this receiver.
+    /// Returns `false` if the announcement has no room.
     pub(super) fn encode_with_constants<const N: usize>(
         &self,
         protocols: &Protocols<N>,
@@ -95,9 +94,6 @@ impl Announcements {
         announcement: &Announcement,
         out: &mut Outgoing<'_>,
     ) -> bool {
-        if hides_council_from(protocols, out.to) {
-            return false;
-        }
         let council = &protocols.council;
         let mut announcement = announcement.clone();
         let is_own =

@@ -2,6 +2,7 @@
 
 use super::{Announcements, has_live_leader, own_memory};
 use crate::council::{Announcement, Role, Rule};
+use crate::node::last_voter::hides_council_from;
 use crate::node::protocols::Protocols;
 use crate::time::Instant;
 use crate::wire::{Outgoing, kind};
@@ -55,7 +56,10 @@ impl Announcements {
             out.builder.has(kind::HELLO) || out.builder.has(kind::PAGE) || answers_new_node;
         // A challenge or a refusal must not be longer than the datagram that it answers.
         let is_limited = out.builder.has(kind::CHALLENGE) || out.builder.has(kind::REFUSED);
-        if !(is_new || is_reminder || is_introduction) || is_limited {
+        if !(is_new || is_reminder || is_introduction)
+            || is_limited
+            || hides_council_from(protocols, out.to)
+        {
             return;
         }
         // If a former leader sent `latest`, receivers would believe that it still leads.

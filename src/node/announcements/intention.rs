@@ -113,7 +113,7 @@ impl Intention {
 
 /// Whether a member may be about to found a council. Founders draw their ids from the lower half. This includes
 /// [`NOBODY`], which a member has until its details arrive.
-fn may_found(member: &Member<'_>) -> bool {
+pub(in crate::node) fn may_found(member: &Member<'_>) -> bool {
     !member.own && member.state != State::Left && member.id <= node_id(u64::MAX, true)
 }
 

@@ -38,6 +38,7 @@ use broadcast::Broadcast;
 use confirmation::Confirmation;
 pub(super) use dismissal::is_dismissal;
 use intention::Intention;
+pub(super) use intention::may_found;
 pub(super) use memory::own_memory;
 use memory::{StateHolder, Told};
 pub(super) use remarks::SentRemarks;

@@ -1,6 +1,7 @@
 //! All nodes leave together, and founders with empty disks start meanwhile. The cluster has no founding claim.
 
 use super::*;
+use crate::node_id;
 
 impl Cluster {
     /// The nodes of an old cluster begin to leave. All but the founder have these tags.
@@ -11,6 +12,21 @@ impl Cluster {
         }
         cluster.run(40_000);
         cluster.hosts.iter_mut().for_each(|host| host.node.leave(cluster.now));
+        cluster
+    }
+
+    /// When only the last voter is left, a node with this id and `voter=never` joins it, as the second host.
+    fn last_voter_meets(others: u8, id: u64) -> Self {
+        let mut cluster = Self::all_leaving(others, "");
+        while cluster.hosts.len() > 1 {
+            cluster.run_and_exit(10);
+        }
+        cluster.id = Some(id);
+        cluster.start(7, None);
+        cluster.id = None;
+        cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run_and_exit(10);
+        assert!(cluster.hosts[0].node.member(address(7)).is_some(), "it has joined");
         cluster
     }
 
@@ -68,14 +84,7 @@ fn last_voter_has_to_rest() {
 #[test]
 fn new_member_without_a_vote_learns_nothing_from_the_last_voter() {
     for others in [1, 2] {
-        let mut cluster = Cluster::all_leaving(others, "");
-        while cluster.hosts.len() > 1 {
-            cluster.run_and_exit(10);
-        }
-        let worker = cluster.start(7, None);
-        cluster.hosts[worker].node.set_tags(cluster.now, "voter=never").unwrap();
-        cluster.run_and_exit(10);
-        assert!(cluster.hosts[0].node.member(address(7)).is_some(), "it has joined");
+        let mut cluster = Cluster::last_voter_meets(others, node_id(7, false));
         cluster.run_and_exit(20_000);
         cluster.start_replacements();
         cluster.run_until("a leader", |cluster| cluster.leader().is_some());
@@ -86,6 +95,22 @@ fn new_member_without_a_vote_learns_nothing_from_the_last_voter() {
 fn last_voter_must_tell_only_possible_successors() {
     let test = new_member_without_a_vote_learns_nothing_from_the_last_voter;
     assert_needed(Rule::TellOnlySuccessors, test);
+}
+
+/// A node that may vote can still join, and take over the council. A node keeps its id if it becomes a founder later.
+#[test]
+fn founder_without_a_vote_learns_of_the_council_from_the_last_voter() {
+    for has_id_of_founder in [true, false] {
+        let mut cluster = Cluster::last_voter_meets(2, node_id(7, has_id_of_founder));
+        // The node may know the council already.
+        let _ = cluster.hosts[1].node.found(cluster.now, Constants::DEFAULT);
+        cluster.run_without_leader(1_800);
+        assert!(cluster.hosts[1].node.knows_council(), "{has_id_of_founder}");
+        let successor = cluster.start(8, None);
+        cluster.run_until("it leads", |cluster| cluster.leader() == Some(successor));
+        let [old, new] = [0, successor].map(|at| cluster.hosts[at].node.council().record().cluster);
+        assert_eq!(old, new);
+    }
 }
 
 /// The council may go on, so a founder with `voter=never` has to learn of it.

@@ -120,7 +120,11 @@ impl FoundingClaim {
         let may_get_mark = node.council().role() == Role::Leader
             && self.known.names_unknown_founder(node)
             && now.since(self.read_at) >= patience(node).max(age.scale(1, 4));
-        let repeats_repair = node.council().role() == Role::Leader
+        // A leader of the first release, or a `midge-mini`, sets no mark.
+        let leaves_it_to_others = |leader| node.lacks_locks(leader);
+        let may_repair = node.council().role() == Role::Leader
+            || node.leader(now, None).leader.is_some_and(leaves_it_to_others);
+        let repeats_repair = may_repair
             && self.known.needs_late_repair(node.council())
             && now.since(self.read_at) >= REPAIR_PAUSE;
         let is_outdated = self.known.standing == Standing::Outdated || repeats_repair;
