@@ -249,7 +249,7 @@ impl KnownClaim {
     pub(super) fn needs_late_repair(&self, council: &Council) -> bool {
         self.standing == Standing::Unrepaired
             && (is_recovered(council.record().cluster) || self.entry.founder == 0)
-            // This node may have read the entry before its election.
+            // This node may have read the entry before it got its vote.
             || lacks_mark_of_recovery(council, self.entry)
     }
 

@@ -10,14 +10,17 @@ pub(super) fn lacks_mark_of_recovery(council: &Council, entry: Entry) -> bool {
     let generation = entry.mark().map_or(0, ClaimMark::generation);
     let is_earlier =
         council.has_claimant(entry.founder) && generation < council.mark().generation();
-    is_recovered(council.record().cluster) && is_earlier || outlives_end(council, entry)
+    is_recovered(council.record().cluster) && is_earlier || names_end_of_lost(council, entry)
 }
 
 /// Whether this node is elected in a recovered council, and the lost one has given the claim back.
 pub(super) fn outlives_end(council: &Council, entry: Entry) -> bool {
+    council.role() == Role::Leader && names_end_of_lost(council, entry)
+}
+
+fn names_end_of_lost(council: &Council, entry: Entry) -> bool {
     let cluster = council.record().cluster;
-    council.role() == Role::Leader
-        && is_recovered(cluster)
+    is_recovered(cluster)
         && !council.has_claimant(entry.founder)
         && entry.ended.is_some_and(|it| it.is_founded_by(cluster))
 }

@@ -128,3 +128,14 @@ fn recovered_cluster_with_a_mark_only_warns_of_the_founder_after_the_lost_one() 
     council.agents[1].wait_for_log(&["bootstrap_claim=other"]);
     assert_eq!(council.agents[1].get("/v1/leader").unwrap()["token"], token);
 }
+
+#[test]
+fn follower_sets_the_mark_of_a_recovery_if_the_leader_has_no_command() {
+    let (store, mut council, _) = recover_without_the_right_to_mark();
+    let marked = own_claim(&council.agents[1], &store.claim(), council.leader_after(0).token);
+    let join = format!("--join={}", council.agents[1].addr());
+    council.join(voters_at(&hosts(2), &[&join, "--state-dir=STATE"]));
+    council.leader_other_than(1);
+    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    store.wait_for_claim(&marked);
+}

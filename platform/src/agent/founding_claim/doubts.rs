@@ -26,7 +26,7 @@ const _: () = assert!(
 /// A node reads a claim that shows a removal again for this long. The leader may be unable to clear it.
 const REMOVAL_TIME: Duration = Duration::from_secs(300);
 
-/// A leader repeats a [needed repair](crate::agent::known_claim::KnownClaim::needs_late_repair) this often.
+/// A voter repeats a [needed repair](crate::agent::known_claim::KnownClaim::needs_late_repair) this often.
 const REPAIR_PAUSE: Duration = Duration::from_secs(30);
 
 /// While members join, a voter reads the claim at most this often.
@@ -120,10 +120,8 @@ impl FoundingClaim {
         let may_get_mark = node.council().role() == Role::Leader
             && self.known.names_unknown_founder(node)
             && now.since(self.read_at) >= patience(node).max(age.scale(1, 4));
-        // A leader of the first release, or a `midge-mini`, sets no mark.
-        let leaves_it_to_others = |leader| node.lacks_locks(leader);
-        let may_repair = node.council().role() == Role::Leader
-            || node.leader(now, None).leader.is_some_and(leaves_it_to_others);
+        // The leader may have no program. And a voter has to know of the mark before it is elected.
+        let may_repair = node.council().has_vote() || node.mark_for_old_leader().is_some();
         let repeats_repair = may_repair
             && self.known.needs_late_repair(node.council())
             && now.since(self.read_at) >= REPAIR_PAUSE;
