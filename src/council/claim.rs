@@ -34,8 +34,11 @@ impl Council {
             .ok_or(NoClaim::NotAcknowledged)
     }
 
-    pub(crate) const fn set_rest(&mut self, rest: Rest) {
-        self.participation.rest = rest;
+    /// A [final](Rest::Final) rest lasts, even if a successor appears: another council may have a leader by then.
+    pub(crate) fn set_rest(&mut self, rest: Rest) {
+        if self.participation.rest != Rest::Final {
+            self.participation.rest = rest;
+        }
     }
 
     pub(crate) const fn rest(&self) -> Rest {

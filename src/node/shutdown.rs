@@ -235,9 +235,9 @@ impl Shutdown {
             // The last node may be waiting for this one.
             _ => until + extra,
         };
-        let is_awaited = ending.delays_leaving(protocols, announcements)
-            || is_last_voter && outlasts_members(protocols, until, now);
-        if now < end && is_awaited {
+        if now < end && ending.delays_leaving(protocols, announcements)
+            || is_last_voter && now < until + extra && outlasts_members(protocols, until, now)
+        {
             return true;
         }
         *self = Self::None;

@@ -13,7 +13,7 @@ pub(crate) enum Rest {
     None,
     /// It still expects a successor, but no member stays that would need a leader meanwhile.
     Hopeful,
-    /// It expects no successor, unless a new member joins.
+    /// It has found no successor. It leads no more, but a new member may still get its vote.
     Final,
 }
 

@@ -75,6 +75,30 @@ fn last_voter_does_not_lead_while_it_waits() {
     }
 }
 
+/// Other replacements may have founded a council by then.
+#[test]
+fn last_voter_does_not_lead_again_for_a_late_successor() {
+    let mut cluster = Cluster::all_leaving(2, "");
+    cluster.run_and_exit(2_500);
+    let successor = cluster.start(8, None);
+    cluster.hosts[successor].write_time = Duration::from_millis(200);
+    cluster.run_until("a leader", |cluster| cluster.leader().is_some());
+    assert_eq!(cluster.leader(), Some(successor));
+}
+
+#[test]
+fn last_voter_does_not_outlast_members_that_go_on_joining_and_leaving() {
+    let mut cluster = Cluster::all_leaving(1, "");
+    for host in 10..26 {
+        let worker = cluster.start(host, None);
+        cluster.hosts[worker].node.set_tags(cluster.now, "voter=never").unwrap();
+        cluster.run(100);
+        cluster.hosts[worker].node.leave(cluster.now);
+        cluster.run_and_exit(2_000);
+    }
+    assert!(cluster.hosts.iter().all(|host| host.number() != 1));
+}
+
 #[test]
 fn last_voter_has_to_rest() {
     assert_needed(Rule::RestAsLastVoter, last_voter_does_not_lead_while_it_waits);

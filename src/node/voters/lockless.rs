@@ -6,10 +6,24 @@ use crate::council::{Rule, Voter};
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
 
+/// Whether this node has no locks, and may have got the leadership without an operator: no voter with locks could have
+/// it, or the previous leader runs the first release, which knows nothing of locks.
+pub(super) fn is_unchosen<const N: usize>(protocols: &Protocols<N>) -> bool {
+    let Protocols { council, swim, .. } = protocols;
+    let previous = council.record().state.release.map(|it| it.holder);
+    let is_old_leader = |(_, it): (usize, Member<'_>)| {
+        Some(it.id) == previous && swim.runs_first_release(it.address)
+    };
+    refuses_locks(protocols)
+        && (voters_with_locks(protocols).next().is_none() || swim.members(0).any(is_old_leader))
+}
+
+fn refuses_locks<const N: usize>(protocols: &Protocols<N>) -> bool {
+    protocols.swim.member(protocols.own_address()).is_some_and(|it| it.refuses_locks())
+}
+
 /// The voters that have locks, and are fit to lead as far as gossip shows.
-pub(super) fn voters_with_locks<const N: usize>(
-    protocols: &Protocols<N>,
-) -> impl Iterator<Item = &Voter> {
+fn voters_with_locks<const N: usize>(protocols: &Protocols<N>) -> impl Iterator<Item = &Voter> {
     let Protocols { council, swim, .. } = protocols;
     council.record().state.configuration.voters().filter(|voter| {
         let is_fit = |it: Member<'_>| it.state == State::Alive && !must_not_vote(&it);
@@ -24,11 +38,9 @@ impl<const N: usize> Review<'_, N> {
     pub(super) fn successor_with_locks(&self) -> Option<u64> {
         let (protocols, transfers, now) = (self.protocols, &self.watch.transfers, self.now);
         let council = &protocols.council;
-        let own = protocols.swim.member(protocols.own_address())?;
-        // Only an operator transfers the leadership to this node while a voter with locks could have it.
         let is_chosen = council.is_elected_by_transfer()
-            && !transfers.has_lacked_voter_with_locks_since(council.elected_at()?);
-        if !own.refuses_locks()
+            && !transfers.was_unchosen_since(council.elected_at()?);
+        if !refuses_locks(protocols)
             || is_chosen
             || protocols.is_any_voter_going()
             || transfers.has_just_given_way(now, false)

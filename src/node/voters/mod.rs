@@ -92,8 +92,8 @@ pub(super) fn update_voters<const N: usize>(
     now: Instant,
 ) {
     protocols.links.update(&protocols.council, now);
-    if lockless::voters_with_locks(protocols).next().is_none() {
-        watch.transfers.note_no_voter_with_locks(now);
+    if lockless::is_unchosen(protocols) {
+        watch.transfers.note_unchosen(now);
     }
     if protocols.council.keeps_voters_in_doubt(now, protocols.is_any_voter_going()) {
         return;

@@ -16,8 +16,8 @@ pub(in crate::node) struct Transfers {
     /// The same for an urgent transfer, which it makes while a voter leaves. Such a transfer fails more easily, so it
     /// delays no ordinary one.
     urgent_at: Option<Instant>,
-    /// When it has last found no voter with locks that could lead instead.
-    lockless_at: Instant,
+    /// When it has last found a reason why a transfer to it [may be nobody's choice](super::lockless).
+    unchosen_at: Instant,
 }
 
 impl Transfers {
@@ -25,7 +25,7 @@ impl Transfers {
         has_passed_on: false,
         ordinary_at: None,
         urgent_at: None,
-        lockless_at: Instant::ZERO,
+        unchosen_at: Instant::ZERO,
     };
 
     pub(super) const fn has_passed_on(&self) -> bool {
@@ -47,12 +47,12 @@ impl Transfers {
         *last = Some(now);
     }
 
-    pub(super) const fn note_no_voter_with_locks(&mut self, now: Instant) {
-        self.lockless_at = now;
+    pub(super) const fn note_unchosen(&mut self, now: Instant) {
+        self.unchosen_at = now;
     }
 
-    pub(super) fn has_lacked_voter_with_locks_since(&self, at: Instant) -> bool {
-        self.lockless_at >= at
+    pub(super) fn was_unchosen_since(&self, at: Instant) -> bool {
+        self.unchosen_at >= at
     }
 
     /// This node has no vote, so its transfers have succeeded. It may get a vote again, and have to give way again.
