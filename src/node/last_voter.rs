@@ -6,7 +6,7 @@ use super::announcements::may_found;
 use super::protocols::Protocols;
 use super::voters::must_not_vote;
 use crate::address::Address;
-use crate::council::{Rest, Rule};
+use crate::council::{NOBODY, Rest, Rule};
 use crate::member::{Member, State};
 use crate::time::{Duration, Instant};
 
@@ -28,22 +28,22 @@ pub(super) fn rest<const N: usize>(protocols: &Protocols<N>, seeks_successor: bo
     }
 }
 
-/// Whether this node expects no successor any more, and the member at this address neither takes over nor founds a
-/// council. Such a member would remember this council, and keep the next founder from founding another one.
+/// Whether this node expects no successor any more, and no details show that the node at this address may take over or
+/// found a council. Any other node would remember this council, and keep the next founder from founding another one.
 pub(super) fn hides_council_from<const N: usize>(protocols: &Protocols<N>, to: Address) -> bool {
     let Protocols { council, swim, .. } = protocols;
-    // The id of a node of the first release does not show whether it is a founder.
-    let is_bystander = |it: Member<'_>| {
-        it.is_live() && must_not_vote(&it) && !may_found(&it) && swim.runs_later_release(to, it.id)
+    let needs_news = |it: Member<'_>| {
+        // The id of a node of the first release does not show whether it is a founder.
+        let may_act = !must_not_vote(&it) || may_found(&it) || swim.runs_first_release(to);
+        it.is_live() && it.id != NOBODY && may_act
     };
     council.rest() == Rest::Final
-        && swim.member(to).is_some_and(is_bystander)
+        && !swim.member(to).is_some_and(needs_news)
         && council.follows(Rule::TellOnlySuccessors)
 }
 
 /// Whether the last voter, which finds no successor, stays because other members may still tell new nodes of the
-/// council. Live members may stay for good, so they count only before `live_until`. A node that can read the founding
-/// claim does not stay: it may have kept the claim because another council has replaced this one.
+/// council. Live members may stay for good, so they count only before `live_until`.
 pub(super) fn outlasts_members<const N: usize>(
     protocols: &Protocols<N>,
     live_until: Instant,
@@ -54,7 +54,10 @@ pub(super) fn outlasts_members<const N: usize>(
         let has_just_left = it.state == State::Left && now.since(since) < TIME_AFTER_LEAVE;
         !it.own && (has_just_left || it.is_live() && now < live_until)
     };
-    !council.checks_end()
+    // A node may have kept the founding claim because another council has replaced this one. A founder would commit its
+    // council meanwhile, instead of giving it up.
+    let has_to_go = council.checks_end() || council.can_give_up_founding();
+    !has_to_go
         && swim.members_with_last_change().any(may_tell)
         && council.follows(Rule::OutlastLeavers)
 }

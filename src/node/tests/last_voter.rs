@@ -109,6 +109,14 @@ fn last_voter_has_to_rest() {
 fn new_member_without_a_vote_learns_nothing_from_the_last_voter() {
     for others in [1, 2] {
         let mut cluster = Cluster::last_voter_meets(others, node_id(7, false));
+        // The last voter first knows these members only by gossip.
+        cluster.hosts.swap(0, 1);
+        for host in 10..14 {
+            cluster.id = Some(node_id(host.into(), false));
+            let worker = cluster.start(host, None);
+            cluster.hosts[worker].node.set_tags(cluster.now, "voter=never").unwrap();
+        }
+        cluster.id = None;
         cluster.run_and_exit(20_000);
         cluster.start_replacements();
         cluster.run_until("a leader", |cluster| cluster.leader().is_some());
@@ -135,6 +143,20 @@ fn founder_without_a_vote_learns_of_the_council_from_the_last_voter() {
         let [old, new] = [0, successor].map(|at| cluster.hosts[at].node.council().record().cluster);
         assert_eq!(old, new);
     }
+}
+
+#[test]
+fn founder_that_leaves_before_its_first_commit_still_gives_its_council_up() {
+    let mut cluster = Cluster::new();
+    (1..=2).for_each(|host| _ = cluster.start(host, None));
+    cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.run(1_000);
+    cluster.hosts[0].write_time = Duration::from_secs(1);
+    cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+    cluster.run_until("it begins", |it| it.hosts[0].node.council().can_give_up_founding());
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_until("it has left", |cluster| cluster.hosts[0].node.has_left());
+    assert!(!cluster.hosts[0].node.council().has_council());
 }
 
 /// The council may go on, so a founder with `voter=never` has to learn of it.
