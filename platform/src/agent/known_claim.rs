@@ -7,7 +7,9 @@ use midge::{Instant, Node};
 
 use super::claim_entry::{Entry, NO_ENTRY};
 use super::former_voters::FormerVoters;
-use super::unmarked_recovery::{follows_late_mark, lacks_mark_of_recovery, outlives_end};
+use super::unmarked_recovery::{
+    follows_late_mark, is_given_back_by_lost, lacks_mark_of_recovery, outlives_end,
+};
 use crate::api::LostClaim;
 use crate::council_file::Offer;
 use crate::logger::say;
@@ -225,7 +227,8 @@ impl KnownClaim {
     /// Whether the `entry` has come after the council that this leader's one has replaced by force. If the recovery has
     /// marked the claim, only a backup can have that end.
     fn follows_lost_council(&self, council: &Council, entry: Entry) -> bool {
-        outlives_end(council, entry) && self.marked_cluster != council.record().cluster
+        let is_marked = self.marked_cluster == council.record().cluster;
+        entry.founder != 0 && outlives_end(council, entry) && !is_marked
     }
 
     /// Whether the first claim that this node has read was not known to be its own, and a later release than the first
@@ -501,7 +504,9 @@ impl KnownClaim {
                 return Standing::Foreign;
             }
         }
-        if ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
+        let is_in_doubt = occasion == Occasion::Doubt || node.end_check_since().is_some();
+        let may_end = is_in_doubt || !is_given_back_by_lost(council, self.entry);
+        if may_end && ended.is_some_and(|ended| node.note_ended_council(now, ended, founder)) {
             Standing::Fitting
         } else if founder != 0 {
             self.apply_founder(now, node)

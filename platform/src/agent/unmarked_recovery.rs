@@ -18,6 +18,13 @@ pub(super) fn outlives_end(council: &Council, entry: Entry) -> bool {
     council.role() == Role::Leader && names_end_of_lost(council, entry)
 }
 
+/// Whether the entry names no founder, and the end of a council that this one has replaced by force. Only an inquiry,
+/// or a long time without a leader, makes that the end of this council, too.
+pub(super) fn is_given_back_by_lost(council: &Council, entry: Entry) -> bool {
+    let is_earlier = |it: EndedCouncil| it.term.generation() < council.mark().generation();
+    entry.founder == 0 && names_end_of_lost(council, entry) && entry.ended.is_some_and(is_earlier)
+}
+
 fn names_end_of_lost(council: &Council, entry: Entry) -> bool {
     let cluster = council.record().cluster;
     is_recovered(cluster)

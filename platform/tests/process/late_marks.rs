@@ -39,9 +39,12 @@ fn lost_voters_give_way_to_the_cluster_after_the_recovered_one() {
 }
 
 /// The only voter is lost, and an operator recovers the cluster on the member, whose command succeeds without replacing
-/// the claim. Also returns the store, and the end with which the lost voter would give the claim back.
+/// the claim. Also returns the store, and the end with which the lost voter would give the claim back. The command
+/// does not end while the file with the extension `holds` exists.
 fn recover_without_the_right_to_mark() -> (Store, Council, String) {
-    let keeps = r#"[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES="#;
+    let keeps = r#"
+[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES=
+while [ -e "$0.holds" ]; do : >"$0.held"; sleep 0.1; done"#;
     let store = Store::new(&format!("{keeps}{REPLACING_COMMAND}"));
     let mut council = voter_and_member(&store);
     let token = council.leader_after(0).token;
@@ -138,4 +141,23 @@ fn follower_sets_the_mark_of_a_recovery_if_the_leader_has_no_command() {
     council.leader_other_than(1);
     fs::remove_file(store.program().with_extension("refuses")).unwrap();
     store.wait_for_claim(&marked);
+}
+
+/// The leader has fallen silent just before the answer. Nothing else suggests that the cluster has ended.
+#[test]
+fn repeated_reading_of_the_end_of_the_lost_cluster_does_not_end_the_recovered_one() {
+    let (store, mut council, end) = recover_without_the_right_to_mark();
+    let (id, join) =
+        (cluster_id(&council.agents[1]), format!("--join={}", council.agents[1].addr()));
+    council.join(voters_at(&hosts(2), &[&join, "--state-dir=STATE"]));
+    let token = council.leader_other_than(1).token;
+    let [holds, held] = ["holds", "held"].map(|it| store.program().with_extension(it));
+    fs::write(&holds, "").unwrap();
+    eventually("the follower reads the claim", || fs::metadata(&held).map_err(|e| e.to_string()));
+    store.put_claim(&end);
+    council.agents[2..].iter_mut().for_each(Agent::crash);
+    council.agents[1].wait_for_log(&["event=lost_leader", &format!("token={token}")]);
+    fs::remove_file(holds).unwrap();
+    council.agents[1].wait_for_log(&["bootstrap_claim=ended-"]);
+    assert_eq!(cluster_id(&council.agents[1]), id);
 }
