@@ -1,11 +1,12 @@
 //! Passes each section of a received datagram to the part of the node that handles it.
 
 use super::announcements::{SentRemarks, is_dismissal};
+use super::voters::note_if_unchosen;
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
     Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, KnownConstants, Refused,
-    SentRequest, VoterLimits,
+    Role, SentRequest, VoterLimits,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -299,6 +300,10 @@ impl<const N: usize> Node<N> {
             _ => {}
         }
 
+        if self.protocols.council.role() == Role::Candidate {
+            // A leader that stops may be back before this election ends.
+            note_if_unchosen(&self.protocols, &mut self.tasks.watch.transfers);
+        }
         if handled.is_ok() && self.protocols.council.is_other_voter_leaving() {
             self.tasks.schedule_soon(now);
         }

@@ -18,8 +18,8 @@ pub(super) fn outlives_end(council: &Council, entry: Entry) -> bool {
     council.role() == Role::Leader && names_end_of_lost(council, entry)
 }
 
-/// Whether the entry names no founder, and the end of a council that this one has replaced by force. Only an inquiry,
-/// or a long time without a leader, makes that the end of this council, too.
+/// Whether the entry names no founder, and the end of a council that this one has replaced by force. That may end this
+/// council, too, but not in a reading that only repeats a repair.
 pub(super) fn is_given_back_by_lost(council: &Council, entry: Entry) -> bool {
     let is_earlier = |it: EndedCouncil| it.term.generation() < council.mark().generation();
     entry.founder == 0 && names_end_of_lost(council, entry) && entry.ended.is_some_and(is_earlier)

@@ -42,6 +42,17 @@ fn voter_with_locks_leads_again_after_its_restart() {
 }
 
 #[test]
+fn voter_with_locks_leads_again_if_it_is_back_before_a_slow_election_ends() {
+    let mut cluster = Cluster::with_two_lockless_voters();
+    cluster.hosts[1..].iter_mut().for_each(|host| host.write_time = Duration::from_secs(1));
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
+    let disk = cluster.remove(0).disk;
+    cluster.start(1, disk.as_ref());
+    cluster.assert_settles_on(1);
+}
+
+#[test]
 fn leader_without_locks_has_to_give_way() {
     assert_needed(Rule::PreferLeaderWithLocks, voter_with_locks_leads_again_after_its_restart);
 }

@@ -1,21 +1,27 @@
 //! While a node with the tag `locks=no` leads, the cluster grants no locks, and passes no messages to the leader. So
 //! such a leader gives way to a voter that has locks. Rule 12 of `docs/council.md` has the conditions.
 
-use super::{Review, must_not_vote};
+use super::{Review, Transfers, must_not_vote};
 use crate::council::{Rule, Voter};
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
 
-/// Whether this node has no locks, and may have got the leadership without an operator: no voter with locks could have
-/// it, or the previous leader runs the first release, which knows nothing of locks.
-pub(super) fn is_unchosen<const N: usize>(protocols: &Protocols<N>) -> bool {
+/// Notes if this candidate or leader has no locks, and no operator has to be behind its election: no voter with locks
+/// could lead, or the previous leader runs the first release, which knows nothing of locks.
+pub(in crate::node) fn note_if_unchosen<const N: usize>(
+    protocols: &Protocols<N>,
+    transfers: &mut Transfers,
+) {
     let Protocols { council, swim, .. } = protocols;
     let previous = council.record().state.release.map(|it| it.holder);
     let is_old_leader = |(_, it): (usize, Member<'_>)| {
         Some(it.id) == previous && swim.runs_first_release(it.address)
     };
-    refuses_locks(protocols)
+    if refuses_locks(protocols)
         && (voters_with_locks(protocols).next().is_none() || swim.members(0).any(is_old_leader))
+    {
+        transfers.unchosen_in = council.record().term;
+    }
 }
 
 fn refuses_locks<const N: usize>(protocols: &Protocols<N>) -> bool {
@@ -38,8 +44,8 @@ impl<const N: usize> Review<'_, N> {
     pub(super) fn successor_with_locks(&self) -> Option<u64> {
         let (protocols, transfers, now) = (self.protocols, &self.watch.transfers, self.now);
         let council = &protocols.council;
-        let is_chosen = council.is_elected_by_transfer()
-            && !transfers.was_unchosen_since(council.elected_at()?);
+        let is_chosen =
+            council.is_elected_by_transfer() && transfers.unchosen_in != council.record().term;
         if !refuses_locks(protocols)
             || is_chosen
             || protocols.is_any_voter_going()

@@ -13,6 +13,7 @@ mod trials;
 
 use heapless::Vec;
 
+pub(super) use self::lockless::note_if_unchosen;
 use self::members::is_present;
 pub(super) use self::members::{must_not_vote, possible_voter, possible_voter_at_stop};
 pub(super) use self::search::Search;
@@ -92,9 +93,7 @@ pub(super) fn update_voters<const N: usize>(
     now: Instant,
 ) {
     protocols.links.update(&protocols.council, now);
-    if lockless::is_unchosen(protocols) {
-        watch.transfers.note_unchosen(now);
-    }
+    note_if_unchosen(protocols, &mut watch.transfers);
     if protocols.council.keeps_voters_in_doubt(now, protocols.is_any_voter_going()) {
         return;
     }

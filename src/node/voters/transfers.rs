@@ -1,6 +1,7 @@
 //! The transfers that a leader has made by itself. It may be elected again after one, and must not interrupt the
 //! leadership again and again.
 
+use crate::council::Term;
 use crate::time::{Duration, Instant};
 
 /// A leader that has given way to another voter, and was elected again, tries again after this time.
@@ -16,17 +17,13 @@ pub(in crate::node) struct Transfers {
     /// The same for an urgent transfer, which it makes while a voter leaves. Such a transfer fails more easily, so it
     /// delays no ordinary one.
     urgent_at: Option<Instant>,
-    /// When it has last found a reason why a transfer to it [may be nobody's choice](super::lockless).
-    unchosen_at: Instant,
+    /// The last term in which its leadership was [nobody's choice](super::lockless::note_if_unchosen).
+    pub(super) unchosen_in: Term,
 }
 
 impl Transfers {
-    pub(in crate::node) const NONE: Self = Self {
-        has_passed_on: false,
-        ordinary_at: None,
-        urgent_at: None,
-        unchosen_at: Instant::ZERO,
-    };
+    pub(in crate::node) const NONE: Self =
+        Self { has_passed_on: false, ordinary_at: None, urgent_at: None, unchosen_in: Term::ZERO };
 
     pub(super) const fn has_passed_on(&self) -> bool {
         self.has_passed_on
@@ -45,14 +42,6 @@ impl Transfers {
     pub(super) const fn note_given_way(&mut self, now: Instant, is_urgent: bool) {
         let last = if is_urgent { &mut self.urgent_at } else { &mut self.ordinary_at };
         *last = Some(now);
-    }
-
-    pub(super) const fn note_unchosen(&mut self, now: Instant) {
-        self.unchosen_at = now;
-    }
-
-    pub(super) fn was_unchosen_since(&self, at: Instant) -> bool {
-        self.unchosen_at >= at
     }
 
     /// This node has no vote, so its transfers have succeeded. It may get a vote again, and have to give way again.
