@@ -89,6 +89,11 @@ impl<const N: usize> Swim<N> {
         Some(self.view(slot, self.row(slot)))
     }
 
+    /// Whether this node knows that the member at this address has left.
+    pub(crate) fn has_member_left(&self, address: Address) -> bool {
+        self.find(&address).is_some_and(|slot| self.row(slot).state == State::Left)
+    }
+
     /// All members, each with the instant of its last change of state.
     pub(crate) fn members_with_last_change(
         &self,

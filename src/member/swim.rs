@@ -194,10 +194,10 @@ impl<const N: usize> Swim<N> {
 
     /// Whether this node has seeds, all of them have left or are forgotten, and its application looks for no others.
     pub(crate) fn have_seeds_left(&self) -> bool {
-        let has_left =
-            |seed| self.find(seed).is_some_and(|slot| self.row(slot).state == State::Left);
         let seeds = &self.joining.seeds;
-        !seeds.is_empty() && !self.joining.is_seeking && seeds.iter().all(has_left)
+        !seeds.is_empty()
+            && !self.joining.is_seeking
+            && seeds.iter().all(|it| self.has_member_left(*it))
     }
 
     /// Whether the member table is too small for the cluster.

@@ -8,7 +8,6 @@ use super::protocols::{Protocols, is_live};
 use super::shutdown::Shutdown;
 use crate::address::Address;
 use crate::council::{Role, Rule};
-use crate::member::State;
 use crate::time::Instant;
 use crate::wire::Condition;
 
@@ -106,9 +105,8 @@ impl<const N: usize> Node<N> {
     /// after the members know. Then the next one may leave.
     pub(super) fn handle_left_voter(&mut self, now: Instant) {
         let Protocols { council, swim, .. } = &self.protocols;
-        let has_left = |at| swim.member(at).is_some_and(|it| it.state == State::Left);
         let mut voters = council.record().state.configuration.voters();
-        if council.role() == Role::Leader && voters.any(|it| has_left(it.address)) {
+        if council.role() == Role::Leader && voters.any(|it| swim.has_member_left(it.address)) {
             self.tasks.schedule_soon(now);
         }
     }

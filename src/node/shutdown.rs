@@ -384,8 +384,7 @@ impl<const N: usize> Departure<'_, N> {
     /// Whether this leader waits for learners. The only voter gives up when all of them have left.
     fn awaits_learner(&self) -> bool {
         let Protocols { council, swim, .. } = self.protocols;
-        let has_left =
-            |it: &Voter| swim.member(it.address).is_some_and(|it| it.state == State::Left);
+        let has_left = |it: &Voter| swim.has_member_left(it.address);
         council.awaits_learners() && !(council.is_only_voter() && council.learners().all(has_left))
     }
 

@@ -22,12 +22,18 @@ impl Cluster {
             cluster.run_and_exit(10);
         }
         cluster.id = Some(id);
-        cluster.start(7, None);
+        cluster.start_worker(7);
         cluster.id = None;
-        cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
         cluster.run_and_exit(10);
         assert!(cluster.hosts[0].node.member(address(7)).is_some(), "it has joined");
         cluster
+    }
+
+    /// Starts a node with `voter=never`, and returns its index.
+    fn start_worker(&mut self, host: u8) -> usize {
+        let at = self.start(host, None);
+        self.hosts[at].node.set_tags(self.now, "voter=never").unwrap();
+        at
     }
 
     /// Starts two founders. They have all hosts as seeds.
@@ -86,12 +92,32 @@ fn last_voter_does_not_lead_again_for_a_late_successor() {
     assert_eq!(cluster.leader(), Some(successor));
 }
 
+/// The voter rests, so it has no lease for a second attempt. The successors may miss any step of the handover.
+#[test]
+fn late_successors_get_a_leader_although_they_receive_nothing_for_a_while() {
+    for successors in [1, 3] {
+        for ms in (50..700).step_by(50) {
+            let mut cluster = Cluster::all_leaving(2, "");
+            cluster.run_and_exit(2_500);
+            for host in 8..8 + successors {
+                let at = cluster.start(host, None);
+                cluster.hosts[at].write_time = Duration::from_millis(100);
+            }
+            cluster.run_and_exit(ms);
+            cluster.deaf.extend(8..8 + successors);
+            cluster.run_and_exit(3_000);
+            cluster.deaf.clear();
+            cluster.run_and_exit(5_000);
+            assert!(cluster.leader().is_some(), "{successors} successors, {ms} ms");
+        }
+    }
+}
+
 #[test]
 fn last_voter_does_not_outlast_members_that_go_on_joining_and_leaving() {
     let mut cluster = Cluster::all_leaving(1, "");
     for host in 10..26 {
-        let worker = cluster.start(host, None);
-        cluster.hosts[worker].node.set_tags(cluster.now, "voter=never").unwrap();
+        let worker = cluster.start_worker(host);
         cluster.run(100);
         cluster.hosts[worker].node.leave(cluster.now);
         cluster.run_and_exit(2_000);
@@ -113,8 +139,7 @@ fn new_member_without_a_vote_learns_nothing_from_the_last_voter() {
         cluster.hosts.swap(0, 1);
         for host in 10..14 {
             cluster.id = Some(node_id(host.into(), false));
-            let worker = cluster.start(host, None);
-            cluster.hosts[worker].node.set_tags(cluster.now, "voter=never").unwrap();
+            cluster.start_worker(host);
         }
         cluster.id = None;
         cluster.run_and_exit(20_000);
@@ -168,8 +193,7 @@ fn last_voter_announces_the_council_to_all_while_it_expects_a_successor() {
     cluster.run(20_000);
     cluster.hosts[0].node.leave(cluster.now);
     cluster.run(1_000);
-    let founder = cluster.start(7, None);
-    cluster.hosts[founder].node.set_tags(cluster.now, "voter=never").unwrap();
+    let founder = cluster.start_worker(7);
     cluster.hosts[founder].node.found(cluster.now, Constants::DEFAULT).unwrap();
     cluster.run(20_000);
     assert!(!cluster.hosts[founder].node.council().has_vote());
