@@ -1,5 +1,7 @@
 //! `midge-mini` in a cluster of agents: it votes, leads, and keeps its vote.
 
+mod networks;
+
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::net::UdpSocket;
@@ -20,7 +22,7 @@ use crate::electing::{Council, hosts, voter};
 use crate::harness::{
     Agent, Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
 };
-use crate::late_network::{DEFAULT_ROUTE, in_network, ip, start_on_other_host};
+use crate::late_network::in_network;
 use crate::sealing::key_file;
 
 fn program() -> &'static Path {
@@ -193,7 +195,7 @@ fn mini_keeps_its_vote_after_a_restart_and_leads_when_the_agents_have_left() {
 #[test]
 fn leader_without_locks_gives_way_to_an_agent_that_has_restarted() {
     let mut council = two_agents(&[]);
-    council.agents[1].client(&["tag", "set", "locks=no"]);
+    crate::harness::run(&council.agents[1], &["tag", "set", "locks=no"]);
     let _mini = Mini::start(&council, &[]);
     council.wait_for_three_live_voters();
     let token = council.leader_after(0).token;
@@ -294,21 +296,6 @@ fn leading_mini_that_gets_sigterm_reports_lost_leader_to_its_program() {
     });
     mini.stop();
     assert!(mini.read("told").ends_with("lost_leader\n"), "{}", mini.read("told"));
-}
-
-/// The mini cannot change its address while it runs. So it ends, and takes another address when the init system starts
-/// it again.
-#[test]
-fn leading_mini_that_loses_its_address_reports_lost_leader_to_its_program_and_ends() {
-    in_network(DEFAULT_ROUTE, || {
-        let mut mini = Mini::alone(&["--bind=0.0.0.0", "--bootstrap"]);
-        mini.wait_for(&["leader       10.1.0.2:6434", "valid        yes"]);
-        ip(&["addr", "flush", "dev", "far"]);
-        assert_eq!(mini.wait_for_end().code(), Some(1));
-        assert!(mini.read("told").contains("\nlost_leader "), "{}", mini.read("told"));
-        let why = "addr=10.1.0.2:6434 note=\"this machine no longer has this address";
-        assert!(mini.read("log").contains(why), "{}", mini.read("log"));
-    });
 }
 
 #[test]
@@ -442,113 +429,6 @@ fn key_change_can_exclude_17_minis_by_their_common_tag() {
     assert!(stderr(&refused).contains("--without locks=no"), "{}", stderr(&refused));
     let changed = agent.client(&[&change[..], &["--without=locks=no"]].concat());
     assert!(stdout(&changed).contains(" seals on 2 members\n"), "{}", stderr(&changed));
-}
-
-/// Without a default route, the mini cannot tell at which address other hosts will reach it. The machine may have no
-/// address yet, or get a better one later. So the mini ends, and the init system starts it again.
-#[test]
-fn mini_without_a_default_route_founds_a_cluster_only_with_bind() {
-    let lan = "\
-        link add near type veth peer name switch
-        link set near up
-        link set switch up
-        addr add 10.2.0.2/24 dev near";
-    for (network, why) in [("", "there is no network"), (lan, "--bind ADDR")] {
-        in_network(network, || {
-            let mut mini = Mini::alone(&["--bootstrap"]);
-            assert_eq!(mini.wait_for_end().code(), Some(1), "{}", mini.read("log"));
-            assert!(mini.read("log").contains(why), "{}", mini.read("log"));
-            if network == lan {
-                mini.options.push("--bind=10.2.0.2".into());
-                mini.start_again();
-                mini.wait_for(&["leader       10.2.0.2:6434", "valid        yes"]);
-            }
-        });
-    }
-}
-
-/// After a power cut, the machine may start before the switch that connects it to the cluster. Until the switch runs,
-/// the machine has an address only in another network.
-#[test]
-fn mini_gets_its_vote_back_if_it_started_before_its_network() {
-    start_before_network(&[], "leader       -");
-}
-
-/// The mini starts while its machine has an address only in another network. With `--keep-vote`, it leads there, but
-/// the nodes of its cluster cannot reach it. So it has to return to its own network.
-#[test]
-fn mini_that_keeps_its_vote_returns_to_its_network() {
-    start_before_network(&["--keep-vote"], "leader       10.1.0.2:6434");
-}
-
-/// Founds a council with a mini, and starts the mini again with `more` options while its network is down. `leader` is a
-/// line that the status of the mini must contain before the network is up again.
-fn start_before_network(more: &[&str], leader: &str) {
-    in_network(DEFAULT_ROUTE, || {
-        ip(&["link", "add", "near", "type", "veth", "peer", "name", "switch"]);
-        ip(&["link", "set", "near", "up"]);
-        ip(&["link", "set", "switch", "up"]);
-        ip(&["addr", "add", "10.2.0.2/24", "dev", "near"]);
-        let mut mini = Mini::alone(&["--bind=0.0.0.0", "--bootstrap", "--advertise=10.2.0.2"]);
-        let leads = ["leader       10.2.0.2:6434", "valid        yes"];
-        mini.wait_for(&leads);
-        // This removes `--advertise`, so that the mini chooses its address when it starts.
-        mini.options.pop();
-        mini.options.extend(more.iter().map(ToString::to_string));
-        ip(&["addr", "flush", "dev", "near"]);
-        mini.start_again();
-        mini.wait_for(&[leader]);
-        ip(&["addr", "add", "10.2.0.2/24", "dev", "near"]);
-        // The machine has the former address of the mini again. The mini cannot change its address while it runs. So it
-        // ends, and the init system starts it again.
-        assert_eq!(mini.wait_for_end().code(), Some(1));
-        let why = "addr=10.2.0.2:6434 note=\"this machine has this address again";
-        assert!(mini.read("log").contains(why), "{}", mini.read("log"));
-        mini.start_again();
-        mini.wait_for(&leads);
-    });
-}
-
-/// The machine starts before the switch that connects it to the seed. Until the switch runs, the machine has an address
-/// only in another network.
-#[test]
-fn mini_that_started_before_its_network_joins_its_seed_at_its_next_start() {
-    start_before_network_of_seed(false);
-}
-
-/// With `--keep-vote`, the mini can vote at every address. So at its next start, it can take the address from which the
-/// machine reaches the seed.
-#[test]
-fn mini_that_keeps_its_vote_follows_the_route_to_its_seed() {
-    start_before_network_of_seed(true);
-}
-
-/// Starts a mini before there is a network between it and its seed. If `votes`, the mini has founded a council at
-/// another address before, and runs with `--keep-vote`.
-fn start_before_network_of_seed(votes: bool) {
-    in_network(DEFAULT_ROUTE, || {
-        let founds: &[&str] = if votes { &["--keep-vote", "--bootstrap"] } else { &[] };
-        let leader = |own| format!("leader       {}", if votes { own } else { "-" });
-        // The status names the mini as the leader a moment before the new council is on the disk. `valid` becomes `yes`
-        // only afterwards.
-        let valid = if votes { "valid        yes" } else { "valid        no" };
-        let mut mini = Mini::alone(&[founds, &["--bind=0.0.0.0", "--advertise=10.2.0.9"]].concat());
-        mini.wait_for(&[&leader("10.2.0.9:6434"), valid]);
-        // This removes `--advertise`, so that the mini chooses its address when it starts.
-        mini.options.pop();
-        mini.options.push("--join=10.2.0.3".into());
-        mini.start_again();
-        mini.wait_for(&[&leader("10.1.0.2:6434")]);
-        let seed = ["--bind=0.0.0.0", "--advertise=10.2.0.3", "--name=seed", "--period=200"];
-        let seed = start_on_other_host(&seed);
-        assert_eq!(mini.wait_for_end().code(), Some(1));
-        let why =
-            "addr=10.2.0.2:6434 note=\"this machine now sends from this address, and no member";
-        assert!(mini.read("log").contains(why), "{}", mini.read("log"));
-        mini.start_again();
-        mini.wait_for(&[&leader("10.2.0.2:6434"), "member       10.2.0.3:6434 alive seed"]);
-        drop(seed);
-    });
 }
 
 /// A script that puts the tags together may leave spare blanks and commas between them.
