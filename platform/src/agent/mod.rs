@@ -54,7 +54,6 @@ mod start_error;
 mod state_dir;
 mod systemd;
 mod udp;
-mod unmarked_recovery;
 mod variables;
 mod voting;
 

@@ -52,6 +52,18 @@ fi"#;
         Self::new(&format!("{hangs}{REPLACING_COMMAND}"))
     }
 
+    /// A store whose command succeeds without replacing the claim while the [marker](Self::refusal_marker) exists, as if
+    /// it lacked a right. The command begins with the `prelude`.
+    pub(crate) fn that_may_lack_a_right(prelude: &str) -> Self {
+        let keeps = r#"[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES="#;
+        Self::new(&format!("{prelude}\n{keeps}{REPLACING_COMMAND}"))
+    }
+
+    /// The file `$0.refuses` of a command that refuses some of its work.
+    pub(crate) fn refusal_marker(&self) -> PathBuf {
+        self.directory.path("store.refuses")
+    }
+
     /// This file exists when the command has begun to hang.
     pub(crate) fn hanging_marker(&self) -> PathBuf {
         self.directory.path("store.hangs")

@@ -42,14 +42,12 @@ fn lost_voters_give_way_to_the_cluster_after_the_recovered_one() {
 /// the claim. Also returns the store, and the end with which the lost voter would give the claim back. The command
 /// does not end while the file with the extension `holds` exists.
 fn recover_without_the_right_to_mark() -> (Store, Council, String) {
-    let keeps = r#"
-[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES=
-while [ -e "$0.holds" ]; do : >"$0.held"; sleep 0.1; done"#;
-    let store = Store::new(&format!("{keeps}{REPLACING_COMMAND}"));
+    let holds = r#"while [ -e "$0.holds" ]; do : >"$0.held"; sleep 0.1; done"#;
+    let store = Store::that_may_lack_a_right(holds);
     let mut council = voter_and_member(&store);
     let token = council.leader_after(0).token;
     let end = format!("ended-{}-{:016x}", cluster_id(&council.agents[0]), token + 9);
-    fs::write(store.program().with_extension("refuses"), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     council.agents[0].crash();
     council.wait_for_possible_recovery(1);
     run(&council.agents[1], &["recover", "--force"]);
@@ -73,7 +71,7 @@ fn recovered_cluster_takes_the_claim_that_was_given_back_when_it_gets_the_right(
     let token = council.leader_after(0).token;
     let marked = own_claim(&council.agents[1], &store.claim(), token);
     store.put_claim(&end);
-    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    fs::remove_file(store.refusal_marker()).unwrap();
     eventually("the claim has the mark", || {
         if store.claim().starts_with(&marked) { Ok(()) } else { Err(store.claim()) }
     });
@@ -111,7 +109,7 @@ fn last_node_of_a_recovered_cluster_replaces_the_end_of_the_lost_one() {
     let (store, mut council, end) = recover_without_the_right_to_mark();
     let own_end = format!("ended-{}", cluster_id(&council.agents[1]));
     store.put_claim(&end);
-    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    fs::remove_file(store.refusal_marker()).unwrap();
     leave(&mut council, &[1]);
     assert!(store.claim().starts_with(&own_end), "{}", store.claim());
 }
@@ -123,7 +121,7 @@ fn recovered_cluster_with_a_mark_only_warns_of_the_founder_after_the_lost_one() 
     let token = council.leader_after(0).token;
     let marked = own_claim(&council.agents[1], &store.claim(), token);
     store.put_claim(&end);
-    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    fs::remove_file(store.refusal_marker()).unwrap();
     council.agents[1].wait_for_log(&[&format!("bootstrap_claim={marked}")]);
     store.put_claim(&format!("{} {end}", marked_claim("81234567", token - (1 << 40))));
     // A voter reads the claim when a member has joined.
@@ -139,13 +137,25 @@ fn follower_sets_the_mark_of_a_recovery_if_the_leader_has_no_command() {
     let join = format!("--join={}", council.agents[1].addr());
     council.join(voters_at(&hosts(2), &[&join, "--state-dir=STATE"]));
     council.leader_other_than(1);
-    fs::remove_file(store.program().with_extension("refuses")).unwrap();
+    fs::remove_file(store.refusal_marker()).unwrap();
     store.wait_for_claim(&marked);
 }
 
-/// The leader has fallen silent just before the answer. Nothing else suggests that the cluster has ended.
 #[test]
 fn repeated_reading_of_the_end_of_the_lost_cluster_does_not_end_the_recovered_one() {
+    follower_reads_end_of_lost_cluster(|_| {});
+}
+
+#[test]
+fn first_reading_of_the_end_of_the_lost_cluster_does_not_end_the_recovered_one() {
+    follower_reads_end_of_lost_cluster(|council| {
+        council.agents[1].crash();
+        council.restart(&[1]);
+    });
+}
+
+/// The leader has fallen silent just before the answer. Nothing else suggests that the cluster has ended.
+fn follower_reads_end_of_lost_cluster(before_reading: impl Fn(&mut Council)) {
     let (store, mut council, end) = recover_without_the_right_to_mark();
     let (id, join) =
         (cluster_id(&council.agents[1]), format!("--join={}", council.agents[1].addr()));
@@ -153,6 +163,7 @@ fn repeated_reading_of_the_end_of_the_lost_cluster_does_not_end_the_recovered_on
     let token = council.leader_other_than(1).token;
     let [holds, held] = ["holds", "held"].map(|it| store.program().with_extension(it));
     fs::write(&holds, "").unwrap();
+    before_reading(&mut council);
     eventually("the follower reads the claim", || fs::metadata(&held).map_err(|e| e.to_string()));
     store.put_claim(&end);
     council.agents[2..].iter_mut().for_each(Agent::crash);

@@ -1,7 +1,6 @@
 //! The store of the founding claim refuses some writes or all, and still answers readings.
 
 use std::fs;
-use std::path::PathBuf;
 
 use nix::sys::signal::Signal;
 
@@ -11,12 +10,8 @@ use crate::harness::{Agent, Options, eventually};
 use crate::removed_claim::lose_all;
 use crate::scaled_to_zero::leave;
 
-/// While this file exists, the command of [`store_that_refuses_writes`] fails unless it only has to check the claim.
-/// For nodes whose addresses are in the file, it always fails.
-fn refusal_marker(store: &Store) -> PathBuf {
-    store.program().with_extension("refuses")
-}
-
+/// While the [marker](Store::refusal_marker) exists, the command fails unless it only has to check the claim. For nodes
+/// whose addresses are in that file, it always fails.
 fn store_that_refuses_writes() -> Store {
     let refuses = r#"
 if [ -e "$0.refuses" ] && [ "$MIDGE_EVENT_KIND" != bootstrap_check ]; then exit 1; fi
@@ -33,7 +28,7 @@ fn nodes_that_return_read_the_new_claim_although_the_store_refuses_writes() {
     council.join(store.options(&hosts(1)));
     council.leader_after(token);
     store.wait_until_read(&council.agents[3..]);
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     council.restart_apart(3);
     council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
     council.check_claims();
@@ -46,7 +41,7 @@ fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
     let mut council = store.found_alone();
     let token = council.leader_after(0).token;
     council.agents[0].crash();
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
@@ -57,7 +52,7 @@ fn voter_gives_way_to_a_mark_that_the_store_has_refused_at_first() {
 fn last_node_stops_for_another_claim_although_the_store_refuses_writes() {
     let store = store_that_refuses_writes();
     let mut council = store.found_alone();
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     council.agents[0].signal(Signal::SIGTERM);
     council.agents[0].wait_for_log(&["event=command_failed", "for=bootstrap_read"]);
     let other = marked_claim("8123456789abcdef", council.leader_after(0).token);
@@ -87,7 +82,7 @@ fn reading_refutes_a_doubt_although_the_store_refuses_writes() {
     let store = store_that_refuses_writes();
     let (mut council, token) = found_after_another_claim(&store, store.options(&hosts(2)));
     council.agents[1].crash();
-    fs::write(refusal_marker(&store), council.agents[0].addr()).unwrap();
+    fs::write(store.refusal_marker(), council.agents[0].addr()).unwrap();
     council.restart(&[0, 1]);
     council.agents[1].wait_for_log(&["former_cluster=doubted"]);
     council.leader_after(token);
@@ -106,7 +101,7 @@ fn reading_of_a_member_refutes_the_doubt_of_a_restarted_voter() {
     store.wait_until_read(&council.agents[2..]);
     council.agents[1..].iter_mut().for_each(Agent::crash);
     let cut_off = format!("{}\n{}", council.agents[0].addr(), council.agents[1].addr());
-    fs::write(refusal_marker(&store), cut_off).unwrap();
+    fs::write(store.refusal_marker(), cut_off).unwrap();
     council.restart(&[0, 1]);
     council.agents[1].wait_for_log(&["former_cluster=doubted"]);
     council.agents[1].wait_for_uptime(5_000);
@@ -121,10 +116,10 @@ fn removed_claim_is_made_again_when_the_store_accepts_writes_again() {
     let mut council = store.found_alone();
     let claim = store.claim();
     lose_all(&store, &mut council);
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
-    fs::remove_file(refusal_marker(&store)).unwrap();
+    fs::remove_file(store.refusal_marker()).unwrap();
     eventually("the claim names this cluster again", || {
         if store.claim().starts_with(&claim[..8]) { Ok(()) } else { Err(store.claim()) }
     });
@@ -148,17 +143,16 @@ fn last_node_gives_an_outdated_claim_back_after_one_failure() {
 /// The claim is from a backup, and names no founder. The command lacks the right to replace it, and does not fail.
 #[test]
 fn leader_repairs_the_claim_when_it_gets_the_right() {
-    let keeps = r#"[ ! -e "$0.refuses" ] || MIDGE_EVENT_REPLACES="#;
-    let store = Store::new(&format!("{keeps}{REPLACING_COMMAND}"));
+    let store = Store::that_may_lack_a_right("");
     leave(&mut store.found_alone(), &[0]);
     let backup = store.claim();
     let mut council = store.found_alone();
     let (claim, token) = (store.claim(), council.leader_after(0).token);
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     store.put_claim(&backup);
     council.join(voters_at(&hosts(1), &[&format!("--join={}", council.agents[0].addr())]));
     council.agents[0].wait_for_log(&["bootstrap_claim=outdated"]);
-    fs::remove_file(refusal_marker(&store)).unwrap();
+    fs::remove_file(store.refusal_marker()).unwrap();
     store.wait_for_claim(&claim);
     assert_eq!(council.leader_after(0).token, token, "nobody has removed the claim");
 }
@@ -247,7 +241,7 @@ fi"#;
     let token = council.leader_after(0).token;
     council.agents[0].crash();
     store.put_claim(&claim_of_recovery(&store.claim(), 5, token + (1 << 40)));
-    fs::write(refusal_marker(&store), "").unwrap();
+    fs::write(store.refusal_marker(), "").unwrap();
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["bootstrap_claim=unknown"]);
     fs::write(store.program().with_extension("answers"), "").unwrap();

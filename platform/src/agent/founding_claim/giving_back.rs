@@ -9,8 +9,7 @@ use super::FoundingClaim;
 use super::fallback::FALLBACK;
 use super::run::{END, READ, RunResult};
 use crate::agent::claim_entry::{Answer, Entry};
-use crate::agent::known_claim::Standing;
-use crate::agent::unmarked_recovery::outlives_end;
+use crate::agent::known_claim::{Standing, Unmarked};
 use crate::logger::say;
 
 /// The steps in which the last node gives the claim back.
@@ -166,7 +165,7 @@ impl FoundingClaim {
         let may_have_successor = |council: EndedCouncil| {
             read.entry.replaces(council.mark())
                 || self.known.is_outdated()
-                    && !outlives_end(node.council(), read.entry)
+                    && Unmarked::for_leader(node.council(), read.entry).is_none()
                     && !council.is_founded_by(founder)
                     && node.may_be_cut_off()
         };

@@ -428,10 +428,10 @@ impl FoundingClaim {
     fn occasion(&self, kind: &str, started_at: Instant, council_since: Instant) -> Occasion {
         // A run that has begun beside the last one has not tried to replace the entry which that one has read.
         let knew_entry = !self.overlaps_last_run(started_at);
-        let has_doubts =
-            self.read_at < council_since || self.is_unread || self.doubts != Doubts::default();
+        let has_doubts = self.is_unread || self.doubts != Doubts::default();
         match kind {
             RESTORE if self.known.standing == Standing::Outdated && knew_entry => Occasion::Repair,
+            RESTORE if !has_doubts && self.read_at < council_since => Occasion::FirstReading,
             RESTORE if !has_doubts => Occasion::Precaution,
             _ => Occasion::Doubt,
         }

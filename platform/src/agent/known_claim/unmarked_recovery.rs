@@ -1,40 +1,42 @@
 //! What an entry means while a forced recovery has not marked the founding claim. The lost council and the recovered
 //! one may both lead then, and either may give the claim back. The section "Ending" of `docs/council.md` has the rules.
 
-use midge::council::{ClaimMark, Council, EndedCouncil, Role, is_recovered};
+use midge::council::{ClaimMark, Council, Role, is_recovered};
 
-use super::claim_entry::Entry;
+use crate::agent::claim_entry::Entry;
 
-/// Whether this council was recovered, and the entry is still that of the lost one, or names its end.
-pub(super) fn lacks_mark_of_recovery(council: &Council, entry: Entry) -> bool {
-    let generation = entry.mark().map_or(0, ClaimMark::generation);
-    let is_earlier =
-        council.has_claimant(entry.founder) && generation < council.mark().generation();
-    is_recovered(council.record().cluster) && is_earlier || names_end_of_lost(council, entry)
+/// What has become of a claim that lacks the mark of a recovered council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::agent) enum Unmarked {
+    /// The entry is still that of the lost council.
+    Held,
+    /// The lost council has ended, and the entry names no founder.
+    GivenBack,
+    /// The entry names another founder, beside the end of a council of this origin.
+    Taken,
 }
 
-/// Whether this node is elected in a recovered council, and the lost one has given the claim back.
-pub(super) fn outlives_end(council: &Council, entry: Entry) -> bool {
-    council.role() == Role::Leader && names_end_of_lost(council, entry)
-}
+impl Unmarked {
+    /// `None` unless the `council` was recovered, and the `entry` is one of the three kinds.
+    pub(super) fn of(council: &Council, entry: Entry) -> Option<Self> {
+        let cluster = council.record().cluster;
+        if !is_recovered(cluster) {
+            return None;
+        }
+        let is_earlier = |generation| generation < council.mark().generation();
+        if council.has_claimant(entry.founder) {
+            return is_earlier(entry.mark().map_or(0, ClaimMark::generation)).then_some(Self::Held);
+        }
+        let ended = entry.ended.filter(|it| it.is_founded_by(cluster))?;
+        if entry.founder == 0 {
+            is_earlier(ended.term.generation()).then_some(Self::GivenBack)
+        } else {
+            Some(Self::Taken)
+        }
+    }
 
-/// Whether the entry names no founder, and the end of a council that this one has replaced by force. That may end this
-/// council, too, but not in a reading that only repeats a repair.
-pub(super) fn is_given_back_by_lost(council: &Council, entry: Entry) -> bool {
-    let is_earlier = |it: EndedCouncil| it.term.generation() < council.mark().generation();
-    entry.founder == 0 && names_end_of_lost(council, entry) && entry.ended.is_some_and(is_earlier)
-}
-
-fn names_end_of_lost(council: &Council, entry: Entry) -> bool {
-    let cluster = council.record().cluster;
-    is_recovered(cluster)
-        && !council.has_claimant(entry.founder)
-        && entry.ended.is_some_and(|it| it.is_founded_by(cluster))
-}
-
-/// Whether a recovered council has marked the claim and ended between two readings of a leader that watches for that
-/// mark. No backup has the end of a later generation.
-pub(super) fn follows_late_mark(council: &Council, entry: Entry) -> bool {
-    let is_later = |ended: EndedCouncil| ended.term.generation() > council.mark().generation();
-    council.awaits_late_mark() && entry.ended.is_some_and(is_later)
+    /// Like [`of`](Self::of), if this node is elected. Only that node takes the claim, or gives way to the next founder.
+    pub(in crate::agent) fn for_leader(council: &Council, entry: Entry) -> Option<Self> {
+        Self::of(council, entry).filter(|_| council.role() == Role::Leader)
+    }
 }
