@@ -140,16 +140,31 @@ fn nodes_that_are_upgraded_as_they_return_do_not_lead_beside_a_lone_founder() {
     council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
 }
 
-/// The voter has never read its claim, and finds that of a node which has not founded its cluster yet.
-#[test]
-fn leader_gives_way_when_the_claim_of_an_unknown_founder_gets_a_mark() {
-    let store = Store::new(REPLACING_COMMAND);
+/// A voter of the first release is upgraded. It has never read its claim, and finds one of a node that it does not know.
+fn upgrade_beside_unknown_founder(store: &Store) -> Council {
     let mut options = store.options(&hosts(1));
     options[0].program = released().into();
     let mut council = Council::start(options);
     council.agents[0].wait_for_log(&["event=leader "]);
     store.put_claim(OTHER_FOUNDER);
     council.upgrade();
+    council
+}
+
+/// That node may have founded this cluster, and have been replaced before the upgrade.
+#[test]
+fn leader_warns_of_a_claim_that_no_node_has_renewed() {
+    let store = Store::new(REPLACING_COMMAND);
+    let council = upgrade_beside_unknown_founder(&store);
+    council.agents[0].wait_for_log(&["bootstrap_claim=unrenewed"]);
+    assert_eq!(store.claim(), OTHER_FOUNDER);
+}
+
+/// That node has not founded its cluster yet.
+#[test]
+fn leader_gives_way_when_the_claim_of_an_unknown_founder_gets_a_mark() {
+    let store = Store::new(REPLACING_COMMAND);
+    let council = upgrade_beside_unknown_founder(&store);
     let token = council.leader_after(0).token;
     council.agents[0].wait_for_log(&[&format!("bootstrap_claim={OTHER_FOUNDER}")]);
     store.put_claim(&marked_claim(OTHER_FOUNDER, token));

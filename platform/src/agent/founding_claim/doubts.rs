@@ -13,7 +13,7 @@ use crate::logger::say;
 const DOUBT_TIME: Duration = Duration::from_secs(10);
 
 /// The shortest [`patience`] of a node.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A node adds up to this many milliseconds to [`PATIENCE`], depending on its id.
 const PATIENCE_JITTER_MS: u64 = 5_000;

@@ -6,6 +6,7 @@ use midge::council::{EndedCouncil, Role};
 use midge::{Instant, Node};
 
 use super::FoundingClaim;
+use super::doubts::PATIENCE;
 use super::fallback::FALLBACK;
 use super::run::{END, READ, RunResult};
 use crate::agent::claim_entry::{Answer, Entry};
@@ -133,6 +134,24 @@ impl FoundingClaim {
         {
             let note = "--bootstrap-cmd has not replaced the founding claim. Check its version and its rights. Otherwise the last node keeps the claim, and lost voters can lead beside a recovered cluster";
             say(Level::Warn, format_args!("bootstrap_claim=outdated note=\"{note}\""));
+        }
+    }
+
+    /// The last node keeps a claim of the first release that no node has renewed. A leader that has just started may not
+    /// know the founder yet, so only a later reading counts.
+    pub(super) fn warn_of_unrenewed_claim<const N: usize>(
+        &mut self,
+        node: &Node<N>,
+        council_since: Instant,
+    ) {
+        let is_unrenewed = node.council().role() == Role::Leader
+            && self.known.names_unknown_founder(node)
+            && !self.known.is_outdated()
+            && self.known.loss(node).is_none()
+            && self.read_at.since(council_since) >= PATIENCE;
+        if is_unrenewed && !core::mem::replace(&mut self.has_warned_of_unrenewed, true) {
+            let note = "nothing shows which cluster the founding claim belongs to, so the last node will keep it, and a forced recovery will not mark it. If an earlier version of midge has founded this cluster, renew the claim as in the section Upgrading of the manual";
+            say(Level::Warn, format_args!("bootstrap_claim=unrenewed note=\"{note}\""));
         }
     }
 

@@ -111,6 +111,8 @@ pub(super) struct FoundingClaim {
     has_warned: bool,
     /// The node has warned that the program does not replace an outdated claim.
     has_warned_of_outdated: bool,
+    /// The node has warned that nothing shows which cluster the claim belongs to.
+    has_warned_of_unrenewed: bool,
 }
 
 impl FoundingClaim {
@@ -148,6 +150,7 @@ impl FoundingClaim {
             is_doubted: false,
             has_warned: false,
             has_warned_of_outdated: false,
+            has_warned_of_unrenewed: false,
         }
     }
 
@@ -365,6 +368,9 @@ impl FoundingClaim {
         }
         self.log_end(now, node);
         self.warn_of_outdated_claim();
+        if result.is_some() {
+            self.warn_of_unrenewed_claim(node, council_since);
+        }
         let answer = result.map(|it| it.answer);
         let is_late = answer.is_some_and(|it| {
             it.is_ok_and(|it| it.entry.founder == node.status().own.id)
