@@ -18,7 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::claims::{claims, conflict};
-use crate::electing::{Council, hosts, voter};
+use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{
     Agent, Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
 };
@@ -225,6 +225,20 @@ fn status_of_an_agent_warns_while_a_mini_leads() {
             is_right.then_some(()).ok_or(status)
         });
     }
+}
+
+/// No transfer could help.
+#[test]
+fn status_of_an_agent_asks_for_a_vote_while_only_a_mini_has_one() {
+    let council = Council::start(voters_at(
+        &hosts(1),
+        &["--bootstrap", "--voter=never", "--state-dir=STATE"],
+    ));
+    let _mini = Mini::start(&council, &[]);
+    eventually("the status says what to do", || {
+        let status = stdout(&council.agents[0].client(&["status"]));
+        status.contains("start an agent with --state-dir that may vote").then_some(()).ok_or(status)
+    });
 }
 
 /// A founder waits for half of the seeds that the operator has listed, or for all remembered members if there are none.

@@ -3,12 +3,20 @@
 use super::*;
 
 impl Cluster {
+    /// The hosts have these tags, and the first one has begun to found a council.
+    fn founding_with_tags(tags: &[&str]) -> Self {
+        let mut cluster = Self::new();
+        for (host, tags) in (1..).zip(tags) {
+            let at = cluster.start(host, None);
+            cluster.hosts[at].node.set_tags(cluster.now, tags).unwrap();
+        }
+        cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();
+        cluster
+    }
+
     /// Three voters, of which only the first one has locks, and leads.
     fn with_two_lockless_voters() -> Self {
-        let mut cluster = Self::founded(2);
-        for host in &mut cluster.hosts[1..] {
-            host.node.set_tags(cluster.now, "locks=no").unwrap();
-        }
+        let mut cluster = Self::founding_with_tags(&["", "locks=no", "locks=no"]);
         cluster.run(40_000);
         assert_eq!((cluster.leader(), cluster.voters(0).len()), (Some(0), 3));
         cluster
@@ -89,6 +97,71 @@ fn leader_without_locks_gives_way_after_a_transfer_from_the_first_release() {
     cluster.run(40_000);
     cluster.transfer_to(1);
     cluster.assert_settles_on(3);
+}
+
+/// It gets the tag `voter=never`, or its disk fails.
+#[test]
+fn leader_that_has_to_give_way_prefers_a_voter_with_locks() {
+    for has_failed_disk in [false, true] {
+        for (lockless, successor) in [(1, 2), (2, 1)] {
+            let mut cluster = Cluster::founded(2);
+            cluster.run(40_000);
+            cluster.hosts[lockless].node.set_tags(cluster.now, "locks=no").unwrap();
+            cluster.run(5_000);
+            let next_term = cluster.hosts[0].node.council().record().term.next();
+            cluster.hosts[0].disk_hangs = has_failed_disk;
+            if has_failed_disk {
+                cluster.run(590_000);
+            } else {
+                cluster.hosts[0].node.set_tags(cluster.now, "voter=never").unwrap();
+            }
+            cluster.run_until("another leader", |it| it.leader().is_some_and(|at| at != 0));
+            let term = cluster.hosts[successor].node.council().record().term;
+            assert_eq!((cluster.leader(), term), (Some(successor), next_term), "{has_failed_disk}");
+        }
+    }
+}
+
+/// When the founder transfers its leadership, only the faster disks have its last version.
+#[test]
+fn voter_with_locks_and_a_slow_disk_leads_after_a_founder_without_a_vote() {
+    let mut cluster = Cluster::founding_with_tags(&["voter=never", "locks=no", "locks=no", ""]);
+    cluster.hosts[3].write_time = Duration::from_millis(200);
+    cluster.assert_settles_on(4);
+}
+
+/// Its vote has gone to another member meanwhile.
+#[test]
+fn member_with_locks_gets_a_vote_and_leads_again_after_a_long_absence() {
+    for others in [1, 3] {
+        let tags = ["", "locks=no", "locks=no", "locks=no"];
+        let mut cluster = Cluster::founding_with_tags(&tags[..=others]);
+        cluster.run(40_000);
+        cluster.hosts[0].node.leave(cluster.now);
+        cluster.run_and_exit(60_000);
+        assert!(cluster.hosts.len() == others && cluster.leader().is_some());
+        cluster.start(1, None);
+        cluster.assert_settles_on(1);
+    }
+}
+
+/// The voters would survive less with that member.
+#[test]
+fn member_with_locks_gets_no_vote_in_exchange_for_a_disk_or_a_zone() {
+    let in_zones = ["locks=no,zone=a", "locks=no,zone=b", "locks=no,zone=c"];
+    for (tags, diskless) in
+        [(&in_zones[..], false), (&in_zones[..1], true), (&["locks=no"; 3], true)]
+    {
+        let mut cluster = Cluster::founding_with_tags(tags);
+        cluster.run(40_000);
+        let voters = cluster.voters(0);
+        cluster.diskless.extend(diskless.then_some(4));
+        let at = cluster.start(4, None);
+        // A leader does not replace itself.
+        cluster.hosts[at].node.set_tags(cluster.now, "zone=a").unwrap();
+        cluster.run(120_000);
+        assert_eq!(cluster.voters(0), voters, "{tags:?}");
+    }
 }
 
 #[test]

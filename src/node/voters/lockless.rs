@@ -6,20 +6,22 @@ use crate::council::{Rule, Voter};
 use crate::member::{Member, State};
 use crate::node::protocols::Protocols;
 
-/// Notes if this candidate or leader has no locks, and no operator has to be behind its election: no voter with locks
-/// could lead, or the previous leader runs the first release, which knows nothing of locks.
+/// Notes if this candidate or leader has no locks, and no operator has to be behind its election: the previous leader
+/// had a reason of its own for a transfer, or no voter with locks could lead. A leader of the first release knows
+/// nothing of locks.
 pub(in crate::node) fn note_if_unchosen<const N: usize>(
     protocols: &Protocols<N>,
     transfers: &mut Transfers,
 ) {
     let Protocols { council, swim, .. } = protocols;
     let previous = council.record().state.release.map(|it| it.holder);
-    let is_old_leader = |(_, it): (usize, Member<'_>)| {
-        Some(it.id) == previous && swim.runs_first_release(it.address)
+    let could_have_stayed =
+        |it: &Voter| Some(it.id) == previous && !swim.runs_first_release(it.address);
+    let may_be_chosen = || {
+        fit_voters(protocols).any(could_have_stayed)
+            && voters_with_locks(protocols).next().is_some()
     };
-    if refuses_locks(protocols)
-        && (voters_with_locks(protocols).next().is_none() || swim.members(0).any(is_old_leader))
-    {
+    if refuses_locks(protocols) && !may_be_chosen() {
         transfers.unchosen_in = council.record().term;
     }
 }
@@ -28,13 +30,16 @@ fn refuses_locks<const N: usize>(protocols: &Protocols<N>) -> bool {
     protocols.swim.member(protocols.own_address()).is_some_and(|it| it.refuses_locks())
 }
 
-/// The voters that have locks, and are fit to lead as far as gossip shows.
 fn voters_with_locks<const N: usize>(protocols: &Protocols<N>) -> impl Iterator<Item = &Voter> {
+    fit_voters(protocols).filter(|voter| !protocols.swim.lacks_locks(voter.address))
+}
+
+/// The voters that are fit to lead, as far as gossip shows.
+fn fit_voters<const N: usize>(protocols: &Protocols<N>) -> impl Iterator<Item = &Voter> {
     let Protocols { council, swim, .. } = protocols;
     council.record().state.configuration.voters().filter(|voter| {
         let is_fit = |it: Member<'_>| it.state == State::Alive && !must_not_vote(&it);
         swim.member(voter.address).is_some_and(is_fit)
-            && !swim.lacks_locks(voter.address)
             && !swim.condition(voter.address).is_stopping()
     })
 }

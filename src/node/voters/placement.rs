@@ -1,6 +1,6 @@
 //! Failures move the votes to whichever members are there at the time. Afterwards, the leader moves them to members
-//! that reach each other and have disks, and spreads them over the zones. "Placement" and "Links" in rule 7 of
-//! `docs/council.md` have the rules.
+//! that reach each other and have disks, and spreads them over the zones. One voter should have locks. "Placement"
+//! and "Links" in rule 7 of `docs/council.md` have the rules.
 
 use heapless::Vec;
 
@@ -37,7 +37,8 @@ impl<const N: usize> Review<'_, N> {
             let worse = self.worse_voter(&voters, &spare, &is_cut)?;
             return Some(Step::Try(self.replace(worse, &spare)));
         }
-        if voters.iter().all(|it| it.has_disk && it.zone == 0) && !links.has_broken() {
+        let are_alike = voters.iter().all(|it| it.has_disk && it.zone == 0);
+        if are_alike && have_locks(&voters) && !links.has_broken() {
             // No member can be better, so the leader need not read their tags.
             return Some(Step::CheckSpare(None));
         }
@@ -104,22 +105,25 @@ impl<const N: usize> Review<'_, N> {
     }
 
     /// The voter that should give its vote to this member, which does not reach the followers whose ids are `is_cut`.
-    /// Each such change brings more links, or as many and a better place. So the changes come to an end.
+    /// Each such change brings more links, or as many and a better place, or the first voter with locks at no cost. So
+    /// the changes come to an end.
     fn worse_voter<'v>(
         &self,
         voters: &'v [PossibleVoter],
         spare: &PossibleVoter,
         is_cut: &dyn Fn(u64) -> bool,
     ) -> Option<&'v PossibleVoter> {
+        let brings_locks = spare.has_locks && !have_locks(voters);
         if let [only] = voters {
             // A crash of an only voter without a disk ends the council.
-            return (spare.has_disk && !only.has_disk && self.is_no_worse(spare, only))
-                .then_some(only);
+            let is_better = spare.has_disk && !only.has_disk || brings_locks;
+            return (is_better && self.is_no_worse(spare, only)).then_some(only);
         }
         let ranked = self.followers(voters).filter_map(|it| {
             let gain = self.gained_links(voters, it, is_cut);
             let place = spare.place_among(voters, it.voter.id);
-            let is_better = gain > 0 && place >= it.place_among(voters, it.voter.id)
+            let has_gain = gain > 0 || gain == 0 && brings_locks;
+            let is_better = has_gain && place >= it.place_among(voters, it.voter.id)
                 || gain == 0 && has_better_place(voters, spare, it);
             (is_better && self.is_no_worse(spare, it)).then_some(((gain, !it.has_disk, place), it))
         });
@@ -174,6 +178,11 @@ impl<const N: usize> Review<'_, N> {
     fn replace(&self, old: &PossibleVoter, new: &PossibleVoter) -> Voters {
         self.voters().iter().map(|it| if *it == old.voter { new.voter } else { *it }).collect()
     }
+}
+
+/// Whether one of these voters could grant locks as the leader.
+fn have_locks(voters: &[PossibleVoter]) -> bool {
+    voters.iter().any(|it| it.has_locks)
 }
 
 /// Whether this member would bring more disks, more known zones, or fewer pairs in one zone than the follower.

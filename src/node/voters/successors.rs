@@ -91,7 +91,7 @@ impl<const N: usize> Review<'_, N> {
     /// The voter to which the leader has to transfer its leadership now; [`NOBODY`] = any voter. A leader that leaves
     /// usually replaces the other voters that leave first, and then `shutdown.rs` transfers its leadership.
     pub(super) fn next_leader(&self) -> Option<u64> {
-        let council = &self.protocols.council;
+        let Protocols { council, swim, .. } = self.protocols;
         let has_failed_disk = self.watch.is_useless(self.now, self.me());
         // If this leader was elected again after a transfer, it does not interrupt the leadership again and again. One
         // that leaves has its own limit, and one with a failed disk could not store the replacement of a voter.
@@ -127,8 +127,11 @@ impl<const N: usize> Review<'_, N> {
             gives_way || has_failed_disk && are_most(electing.count(), self.voters());
         let has_to_wait = |it: &Voter| self.is_old(it) && council.delays_old_successor(self.now);
         // If no transfer has worked, the leader changes the voters itself.
-        let untried = well.filter(|it| self.may_succeed(it) && !has_to_wait(it)).map(|it| it.id);
-        untried.min_by_key(|id| council.failed_check_at(self.now, *id)).filter(|_| must_transfer)
+        let untried = well.filter(|it| self.may_succeed(it) && !has_to_wait(it));
+        let best = untried.min_by_key(|it| {
+            (council.failed_check_at(self.now, it.id), swim.lacks_locks(it.address))
+        });
+        best.map(|it| it.id).filter(|_| must_transfer)
     }
 
     /// Whether a leader whose disk has failed replaces another voter before its transfer. It needs no disk for that
