@@ -22,6 +22,17 @@ impl Cluster {
         cluster
     }
 
+    /// The leader stops, and returns after this time. `at` is its index.
+    fn stop_and_return(&mut self, at: usize, pause_ms: u64) {
+        let host = self.hosts[at].number();
+        self.hosts[at].node.stop(self.now);
+        self.run_until("it may stop", |cluster| cluster.hosts[at].node.may_stop());
+        let disk = self.remove(at).disk;
+        self.run_until("another leader", |cluster| cluster.leader().is_some());
+        self.run(pause_ms);
+        self.start(host, disk.as_ref());
+    }
+
     /// The host with this number begins to lead, and stays the leader.
     fn assert_settles_on(&mut self, host: u8) {
         let at = self.position(host);
@@ -32,20 +43,32 @@ impl Cluster {
     }
 }
 
-/// The leader has crashed, or has stopped and transferred its leadership.
 #[test]
 fn voter_with_locks_leads_again_after_its_restart() {
-    for (stops, pause_ms) in [(false, 1_000), (true, 0), (true, 20_000)] {
+    for pause_ms in [0, 20_000] {
         let mut cluster = Cluster::with_two_lockless_voters();
-        if stops {
-            cluster.hosts[0].node.stop(cluster.now);
-            cluster.run_until("it may stop", |cluster| cluster.hosts[0].node.may_stop());
-        }
-        let disk = cluster.remove(0).disk;
-        cluster.run_until("another leader", |cluster| cluster.leader().is_some());
-        cluster.run(pause_ms);
-        cluster.start(1, disk.as_ref());
+        cluster.stop_and_return(0, pause_ms);
         cluster.assert_settles_on(1);
+    }
+}
+
+#[test]
+fn voter_with_locks_leads_again_after_its_crash() {
+    let mut cluster = Cluster::with_two_lockless_voters();
+    let disk = cluster.remove(0).disk;
+    cluster.run_until("another leader", |cluster| cluster.leader().is_some());
+    cluster.run(1_000);
+    cluster.start(1, disk.as_ref());
+    cluster.assert_settles_on(1);
+}
+
+#[test]
+fn voter_with_locks_leads_again_after_each_of_several_restarts() {
+    let mut cluster = Cluster::with_two_lockless_voters();
+    for _ in 0..4 {
+        cluster.stop_and_return(cluster.position(1), 0);
+        cluster.run(20_000);
+        assert_eq!(cluster.leader(), Some(cluster.position(1)));
     }
 }
 
@@ -130,29 +153,34 @@ fn voter_with_locks_and_a_slow_disk_leads_after_a_founder_without_a_vote() {
     cluster.assert_settles_on(4);
 }
 
-/// Its vote has gone to another member meanwhile.
+/// Its vote has gone to another member meanwhile. Beside one member, that was the only vote.
 #[test]
-fn member_with_locks_gets_a_vote_and_leads_again_after_a_long_absence() {
+fn member_with_locks_gets_its_vote_back_and_leads_again() {
     for others in [1, 3] {
         let tags = ["", "locks=no", "locks=no", "locks=no"];
         let mut cluster = Cluster::founding_with_tags(&tags[..=others]);
+        cluster.hosts.iter_mut().for_each(|host| host.node.set_keeps_record(true));
         cluster.run(40_000);
-        cluster.hosts[0].node.leave(cluster.now);
-        cluster.run_and_exit(60_000);
-        assert!(cluster.hosts.len() == others && cluster.leader().is_some());
-        cluster.start(1, None);
+        cluster.stop_and_return(0, 60_000);
+        assert!(!cluster.voters(0).contains(&1));
+        cluster.hosts[others].node.set_keeps_record(true);
         cluster.assert_settles_on(1);
     }
+}
+
+/// The council would be lost with that member, which may not be meant to stay.
+#[test]
+fn new_member_with_locks_does_not_get_the_only_vote() {
+    let mut cluster = Cluster::founding_with_tags(&["locks=no", ""]);
+    cluster.assert_settles_on(1);
 }
 
 /// The voters would survive less with that member.
 #[test]
 fn member_with_locks_gets_no_vote_in_exchange_for_a_disk_or_a_zone() {
     let in_zones = ["locks=no,zone=a", "locks=no,zone=b", "locks=no,zone=c"];
-    for (tags, diskless) in
-        [(&in_zones[..], false), (&in_zones[..1], true), (&["locks=no"; 3], true)]
-    {
-        let mut cluster = Cluster::founding_with_tags(tags);
+    for (tags, diskless) in [(in_zones, false), (["locks=no"; 3], true)] {
+        let mut cluster = Cluster::founding_with_tags(&tags);
         cluster.run(40_000);
         let voters = cluster.voters(0);
         cluster.diskless.extend(diskless.then_some(4));

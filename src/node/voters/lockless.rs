@@ -49,12 +49,15 @@ impl<const N: usize> Review<'_, N> {
     pub(super) fn successor_with_locks(&self) -> Option<u64> {
         let (protocols, transfers, now) = (self.protocols, &self.watch.transfers, self.now);
         let council = &protocols.council;
-        let is_chosen =
-            council.is_elected_by_transfer() && transfers.unchosen_in != council.record().term;
+        let stays = if council.is_elected_by_transfer() {
+            transfers.unchosen_in != council.record().term
+        } else {
+            // Its last transfer may have failed.
+            transfers.has_just_given_way(now, false)
+        };
         if !refuses_locks(protocols)
-            || is_chosen
+            || stays
             || protocols.is_any_voter_going()
-            || transfers.has_just_given_way(now, false)
             || council.claim(&protocols.clocks(now)).is_err()
             || !council.follows(Rule::PreferLeaderWithLocks)
         {

@@ -115,8 +115,11 @@ impl<const N: usize> Review<'_, N> {
     ) -> Option<&'v PossibleVoter> {
         let brings_locks = spare.has_locks && !have_locks(voters);
         if let [only] = voters {
-            // A crash of an only voter without a disk ends the council.
-            let is_better = spare.has_disk && !only.has_disk || brings_locks;
+            // A crash of an only voter without a disk ends the council. So may the loss of a member that is not meant
+            // to stay, so locks count only for the one that has handed the vote over.
+            let release = self.protocols.council.record().state.release;
+            let has_handed_over = release.is_some_and(|it| it.holder == spare.voter.id);
+            let is_better = spare.has_disk && !only.has_disk || brings_locks && has_handed_over;
             return (is_better && self.is_no_worse(spare, only)).then_some(only);
         }
         let ranked = self.followers(voters).filter_map(|it| {
