@@ -90,7 +90,7 @@ impl Council {
         if !self.follows(Rule::TermsFromTime) {
             next
         } else if self.is_founding() {
-            next.greatest_parts(self.least_term)
+            next.greatest_parts(self.least_term).greatest_parts(self.least_term_of_most_founders())
         } else if self.may_have_given_up_founding() && self.is_behind_announced() {
             // This founder may never have led, and has heard of greater tokens since its restart.
             next.greatest_parts(self.greatest_announced.next())
@@ -104,6 +104,16 @@ impl Council {
             // This is usually the very next term: a new leader inherits locks only from the term right before its own.
             next.with_number_at_least(self.least_term_of_voters(now.mono))
         }
+    }
+
+    /// The greatest least term that most founders reach. They tell theirs with their pre-votes, so a single clock that
+    /// is behind does not lower the tokens. A single one that is ahead has no effect here either.
+    fn least_term_of_most_founders(&self) -> Term {
+        let told = |id| self.peers.get(id).map_or(self.least_term, |it| it.least_term);
+        let is_reached =
+            |term: &Term| self.record.state.configuration.has_quorum(&|id| told(id) >= *term);
+        let most = self.peers.iter().map(|it| it.least_term).filter(is_reached).max();
+        most.filter(|_| self.follows(Rule::TimeOfMostFounders)).unwrap_or(Term::ZERO)
     }
 
     /// The version that this leader proposes next. The tokens of locks begin with the version's

@@ -60,6 +60,8 @@ pub enum Rule {
     AwaitFinalFounder,
     /// The first term of a council, and the first one after a restart, is at least the Unix time.
     TermsFromTime,
+    /// Founders with a list begin no lower than the time that most of their clocks show.
+    TimeOfMostFounders,
     /// The check before a forced recovery counts old and new voters separately, as an election does.
     RecoveryCountsBothSets,
     /// The election timeout begins when the record is on the disk.
@@ -79,6 +81,8 @@ pub enum Rule {
     RetractLeadership,
     /// A node does not vote while another live member has its id.
     SharedIdAbstains,
+    /// Such a node waits for no successor at its shutdown.
+    SharedIdExits,
     /// Voters that have been away leave time for the news of a forced recovery, before one of them leads.
     AwaitNews,
     /// In an inquiry, an elected node waits for other members that are still asking their seeds.

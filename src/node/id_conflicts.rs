@@ -67,7 +67,8 @@ impl IdConflicts {
         if let Some(address) = introduced {
             self.compare_id(protocols, now, address);
         }
-        if self.0.is_empty() {
+        // A node that leaves is no live member any more, but still answers. It must not vote beside the other one.
+        if self.0.is_empty() || protocols.swim.is_leaving() {
             return None;
         }
         self.review(protocols, now);

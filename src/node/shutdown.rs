@@ -166,6 +166,10 @@ impl Shutdown {
             Self::Checking(until, _) | Self::Stopping(until) => (until, false),
         };
         let council = &protocols.council;
+        if now >= until && council.shares_id() && council.follows(Rule::SharedIdExits) {
+            // The other node has the same vote, and can use it only when this one is gone.
+            return self.finish(protocols, is_leaving, now);
+        }
         progress.observe(council, protocols.clock.awake_since, now);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);
@@ -226,8 +230,7 @@ impl Shutdown {
             return true;
         }
         if !is_leaving {
-            *self = Self::Done;
-            return false;
+            return self.finish(protocols, is_leaving, now);
         }
         let end = match ending {
             Ending::Ended(until_given_back) => until_given_back.max(begun_at + LONGEST_LEAVE),
@@ -239,6 +242,20 @@ impl Shutdown {
             || is_last_voter && now < until + extra && outlasts_members(protocols, until, now)
         {
             return true;
+        }
+        self.finish(protocols, is_leaving, now)
+    }
+
+    /// Ends the wait. Returns `false`, as [`run`](Self::run) does then.
+    fn finish<const N: usize>(
+        &mut self,
+        protocols: &mut Protocols<N>,
+        is_leaving: bool,
+        now: Instant,
+    ) -> bool {
+        if !is_leaving {
+            *self = Self::Done;
+            return false;
         }
         *self = Self::None;
         if protocols.council.can_give_up_founding() {

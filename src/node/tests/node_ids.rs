@@ -205,6 +205,40 @@ fn leader_and_its_copy_both_lead_if_nodes_with_a_shared_id_vote() {
     assert_needed(Rule::SharedIdAbstains, leader_and_its_copy_never_lead_at_the_same_time);
 }
 
+/// The copy takes itself for the only voter. But no node can replace it, because nobody leads while it runs.
+#[test]
+fn only_voter_leads_again_soon_after_an_operator_shuts_its_copy_down() {
+    for leaves in [false, true] {
+        let mut cluster = Cluster::founded(1);
+        cluster.run(40_000);
+        let disk = cluster.hosts[0].disk.clone();
+        let copy = cluster.start(9, disk.as_ref());
+        cluster.run(5_000);
+        assert!(cluster.hosts[copy].node.council().shares_id());
+        let node = &mut cluster.hosts[copy].node;
+        if leaves {
+            node.leave(cluster.now)
+        } else {
+            node.stop(cluster.now)
+        }
+        let ms = cluster.run_until("the copy may exit", |it| {
+            assert!(it.hosts[copy].node.council().shares_id(), "it must not vote again");
+            it.hosts[copy].node.has_left() || it.hosts[copy].node.may_stop()
+        });
+        assert!(ms < 10_000, "{ms} ms");
+        cluster.remove(copy);
+        cluster.run_until("the original leads", |it| it.leader() == Some(0));
+    }
+}
+
+#[test]
+fn node_with_a_shared_id_must_not_wait_for_a_successor() {
+    assert_needed(
+        Rule::SharedIdExits,
+        only_voter_leads_again_soon_after_an_operator_shuts_its_copy_down,
+    );
+}
+
 #[test]
 fn member_that_takes_its_id_to_a_new_address_causes_no_conflict() {
     let mut cluster = Cluster::founded(3);

@@ -419,3 +419,31 @@ fn first_token_is_the_unix_time_within_the_window_of_true_time() {
         assert_eq!(cluster.token(at), first.token(), "{window:?}");
     }
 }
+
+/// The first token of three founders with a list. The clocks of these hosts are a minute `behind`.
+fn first_token_of_founders(behind: &[u8]) -> u64 {
+    let mut cluster = Cluster { now: IN_2027, clocks_behind: behind.into(), ..Cluster::new() };
+    let list = [1, 2, 3].map(address);
+    for host in 1..=3 {
+        let at = cluster.start(host, None);
+        cluster.hosts[at].node.found_with(cluster.now, &list, Constants::DEFAULT).unwrap();
+    }
+    cluster.run_until("the least id leads", |it| it.leader() == Some(0));
+    cluster.token(0)
+}
+
+/// The clock of host 3 may as well be ahead. Then the tokens of the next council would be lower.
+#[test]
+fn first_token_has_the_time_of_the_elected_founder_or_of_most_founders() {
+    let present = Term::at_unix_secs(IN_2027.as_micros() / 1_000_000).token();
+    for (behind, is_present) in [(&[1][..], true), (&[2], true), (&[2, 3], true), (&[1, 2], false)]
+    {
+        assert_eq!(first_token_of_founders(behind) >= present, is_present, "{behind:?}");
+    }
+}
+
+#[test]
+fn listed_founders_have_to_compare_their_clocks() {
+    let test = first_token_has_the_time_of_the_elected_founder_or_of_most_founders;
+    assert_needed(Rule::TimeOfMostFounders, test);
+}

@@ -161,6 +161,18 @@ fn status_names_a_member_of_another_council() {
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 0\n"));
 }
 
+/// The usual advice, to start the node again, would bring the conflict back.
+#[test]
+fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
+    let mut world = founded(3, 0);
+    let now = world.now;
+    world.app.nodes[2].handle_disruption(now, Some(id(1)));
+    world.run_ms(1_000);
+    let other = world.app.nodes[2].status().own.address;
+    let warning = KeptVote::of(&world.app.nodes[1]).expect("it votes").to_string();
+    assert!(warning.starts_with(&format!("{other} has the same node id")), "{warning}");
+}
+
 #[test]
 fn status_names_members_with_the_same_id() {
     let mut world = founded(3, 0);
