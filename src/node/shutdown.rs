@@ -165,11 +165,14 @@ impl Shutdown {
             Self::Leaving(until) => (until, true),
             Self::Checking(until, _) | Self::Stopping(until) => (until, false),
         };
-        let council = &protocols.council;
-        if now >= until && council.shares_id() && council.follows(Rule::SharedIdExits) {
+        if now >= until
+            && protocols.council.follows(Rule::SharedIdExits)
+            && id_conflicts.probe_own_copy(protocols, until)
+        {
             // The other node has the same vote, and can use it only when this one is gone.
             return self.finish(protocols, is_leaving, now);
         }
+        let council = &protocols.council;
         progress.observe(council, protocols.clock.awake_since, now);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
             progress.note_seeking(now);

@@ -20,40 +20,40 @@ const STILL_VOTES: &[u8] =
     for good, wait until `midge members` shows it as failed, and run: midge forget NODE\n";
 
 /// The warning that a node has left with its vote.
-#[derive(Clone, Copy)]
-pub(crate) enum KeptVote {
-    Alone,
+pub(crate) struct KeptVote {
     /// A council in doubt may have ended, and then must not be recovered.
-    InDoubt,
-    /// The member at this address has the same node id.
-    Shared(Address),
+    doubts_end: bool,
+    /// A member that has the same node id. It may be this node at a former address.
+    copy: Option<Address>,
 }
 
 impl KeptVote {
     /// `None` if the node has no vote. Even a node that knows no other member warns, because members may return.
     pub(crate) fn of<const N: usize>(node: &Node<N>) -> Option<Self> {
-        let kept = match node.id_conflict() {
-            Some([_, other]) if node.council().shares_id() => Self::Shared(other),
-            _ if node.past().doubts_end => Self::InDoubt,
-            _ => Self::Alone,
-        };
-        node.council().may_be_voter().then_some(kept)
+        let council = node.council();
+        let copy = node.id_conflict().filter(|_| council.shares_id()).map(|[_, other]| other);
+        council.may_be_voter().then(|| Self { doubts_end: node.past().doubts_end, copy })
     }
 }
 
 impl fmt::Display for KeptVote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let restart = "no other node has taken over the vote of this one. If nobody leads now, start this node again with \
-                       its state directory, if it has one";
-        match self {
-            Self::Alone => write!(f, "{restart}, or run on another node: midge recover --plan"),
-            Self::InDoubt => f.write_str(restart),
-            Self::Shared(other) => write!(
+        if let Some(copy) = self.copy {
+            write!(
                 f,
-                "{other} has the same node id, and so the same vote. If that node stays, remove the file `council` of \
-                 this one before you start it again: it then gets a new id, and has no vote"
-            ),
+                "{copy} has the same node id. If another node runs there, it has this vote, too, so keep this one \
+                 down. Otherwise, "
+            )?;
         }
+        f.write_str(
+            "no other node has taken over the vote of this one. If nobody leads now, start this node again with its \
+             state directory, if it has one",
+        )?;
+        f.write_str(if self.doubts_end {
+            ""
+        } else {
+            ", or run on another node: midge recover --plan"
+        })
     }
 }
 

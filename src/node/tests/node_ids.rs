@@ -231,6 +231,22 @@ fn only_voter_leads_again_soon_after_an_operator_shuts_its_copy_down() {
     }
 }
 
+/// The same happens if the other member was a former address of the node. With a long period, its failure takes long.
+#[test]
+fn only_voter_hands_its_vote_over_if_the_member_with_its_id_has_fallen_silent() {
+    let mut cluster = Cluster { period_ms: 5_000, ..Cluster::new() };
+    (1..=2).for_each(|host| _ = cluster.start(host, None));
+    cluster.found_at_once(0);
+    cluster.run(40_000);
+    let disk = cluster.hosts[0].disk.clone();
+    let copy = cluster.start(9, disk.as_ref());
+    cluster.run_until("a conflict", |it| it.hosts[0].node.council().shares_id());
+    cluster.remove(copy);
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_and_exit(90_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+}
+
 #[test]
 fn node_with_a_shared_id_must_not_wait_for_a_successor() {
     assert_needed(

@@ -137,8 +137,8 @@ impl FoundingClaim {
         }
     }
 
-    /// The last node keeps a claim of the first release that no node has renewed. A leader that has just started may not
-    /// know the founder yet, so only a later reading counts.
+    /// The last node keeps a claim of the first release that no node has renewed. A leader that has just started may
+    /// not know the founder yet, so only a later reading counts.
     pub(super) fn warn_of_unrenewed_claim<const N: usize>(
         &mut self,
         node: &Node<N>,
