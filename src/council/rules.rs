@@ -81,8 +81,6 @@ pub enum Rule {
     RetractLeadership,
     /// A node does not vote while another live member has its id.
     SharedIdAbstains,
-    /// Such a node waits for no successor at its shutdown, as long as the other one answers.
-    SharedIdExits,
     /// Voters that have been away leave time for the news of a forced recovery, before one of them leads.
     AwaitNews,
     /// In an inquiry, an elected node waits for other members that are still asking their seeds.

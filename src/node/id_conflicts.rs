@@ -10,10 +10,7 @@ use crate::council::{NOBODY, Rule};
 use crate::event::Event;
 use crate::limits::SHARED_IDS;
 use crate::member::Swim;
-use crate::time::{Duration, Instant};
-
-/// The other member of a conflict may be this node at a former address. That address stops answering within this time.
-const TIME_OF_OWN_ANSWERS: Duration = Duration::from_secs(2);
+use crate::time::Instant;
 
 /// An id that two live members have.
 #[derive(Clone, Copy, Debug)]
@@ -22,17 +19,11 @@ struct Conflict {
     members: [Address; 2],
     /// When this node learned of the conflict.
     since: Instant,
-    /// When this node found that both members have answered at `since` or later. So they are two nodes, not one that
-    /// has moved to another address.
-    certain_at: Option<Instant>,
+    /// Both members have answered at `since` or later. So they are two nodes, not one that has moved to another
+    /// address.
+    is_certain: bool,
     /// The conflict is not reported before this time.
     quiet_until: Instant,
-}
-
-impl Conflict {
-    const fn is_certain(&self) -> bool {
-        self.certain_at.is_some()
-    }
 }
 
 #[derive(Debug)]
@@ -43,41 +34,21 @@ impl IdConflicts {
 
     /// Whether it is certain that two live members have this id.
     pub(super) fn contains(&self, id: u64) -> bool {
-        self.0.iter().any(|conflict| conflict.id == id && conflict.is_certain())
+        self.0.iter().any(|conflict| conflict.id == id && conflict.is_certain)
     }
 
     /// Returns two members that share an id; `None` if there is no certain conflict. If this node shares its id,
     /// returns this node first, and then the other one.
     pub(super) fn conflicting_members(&self, own: Address) -> Option<[Address; 2]> {
-        let mut certain = self.0.iter().filter(|conflict| conflict.is_certain());
+        let mut certain = self.0.iter().filter(|conflict| conflict.is_certain);
         let of_own = certain.clone().find(|conflict| conflict.members.contains(&own));
         let [first, second] = of_own.or_else(|| certain.next())?.members;
         Some(if second == own { [second, first] } else { [first, second] })
     }
 
-    /// Whether another node with this node's id has sent a datagram at `since` or later. If not, this node asks it for
-    /// its details.
-    pub(super) fn probe_own_copy<const N: usize>(
-        &self,
-        protocols: &mut Protocols<N>,
-        since: Instant,
-    ) -> bool {
-        let (own, id) = (protocols.own_address(), protocols.council.me().id);
-        let conflict = self.0.iter().find(|conflict| conflict.id == id);
-        let Some(&Conflict { members, certain_at: Some(at), .. }) = conflict else { return false };
-        let Some(other) = members.into_iter().find(|it| *it != own) else { return false };
-        let has_answered =
-            protocols.swim.last_received(other) >= Some(since.max(at + TIME_OF_OWN_ANSWERS));
-        if !has_answered {
-            protocols.swim.request_details(other);
-        }
-        has_answered
-    }
-
     /// The next conflict to report. Each conflict is reported once a minute while it lasts.
     pub(super) fn poll_event(&mut self, now: Instant) -> Option<Event> {
-        let is_due =
-            |conflict: &&mut Conflict| conflict.is_certain() && now >= conflict.quiet_until;
+        let is_due = |conflict: &&mut Conflict| conflict.is_certain && now >= conflict.quiet_until;
         let conflict = self.0.iter_mut().find(is_due)?;
         conflict.quiet_until = now + REPORT_INTERVAL;
         let [first, second] = conflict.members;
@@ -125,7 +96,7 @@ impl IdConflicts {
         }
         let members = [other, address];
         let conflict =
-            Conflict { id, members, since: now, certain_at: None, quiet_until: Instant::ZERO };
+            Conflict { id, members, since: now, is_certain: false, quiet_until: Instant::ZERO };
         let _ = self.0.push(conflict);
         // The conflict is certain only if the other member answers.
         swim.request_details(other);
@@ -139,18 +110,18 @@ impl IdConflicts {
             let has_id = |address: &Address| {
                 swim.member(*address).is_some_and(|m| m.is_live() && m.id == conflict.id)
             };
-            let Conflict { mut members, mut since, mut certain_at, .. } = *conflict;
+            let Conflict { mut members, mut since, mut is_certain, .. } = *conflict;
             if !members.iter().all(has_id) {
                 // One of the two has gone, but a third member may have the id.
                 let Some(first) = members.into_iter().find(has_id) else { continue };
                 let Some(other) = find_id(swim, conflict.id, first) else { continue };
                 members = [first, other];
-                if certain_at.is_none() {
+                if !is_certain {
                     // The three addresses may belong to one node that has moved twice. So both members have to answer
                     // again before the conflict is certain.
                     since = now;
                 }
-                certain_at = None;
+                is_certain = false;
             }
             // A new node whose clock is behind continues the epoch of the earlier node at its address. Until its
             // details arrive, its datagrams seem to come from that node. For its own id, this node takes no risk.
@@ -161,8 +132,8 @@ impl IdConflicts {
                     || swim.last_received(*address).is_some_and(|at| at >= since)
                         && (!needs_details || swim.present_id(*address).is_some())
             };
-            certain_at = certain_at.or_else(|| members.iter().all(has_answered).then_some(now));
-            let _ = reviewed.0.push(Conflict { members, since, certain_at, ..*conflict });
+            is_certain |= members.iter().all(has_answered);
+            let _ = reviewed.0.push(Conflict { members, since, is_certain, ..*conflict });
         }
         *self = reviewed;
     }

@@ -165,13 +165,6 @@ impl Shutdown {
             Self::Leaving(until) => (until, true),
             Self::Checking(until, _) | Self::Stopping(until) => (until, false),
         };
-        if now >= until
-            && protocols.council.follows(Rule::SharedIdExits)
-            && id_conflicts.probe_own_copy(protocols, until)
-        {
-            // The other node has the same vote, and can use it only when this one is gone.
-            return self.finish(protocols, is_leaving, now);
-        }
         let council = &protocols.council;
         progress.observe(council, protocols.clock.awake_since, now);
         if council.awaits_claim(now) && council.may_wait_for_seeds(now) {
@@ -233,7 +226,8 @@ impl Shutdown {
             return true;
         }
         if !is_leaving {
-            return self.finish(protocols, is_leaving, now);
+            *self = Self::Done;
+            return false;
         }
         let end = match ending {
             Ending::Ended(until_given_back) => until_given_back.max(begun_at + LONGEST_LEAVE),
@@ -245,20 +239,6 @@ impl Shutdown {
             || is_last_voter && now < until + extra && outlasts_members(protocols, until, now)
         {
             return true;
-        }
-        self.finish(protocols, is_leaving, now)
-    }
-
-    /// Ends the wait. Returns `false`, as [`run`](Self::run) does then.
-    fn finish<const N: usize>(
-        &mut self,
-        protocols: &mut Protocols<N>,
-        is_leaving: bool,
-        now: Instant,
-    ) -> bool {
-        if !is_leaving {
-            *self = Self::Done;
-            return false;
         }
         *self = Self::None;
         if protocols.council.can_give_up_founding() {

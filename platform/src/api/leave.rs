@@ -38,13 +38,6 @@ impl KeptVote {
 
 impl fmt::Display for KeptVote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(copy) = self.copy {
-            write!(
-                f,
-                "{copy} has the same node id. If another node runs there, it has this vote, too, so keep this one \
-                 down. Otherwise, "
-            )?;
-        }
         f.write_str(
             "no other node has taken over the vote of this one. If nobody leads now, start this node again with its \
              state directory, if it has one",
@@ -53,7 +46,8 @@ impl fmt::Display for KeptVote {
             ""
         } else {
             ", or run on another node: midge recover --plan"
-        })
+        })?;
+        self.copy.map_or(Ok(()), |copy| write!(f, ". But {copy} has had the same node id, and two such nodes do not vote while both run"))
     }
 }
 

@@ -205,54 +205,39 @@ fn leader_and_its_copy_both_lead_if_nodes_with_a_shared_id_vote() {
     assert_needed(Rule::SharedIdAbstains, leader_and_its_copy_never_lead_at_the_same_time);
 }
 
-/// The copy takes itself for the only voter. But no node can replace it, because nobody leads while it runs.
-#[test]
-fn only_voter_leads_again_soon_after_an_operator_shuts_its_copy_down() {
-    for leaves in [false, true] {
-        let mut cluster = Cluster::founded(1);
+impl Cluster {
+    /// The first host has the only vote, the second one has none, and the third one is a copy of the first one.
+    fn with_copy_of_only_voter() -> Self {
+        let mut cluster = Self::founded(1);
         cluster.run(40_000);
         let disk = cluster.hosts[0].disk.clone();
-        let copy = cluster.start(9, disk.as_ref());
+        cluster.start(9, disk.as_ref());
         cluster.run(5_000);
-        assert!(cluster.hosts[copy].node.council().shares_id());
-        let node = &mut cluster.hosts[copy].node;
-        if leaves {
-            node.leave(cluster.now)
-        } else {
-            node.stop(cluster.now)
-        }
-        let ms = cluster.run_until("the copy may exit", |it| {
-            assert!(it.hosts[copy].node.council().shares_id(), "it must not vote again");
-            it.hosts[copy].node.has_left() || it.hosts[copy].node.may_stop()
-        });
-        assert!(ms < 10_000, "{ms} ms");
-        cluster.remove(copy);
-        cluster.run_until("the original leads", |it| it.leader() == Some(0));
+        cluster
     }
 }
 
-/// The same happens if the other member was a former address of the node. With a long period, its failure takes long.
+/// The original votes again as soon as it hears that the copy leaves.
 #[test]
-fn only_voter_hands_its_vote_over_if_the_member_with_its_id_has_fallen_silent() {
-    let mut cluster = Cluster { period_ms: 5_000, ..Cluster::new() };
-    (1..=2).for_each(|host| _ = cluster.start(host, None));
-    cluster.found_at_once(0);
-    cluster.run(40_000);
-    let disk = cluster.hosts[0].disk.clone();
-    let copy = cluster.start(9, disk.as_ref());
-    cluster.run_until("a conflict", |it| it.hosts[0].node.council().shares_id());
-    cluster.remove(copy);
-    cluster.hosts[0].node.leave(cluster.now);
-    cluster.run_and_exit(90_000);
-    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
+fn copy_does_not_vote_while_it_tells_the_members_that_it_leaves() {
+    let mut cluster = Cluster::with_copy_of_only_voter();
+    cluster.hosts[2].node.leave(cluster.now);
+    while !cluster.hosts[2].node.has_left() {
+        cluster.run(10);
+        assert!(cluster.hosts[2].node.council().shares_id());
+    }
+    cluster.run_until("the original leads", |it| it.leader() == Some(0));
 }
 
+/// The copy may be too old to vote, so the original must not count on it.
 #[test]
-fn node_with_a_shared_id_must_not_wait_for_a_successor() {
-    assert_needed(
-        Rule::SharedIdExits,
-        only_voter_leads_again_soon_after_an_operator_shuts_its_copy_down,
-    );
+fn only_voter_that_leaves_beside_its_copy_stays_until_it_can_hand_its_vote_over() {
+    let mut cluster = Cluster::with_copy_of_only_voter();
+    cluster.hosts[0].node.leave(cluster.now);
+    cluster.run_and_exit(20_000);
+    cluster.hosts.pop();
+    cluster.run_and_exit(30_000);
+    assert_eq!((cluster.hosts.len(), cluster.leader()), (1, Some(0)));
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
                kill all agents of the other one, keep them down, remove the file `council` from their state \
                directories, then start them";
     let ids = format!(
-        "; {name}, {name} have the same node id, so neither votes: stop midge on the copy, remove the \
+        "; {name}, {name} have the same node id, so neither votes: kill midge on the copy, keep it down, remove the \
          file `council` from its state directory, then start it: it gets a new id, and has no vote"
     );
     page.display(&format_args!("no leader: voters {names}{gone}{end}{ids}"));
@@ -161,7 +161,7 @@ fn status_names_a_member_of_another_council() {
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 0\n"));
 }
 
-/// The usual advice, to start the node again, would bring the conflict back.
+/// The advice to start the node again may bring the conflict back.
 #[test]
 fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
     let mut world = founded(3, 0);
@@ -170,7 +170,7 @@ fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
     world.run_ms(1_000);
     let other = world.app.nodes[2].status().own.address;
     let warning = KeptVote::of(&world.app.nodes[1]).expect("it votes").to_string();
-    assert!(warning.starts_with(&format!("{other} has the same node id")), "{warning}");
+    assert!(warning.contains(&format!(". But {other} has had the same node id")), "{warning}");
 }
 
 #[test]
@@ -180,8 +180,8 @@ fn status_names_members_with_the_same_id() {
     let now = world.now;
     world.app.nodes[2].handle_disruption(now, Some(id(1)));
     world.run_ms(5_000);
-    let text = "; node-1, node-2 have the same node id, so neither votes: stop midge on the copy, remove \
-                the file `council` from its state directory, then start it: it gets a new id, and has no vote";
+    let text = "; node-1, node-2 have the same node id, so neither votes: kill midge on the copy, keep it down, \
+                remove the file `council` from its state directory, then start it: it gets a new id, and has no vote";
     assert!(world.text("/v1/status").contains(text), "{}", world.text("/v1/status"));
     assert!(
         world.request_json("GET /v1/leader").1["trouble"]
