@@ -47,7 +47,11 @@ impl fmt::Display for KeptVote {
         } else {
             ", or run on another node: midge recover --plan"
         })?;
-        self.copy.map_or(Ok(()), |copy| write!(f, ". But {copy} has had the same node id, and two such nodes do not vote while both run"))
+        let Some(copy) = self.copy else { return Ok(()) };
+        write!(
+            f,
+            ". But {copy} has had the same node id, and two such nodes do not vote while both run"
+        )
     }
 }
 
