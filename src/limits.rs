@@ -130,8 +130,8 @@ pub const ASKS: usize = OWN_REQUESTS;
 /// ids. It forgets the oldest one first, but never its own id.
 pub const SHARED_IDS: usize = 4;
 
-/// How many requests of other members a leader remembers. A new request takes the place of the oldest answered one. If
-/// none is answered yet, the new request is ignored, and its sender has to repeat it.
+/// How many requests of other members a leader remembers. A new request takes the place of an answered one, and of a
+/// transfer or a change last. If none is answered yet, the new request is ignored, and its sender has to repeat it.
 pub const SERVED_REQUESTS: usize = 32;
 
 /// A leader remembers this many of its last heartbeats. The acknowledgement of an earlier one does not extend the

@@ -150,8 +150,20 @@ struct Received {
     from: Address,
     token: Token,
     work: Work,
+    is_confirmation: bool,
     /// The member waits for an answer.
     is_owed: bool,
+}
+
+impl Received {
+    /// Whether the work also serves a repeated request. An answer does so with two exceptions: a confirmation has to be
+    /// new, and `NotLeader` may be out of date.
+    fn serves_repetition(&self) -> bool {
+        match self.work {
+            Work::Answered(answer) => !self.is_confirmation && answer.outcome != Outcome::NotLeader,
+            Work::Confirming { .. } | Work::Committing { .. } | Work::Checking { .. } => true,
+        }
+    }
 }
 
 /// The requests of other members, the oldest first. Answered requests stay in the list while there is room. So if a
@@ -176,16 +188,7 @@ impl Answers {
         request: &SentRequest,
     ) {
         if let Some(at) = self.0.iter().position(|it| it.from == from && it.token == token) {
-            let is_current = match self.0[at].work {
-                // The stored answer also serves a repeated request, with two exceptions: a confirmation has to be new,
-                // and `NotLeader` may be out of date.
-                Work::Answered(answer) => {
-                    let is_confirmation = matches!(request.kind, LeaderRequest::Confirm { .. });
-                    !is_confirmation && answer.outcome != Outcome::NotLeader
-                }
-                Work::Confirming { .. } | Work::Committing { .. } | Work::Checking { .. } => true,
-            };
-            if is_current {
+            if self.0[at].serves_repetition() {
                 self.0[at].is_owed = true;
                 return;
             }
@@ -193,14 +196,17 @@ impl Answers {
         }
         if self.make_room() {
             let work = Work::begin(council, now, request);
-            let _ = self.0.push(Received { from, token, work, is_owed: true });
+            let is_confirmation = matches!(request.kind, LeaderRequest::Confirm { .. });
+            let _ = self.0.push(Received { from, token, work, is_confirmation, is_owed: true });
         }
     }
 
-    /// If there is no room, drops the oldest answered request. Returns whether there is room now.
+    /// If there is no room, drops the oldest answered request. Transfers and changes go last, because a late copy of
+    /// one would be carried out again. Returns whether there is room now.
     fn make_room(&mut self) -> bool {
+        let answered = self.0.iter().enumerate().filter(|(_, it)| !it.is_owed);
         if self.0.is_full()
-            && let Some(at) = self.0.iter().position(|received| !received.is_owed)
+            && let Some((at, _)) = answered.min_by_key(|(_, it)| it.serves_repetition())
         {
             self.0.remove(at);
         }

@@ -215,6 +215,28 @@ fn repeated_change_is_done_once() {
     assert_eq!(constants(&cluster), to);
 }
 
+/// The constants are again those from which the first change has started, so only its token shows that it is done.
+#[test]
+fn late_copy_of_a_change_does_not_undo_the_next_one_after_many_confirmations() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(1_000);
+    let mut receive = |number: u32, kind, expected| {
+        let Node { answers, protocols, .. } = &mut *cluster.hosts[0].node;
+        let (clocks, request) = (protocols.clocks(cluster.now), SentRequest { kind, expected });
+        let token = Token(number.to_le_bytes());
+        answers.handle_request(&mut protocols.council, &clocks, address(2), token, &request);
+        cluster.run(100);
+        constants(&cluster)
+    };
+    let [usual, other] = [Constants::DEFAULT, Constants { drift_ppm: 600, ..Constants::DEFAULT }];
+    assert_eq!(receive(0, LeaderRequest::Change(other), Some(usual)), other);
+    assert_eq!(receive(1, LeaderRequest::Change(usual), Some(other)), usual);
+    for number in 2..100 {
+        receive(number, LeaderRequest::Confirm { for_ms: 0 }, None);
+    }
+    assert_eq!(receive(0, LeaderRequest::Change(other), Some(usual)), usual);
+}
+
 /// A change is done when a quorum has stored it.
 #[test]
 fn leader_without_a_quorum_never_answers_that_a_change_is_done() {
