@@ -237,7 +237,7 @@ fn status_of_an_agent_asks_for_a_vote_while_only_a_mini_has_one() {
     let _mini = Mini::start(&council, &[]);
     eventually("the status says what to do", || {
         let status = stdout(&council.agents[0].client(&["status"]));
-        status.contains("start an agent that may vote").then_some(()).ok_or(status)
+        status.contains("start an agent with --state-dir that may vote").then_some(()).ok_or(status)
     });
 }
 

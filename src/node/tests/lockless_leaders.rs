@@ -153,24 +153,19 @@ fn voter_with_locks_and_a_slow_disk_leads_after_a_founder_without_a_vote() {
     cluster.assert_settles_on(4);
 }
 
-/// Its vote has gone to another member meanwhile. Beside one member, that was the only vote.
+/// Its vote has gone to another member meanwhile.
 #[test]
 fn member_with_locks_gets_its_vote_back_and_leads_again() {
-    for others in [1, 3] {
-        let tags = ["", "locks=no", "locks=no", "locks=no"];
-        let mut cluster = Cluster::founding_with_tags(&tags[..=others]);
-        cluster.hosts.iter_mut().for_each(|host| host.node.set_keeps_record(true));
-        cluster.run(40_000);
-        cluster.stop_and_return(0, 60_000);
-        assert!(!cluster.voters(0).contains(&1));
-        cluster.hosts[others].node.set_keeps_record(true);
-        cluster.assert_settles_on(1);
-    }
+    let mut cluster = Cluster::founding_with_tags(&["", "locks=no", "locks=no", "locks=no"]);
+    cluster.run(40_000);
+    cluster.stop_and_return(0, 60_000);
+    assert_eq!(cluster.voters(0), [2, 3, 4]);
+    cluster.assert_settles_on(1);
 }
 
 /// The council would be lost with that member, which may not be meant to stay.
 #[test]
-fn new_member_with_locks_does_not_get_the_only_vote() {
+fn member_with_locks_does_not_get_the_only_vote() {
     let mut cluster = Cluster::founding_with_tags(&["locks=no", ""]);
     cluster.assert_settles_on(1);
 }

@@ -113,15 +113,13 @@ impl<const N: usize> Review<'_, N> {
         spare: &PossibleVoter,
         is_cut: &dyn Fn(u64) -> bool,
     ) -> Option<&'v PossibleVoter> {
-        let brings_locks = spare.has_locks && !have_locks(voters);
         if let [only] = voters {
-            // A crash of an only voter without a disk ends the council. So may the loss of a member that is not meant
-            // to stay, so locks count only for the one that has handed the vote over.
-            let release = self.protocols.council.record().state.release;
-            let has_handed_over = release.is_some_and(|it| it.holder == spare.voter.id);
-            let is_better = spare.has_disk && !only.has_disk || brings_locks && has_handed_over;
-            return (is_better && self.is_no_worse(spare, only)).then_some(only);
+            // A crash of an only voter without a disk ends the council. Locks are no reason to move that vote: the
+            // member may not be meant to stay, and the council would be lost with it.
+            return (spare.has_disk && !only.has_disk && self.is_no_worse(spare, only))
+                .then_some(only);
         }
+        let brings_locks = spare.has_locks && !have_locks(voters);
         let ranked = self.followers(voters).filter_map(|it| {
             let gain = self.gained_links(voters, it, is_cut);
             let place = spare.place_among(voters, it.voter.id);

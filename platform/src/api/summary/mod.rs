@@ -24,7 +24,8 @@ const LEADER_WITHOUT_LOCKS: &str = "\
 
 /// What to do while no live voter has locks.
 const TO_GET_VOTER_WITH_LOCKS: &str = "\
-start an agent that may vote. If that one gets no vote within a minute, restart the leader with --tag voter=never";
+start an agent with --state-dir that may vote. If that one gets no vote within a minute, restart the leader with \
+--tag voter=never";
 
 /// What to do if the members belong to two councils.
 pub(super) const TO_HAVE_ONE_CLUSTER: &str = "\
