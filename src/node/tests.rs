@@ -231,7 +231,10 @@ impl Cluster {
         let mut rules = mutation::rules();
         if self.first_release.contains(&host) {
             config.protocol_high = 1;
-            rules = rules.and_without(Rule::VoterAtItsAddress).and_without(Rule::TellOfMajority);
+            rules = rules
+                .and_without(Rule::VoterAtItsAddress)
+                .and_without(Rule::TellOfMajority)
+                .and_without(Rule::TimeOfMostFounders);
         }
         node.init(&config, [self.nodes_started as u8; 32], self.nodes_started, self.now).unwrap();
         node.protocols.council.set_rules(rules);
