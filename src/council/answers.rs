@@ -187,7 +187,12 @@ impl Answers {
         token: Token,
         request: &SentRequest,
     ) {
-        if let Some(at) = self.0.iter().position(|it| it.from == from && it.token == token) {
+        let is_confirmation = matches!(request.kind, LeaderRequest::Confirm { .. });
+        // A member that has missed its restore from a snapshot draws the same tokens again, for other requests.
+        let is_same = |it: &Received| {
+            (it.from, it.token, it.is_confirmation) == (from, token, is_confirmation)
+        };
+        if let Some(at) = self.0.iter().position(is_same) {
             if self.0[at].serves_repetition() {
                 self.0[at].is_owed = true;
                 return;
@@ -196,7 +201,6 @@ impl Answers {
         }
         if self.make_room() {
             let work = Work::begin(council, now, request);
-            let is_confirmation = matches!(request.kind, LeaderRequest::Confirm { .. });
             let _ = self.0.push(Received { from, token, work, is_confirmation, is_owed: true });
         }
     }

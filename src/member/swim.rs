@@ -217,6 +217,11 @@ impl<const N: usize> Swim<N> {
     pub(crate) fn draw_token(&mut self) -> Token {
         self.random.draw_token()
     }
+
+    /// Call this if the node may have been restored from a snapshot. It may already have used the next tokens.
+    pub(crate) fn skip_tokens(&mut self, now: Instant) {
+        self.random.skip_tokens(now);
+    }
 }
 
 fn words(entropy: [u8; 32]) -> [u64; 4] {

@@ -114,6 +114,7 @@ impl<const N: usize> Protocols<N> {
     /// A disruption is a pause of unknown length, because the clocks may have stood still.
     pub(super) fn note_disruption(&mut self, now: Instant) {
         self.clock.disrupted_at = now;
+        self.swim.skip_tokens(now);
         self.end_pause(now);
     }
 

@@ -1,7 +1,7 @@
 //! Random choices, and tokens that no other node can guess.
 
 use crate::address::Address;
-use crate::rng::Rng;
+use crate::rng::{Rng, mix};
 use crate::siphash::{last_word, siphash_1_3};
 use crate::time::{Duration, Instant};
 use crate::wire::Token;
@@ -35,8 +35,13 @@ impl Random {
 
     /// Draws a new token that no other node can guess.
     pub(crate) fn draw_token(&mut self) -> Token {
-        self.tokens_drawn += 1;
+        self.tokens_drawn = self.tokens_drawn.wrapping_add(1);
         self.compute_token(&[self.tokens_drawn], last_word(8, 0))
+    }
+
+    /// Goes on with other tokens than those that would come next.
+    pub(crate) fn skip_tokens(&mut self, now: Instant) {
+        self.tokens_drawn = self.tokens_drawn.wrapping_add(mix(now.as_micros()));
     }
 
     /// Computes a token: a hash with the secret. Drawn tokens and tokens of addresses are hashes of inputs of different

@@ -237,6 +237,45 @@ fn late_copy_of_a_change_does_not_undo_the_next_one_after_many_confirmations() {
     assert_eq!(receive(0, LeaderRequest::Change(other), Some(usual)), usual);
 }
 
+/// The leader would answer its next request from memory, and not carry it out.
+#[test]
+fn node_that_was_restored_from_a_snapshot_does_not_repeat_its_tokens() {
+    let [original, restored] = [false, true].map(|is_restored| {
+        let mut cluster = Cluster::founded(0);
+        cluster.run(1_000);
+        let node = &mut cluster.hosts[0].node;
+        if is_restored {
+            node.handle_restore(cluster.now, true);
+        }
+        (0..100).map(|_| node.protocols.swim.draw_token()).collect::<List<_>>()
+    });
+    assert!(restored.iter().all(|token| !original.contains(token)));
+}
+
+/// A member draws the same tokens again if it has not noticed that it was restored from a snapshot.
+#[test]
+fn confirmation_does_not_get_the_answer_to_a_transfer_with_the_same_token() {
+    let mut cluster = Cluster::founded(2);
+    cluster.run(10_000);
+    let mut outcome_of = |kind| {
+        let Node { answers, protocols, .. } = &mut *cluster.hosts[0].node;
+        let (clocks, request) =
+            (protocols.clocks(cluster.now), SentRequest { kind, expected: None });
+        answers.handle_request(
+            &mut protocols.council,
+            &clocks,
+            address(2),
+            Token([7; 4]),
+            &request,
+        );
+        let answer = answers.poll_answer(&mut protocols.council, &clocks);
+        cluster.run(5_000);
+        answer.map(|(.., it)| it.outcome)
+    };
+    outcome_of(LeaderRequest::Transfer { to: crate::council::NOBODY });
+    assert_eq!(outcome_of(LeaderRequest::Confirm { for_ms: 0 }), Some(Outcome::NotLeader));
+}
+
 /// A change is done when a quorum has stored it.
 #[test]
 fn leader_without_a_quorum_never_answers_that_a_change_is_done() {
