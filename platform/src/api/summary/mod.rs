@@ -184,7 +184,7 @@ impl<const N: usize> fmt::Display for Summary<'_, N> {
             f.write_str("; ")?;
             self.write_names(f, &mut members.into_iter())?;
             f.write_str(
-                " have the same node id, so neither votes: kill midge on the copy, keep it down, remove the file \
+                " have the same node id, so neither votes: kill midge on the copy, remove the file \
                  `council` from its state directory, then start it: it gets a new id, and has no vote",
             )?;
         }

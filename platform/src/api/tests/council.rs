@@ -27,7 +27,7 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
                kill all agents of the other one, keep them down, remove the file `council` from their state \
                directories, then start them";
     let ids = format!(
-        "; {name}, {name} have the same node id, so neither votes: kill midge on the copy, keep it down, remove the \
+        "; {name}, {name} have the same node id, so neither votes: kill midge on the copy, remove the \
          file `council` from its state directory, then start it: it gets a new id, and has no vote"
     );
     page.display(&format_args!("no leader: voters {names}{gone}{end}{ids}"));
@@ -180,8 +180,8 @@ fn status_names_members_with_the_same_id() {
     let now = world.now;
     world.app.nodes[2].handle_disruption(now, Some(id(1)));
     world.run_ms(5_000);
-    let text = "; node-1, node-2 have the same node id, so neither votes: kill midge on the copy, keep it down, \
-                remove the file `council` from its state directory, then start it: it gets a new id, and has no vote";
+    let text = "; node-1, node-2 have the same node id, so neither votes: kill midge on the copy, remove \
+                the file `council` from its state directory, then start it: it gets a new id, and has no vote";
     assert!(world.text("/v1/status").contains(text), "{}", world.text("/v1/status"));
     assert!(
         world.request_json("GET /v1/leader").1["trouble"]
