@@ -150,7 +150,7 @@ struct Received {
     from: Address,
     token: Token,
     work: Work,
-    is_confirmation: bool,
+    kind: LeaderRequest,
     /// The member waits for an answer.
     is_owed: bool,
 }
@@ -159,8 +159,9 @@ impl Received {
     /// Whether the work also serves a repeated request. An answer does so with two exceptions: a confirmation has to be
     /// new, and `NotLeader` may be out of date.
     fn serves_repetition(&self) -> bool {
+        let is_confirmation = matches!(self.kind, LeaderRequest::Confirm { .. });
         match self.work {
-            Work::Answered(answer) => !self.is_confirmation && answer.outcome != Outcome::NotLeader,
+            Work::Answered(answer) => !is_confirmation && answer.outcome != Outcome::NotLeader,
             Work::Confirming { .. } | Work::Committing { .. } | Work::Checking { .. } => true,
         }
     }
@@ -187,11 +188,9 @@ impl Answers {
         token: Token,
         request: &SentRequest,
     ) {
-        let is_confirmation = matches!(request.kind, LeaderRequest::Confirm { .. });
+        let kind = request.kind;
         // A member that has missed its restore from a snapshot draws the same tokens again, for other requests.
-        let is_same = |it: &Received| {
-            (it.from, it.token, it.is_confirmation) == (from, token, is_confirmation)
-        };
+        let is_same = |it: &Received| (it.from, it.token, it.kind) == (from, token, kind);
         if let Some(at) = self.0.iter().position(is_same) {
             if self.0[at].serves_repetition() {
                 self.0[at].is_owed = true;
@@ -201,7 +200,7 @@ impl Answers {
         }
         if self.make_room() {
             let work = Work::begin(council, now, request);
-            let _ = self.0.push(Received { from, token, work, is_confirmation, is_owed: true });
+            let _ = self.0.push(Received { from, token, work, kind, is_owed: true });
         }
     }
 

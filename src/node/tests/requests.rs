@@ -235,6 +235,9 @@ fn late_copy_of_a_change_does_not_undo_the_next_one_after_many_confirmations() {
         receive(number, LeaderRequest::Confirm { for_ms: 0 }, None);
     }
     assert_eq!(receive(0, LeaderRequest::Change(other), Some(usual)), usual);
+    // A member that was restored from a snapshot may use the token for another change.
+    let third = Constants { drift_ppm: 700, ..usual };
+    assert_eq!(receive(0, LeaderRequest::Change(third), Some(usual)), third);
 }
 
 /// The leader would answer its next request from memory, and not carry it out.
