@@ -15,18 +15,25 @@ use crate::wire::Token;
 pub(crate) const DISK_CHECK_TIME: Duration = Duration::from_secs(2);
 
 /// A request as it is sent to the leader.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SentRequest {
     pub(crate) kind: LeaderRequest,
-    /// For a change of constants: the constants that the sender has read. `change_constants` compares them with the
-    /// leader's own. `None` = no check.
-    pub(crate) expected: Option<Constants>,
+    /// The version whose constants the sender has read; [`Version::ZERO`] = it still has to read one. `None` = the
+    /// sender wants no version in the answer, and its change does not depend on one.
+    pub(crate) read: Option<Version>,
+}
+
+/// An answer, and the leader's newest version at the time of the answer. The next change can start from that version.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct VersionedAnswer {
+    pub(crate) answer: Answered,
+    pub(crate) version: Version,
 }
 
 /// How far the leader has got with a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Work {
-    Answered(Answered),
+    Answered(VersionedAnswer),
     /// The leader waits until a quorum acknowledges this round of heartbeats. Then it grants a client lease of
     /// `for_ms`.
     Confirming {
@@ -61,8 +68,7 @@ impl Work {
             LeaderRequest::Transfer { to } => {
                 return Self::Checking { to, until: now.mono + DISK_CHECK_TIME };
             }
-            LeaderRequest::Change(to) => match change_constants(council, now, to, request.expected)
-            {
+            LeaderRequest::Change(to) => match change_constants(council, now, to, request.read) {
                 Ok(id) => return Self::Committing { id, before: constants },
                 Err(outcome) => Err(outcome),
             },
@@ -71,7 +77,7 @@ impl Work {
     }
 
     /// The answer, as soon as it is certain.
-    pub(crate) fn answer(&self, council: &mut Council, now: &Now) -> Option<Answered> {
+    pub(crate) fn answer(&self, council: &mut Council, now: &Now) -> Option<VersionedAnswer> {
         let constants = council.record().state.constants;
         match *self {
             Self::Answered(answer) => Some(answer),
@@ -111,27 +117,28 @@ impl Work {
     }
 }
 
-fn answered(council: &Council, done: Result<(), Outcome>, constants: Constants) -> Answered {
-    let outcome = done.err().unwrap_or(Outcome::Done);
-    Answered { outcome, term: council.record().term, constants }
+fn answered(council: &Council, done: Result<(), Outcome>, constants: Constants) -> VersionedAnswer {
+    let (outcome, record) = (done.err().unwrap_or(Outcome::Done), council.record());
+    let answer = Answered { outcome, term: record.term, constants };
+    VersionedAnswer { answer, version: record.state.id }
 }
 
-/// Proposes the constants `to`. If the current constants differ from `from`, the request is outdated, and is refused.
+/// Proposes the constants `to`. If `read` is not the newest version, the request is outdated, and is refused.
 /// There is one exception: if the current constants already equal `to`, the change counts as done, because a former
 /// leader may have made it.
 fn change_constants(
     council: &mut Council,
     now: &Now,
     to: Constants,
-    from: Option<Constants>,
+    read: Option<Version>,
 ) -> Result<Version, Outcome> {
-    let current = council.record().state.constants;
-    let from = from.filter(|_| council.follows(Rule::CompareConstants));
-    let is_outdated = to != current && from.is_some_and(|from| from != current);
+    let (newest, current) = (council.record().state.id, council.record().state.constants);
+    let is_outdated =
+        read.is_some_and(|read| read != newest) && council.follows(Rule::CompareVersions);
     // The election for greater tokens cannot wait for any change.
     let has_to_wait =
         council.delays_client_change(now.mono) || council.term_after_removal(now).is_some();
-    let is_busy = is_outdated || to != current && has_to_wait;
+    let is_busy = to != current && (is_outdated || has_to_wait);
     // The answer is then `Busy`, unless this node cannot make changes at all. To check that, the call proposes the
     // current constants, which changes nothing.
     council.change_constants(now, if is_busy { current } else { to })?;
@@ -150,7 +157,7 @@ struct Received {
     from: Address,
     token: Token,
     work: Work,
-    kind: LeaderRequest,
+    request: SentRequest,
     /// The member waits for an answer.
     is_owed: bool,
 }
@@ -159,9 +166,9 @@ impl Received {
     /// Whether the work also serves a repeated request. An answer does so with two exceptions: a confirmation has to be
     /// new, and `NotLeader` may be out of date.
     fn serves_repetition(&self) -> bool {
-        let is_confirmation = matches!(self.kind, LeaderRequest::Confirm { .. });
+        let is_confirmation = matches!(self.request.kind, LeaderRequest::Confirm { .. });
         match self.work {
-            Work::Answered(answer) => !is_confirmation && answer.outcome != Outcome::NotLeader,
+            Work::Answered(it) => !is_confirmation && it.answer.outcome != Outcome::NotLeader,
             Work::Confirming { .. } | Work::Committing { .. } | Work::Checking { .. } => true,
         }
     }
@@ -186,11 +193,10 @@ impl Answers {
         now: &Now,
         from: Address,
         token: Token,
-        request: &SentRequest,
+        request: SentRequest,
     ) {
-        let kind = request.kind;
         // A member that has missed its restore from a snapshot draws the same tokens again, for other requests.
-        let is_same = |it: &Received| (it.from, it.token, it.kind) == (from, token, kind);
+        let is_same = |it: &Received| (it.from, it.token, it.request) == (from, token, request);
         if let Some(at) = self.0.iter().position(is_same) {
             if self.0[at].serves_repetition() {
                 self.0[at].is_owed = true;
@@ -199,13 +205,13 @@ impl Answers {
             self.0.remove(at);
         }
         if self.make_room() {
-            let work = Work::begin(council, now, request);
-            let _ = self.0.push(Received { from, token, work, kind, is_owed: true });
+            let work = Work::begin(council, now, &request);
+            let _ = self.0.push(Received { from, token, work, request, is_owed: true });
         }
     }
 
     /// If there is no room, drops the oldest answered request. Transfers and changes go last, because a late copy of
-    /// one would be carried out again. Returns whether there is room now.
+    /// a transfer, or of a change without a version, would be carried out again. Returns whether there is room now.
     fn make_room(&mut self) -> bool {
         let answered = self.0.iter().enumerate().filter(|(_, it)| !it.is_owed);
         if self.0.is_full()
@@ -216,16 +222,18 @@ impl Answers {
         !self.0.is_full()
     }
 
+    /// The next answer to send: its receiver, its token, the answer, and its version if the receiver wants that.
     pub(crate) fn poll_answer(
         &mut self,
         council: &mut Council,
         now: &Now,
-    ) -> Option<(Address, Token, Answered)> {
+    ) -> Option<(Address, Token, Answered, Option<Version>)> {
         let mut owed = self.0.iter_mut().filter(|received| received.is_owed);
         owed.find_map(|received| {
             let answer = received.work.answer(council, now)?;
             (received.work, received.is_owed) = (Work::Answered(answer), false);
-            Some((received.from, received.token, answer))
+            let version = received.request.read.map(|_| answer.version);
+            Some((received.from, received.token, answer.answer, version))
         })
     }
 }

@@ -74,8 +74,8 @@ pub enum Rule {
     AwaitSlowVoters,
     /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,
-    /// A leader changes constants only if they are still those that the sender of the request has read.
-    CompareConstants,
+    /// A leader changes constants only if the sender of the request has read the newest version.
+    CompareVersions,
     /// A former leader tells all members that it leads no more, the voters repeat what they know of the leader,
     /// and members in doubt ask for a confirmation.
     RetractLeadership,
@@ -383,6 +383,8 @@ pub enum Rule {
     CommitOwnRemoval,
     /// A member that knows of an end does not store a council that has begun before that end.
     AdoptNoEarlierCouncil,
+    /// A node without a council ignores what a member has said of councils before its last restart.
+    IgnoreEarlierRun,
     /// A voter that stops gives a leader of the first release more time to replace a lost voter.
     StayForOldLeader,
     /// Of the councils that other members remember, a node keeps the latest one.

@@ -5,8 +5,8 @@ use super::voters::note_if_unchosen;
 use super::{Node, founding};
 use crate::address::Address;
 use crate::council::{
-    Announcement, Answered, Append, Body, Exit, FormerCouncil, Inquiry, KnownConstants, Refused,
-    Role, SentRequest, VoterLimits,
+    Announcement, Append, Body, Exit, FormerCouncil, Inquiry, KnownConstants, Refused, Role,
+    SentRequest, VersionedAnswer, VoterLimits,
 };
 use crate::event::Event;
 use crate::member::{FromMember, Receiver, Swim};
@@ -58,6 +58,11 @@ impl<const N: usize> Node<N> {
             now,
         );
         let Some(received) = received else { return Ok(None) };
+        if received.is_of_earlier_run
+            && founding::needs_current_news(&self.protocols, &self.announcements)
+        {
+            return Ok(Some(received));
+        }
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {
                 self.refused_sections = self.refused_sections.wrapping_add(1);
@@ -76,7 +81,10 @@ impl<const N: usize> Node<N> {
     ) -> bool {
         let from = received.sender;
         let beside = |kind| received.sections.of_part(kind..=kind).next();
+        // `Some(None)` = the version is malformed, and so is the request or the answer beside it.
+        let version = || beside(kind::CHANGE_FROM).map(|section| section.change_from());
         match section.kind() {
+            kind::ASK | kind::ANSWER if version() == Some(None) => false,
             kind::BEACON => {
                 let Some(announcement) = section.beacon() else { return false };
                 let (council, cluster) = (&self.protocols.council, announcement.cluster);
@@ -96,30 +104,32 @@ impl<const N: usize> Node<N> {
             kind::CONSTANTS => section.known_constants().is_some(),
             kind::ASK => {
                 let Some((token, kind)) = section.ask() else { return false };
-                let constants = beside(kind::CHANGE_FROM).map(|section| section.change_from());
-                // Malformed constants make the request malformed.
-                if constants == Some(None) {
-                    return false;
-                }
-                let request = SentRequest { kind, expected: constants.flatten() };
+                let request = SentRequest { kind, read: version().flatten() };
                 let clocks = self.protocols.clocks(now);
                 self.answers.handle_request(
                     &mut self.protocols.council,
                     &clocks,
                     from,
                     token,
-                    &request,
+                    request,
                 );
                 true
             }
-            // This section belongs to the request (`ASK`) in the same datagram. The code for `ASK` uses its constants.
+            // The code for `ASK` and `ANSWER` uses this section.
             kind::CHANGE_FROM => section.change_from().is_some(),
             kind::ANSWER => {
                 let Some((token, answer)) = section.answer() else { return false };
                 // The announcement comes first, so this node has handled it already.
                 let added = beside(kind::BEACON).and_then(|section| section.beacon());
                 let is_confirmed = added.is_some_and(|it| self.announcements.handle_added(&it));
-                self.handle_answer(now, (from, token), answer, is_confirmed);
+                // A leader of the first release tells no version.
+                let version = version().flatten().unwrap_or_default();
+                self.handle_answer(
+                    now,
+                    (from, token),
+                    VersionedAnswer { answer, version },
+                    is_confirmed,
+                );
                 true
             }
             kind::INQUIRY => {
@@ -204,9 +214,10 @@ impl<const N: usize> Node<N> {
         &mut self,
         now: Instant,
         (from, token): (Address, Token),
-        answer: Answered,
+        versioned: VersionedAnswer,
         is_confirmed: bool,
     ) {
+        let answer = versioned.answer;
         let Self { protocols, announcements, .. } = self;
         let leads =
             announcements.handle_answer(protocols, now, (from, token), &answer, is_confirmed);
@@ -224,7 +235,7 @@ impl<const N: usize> Node<N> {
             self.end_news.renew(&self.protocols, now, self.announcements.asked_at());
         }
         let next_token = self.protocols.swim.draw_token();
-        if self.requests.handle_answer(now, from, token, answer, next_token) && !is_confirmed {
+        if self.requests.handle_answer(now, from, token, versioned, next_token) && !is_confirmed {
             self.announcements.note_not_leading(now, from);
         }
     }

@@ -6,7 +6,7 @@ use super::announcements::Announcements;
 use super::protocols::Protocols;
 use crate::address::Address;
 pub use crate::council::{Answered, Changes, LeaderRequest, Outcome};
-use crate::council::{Constants, DISK_CHECK_TIME, SentRequest, Work};
+use crate::council::{Constants, DISK_CHECK_TIME, SentRequest, Version, VersionedAnswer, Work};
 use crate::limits::OWN_REQUESTS;
 use crate::time::{Duration, Instant};
 use crate::wire::{Outgoing, Token, leader};
@@ -39,26 +39,27 @@ pub enum Reply {
 pub(super) enum Request {
     /// A request with one step.
     Once(LeaderRequest),
-    /// The node reads the council's constants, changes some, and writes them. If they have changed in between, it tries
-    /// again.
+    /// The node reads the council's constants, changes some, and writes them. If the leader has made another version in
+    /// between, the node tries again.
     Change {
         changes: Changes,
-        /// The constants that were read last; `None` = not read yet.
-        from: Option<Constants>,
+        /// The constants that were read last, and their version; `None` = not read yet.
+        from: Option<(Constants, Version)>,
     },
 }
 
 impl Request {
     fn next_step(&self) -> SentRequest {
         match *self {
-            Self::Once(kind) => SentRequest { kind, expected: None },
+            Self::Once(kind) => SentRequest { kind, read: None },
             // Every answer contains the constants, so a confirmation is enough to read them.
-            Self::Change { from: None, .. } => {
-                SentRequest { kind: LeaderRequest::Confirm { for_ms: 0 }, expected: None }
-            }
-            Self::Change { changes, from: Some(from) } => SentRequest {
+            Self::Change { from: None, .. } => SentRequest {
+                kind: LeaderRequest::Confirm { for_ms: 0 },
+                read: Some(Version::ZERO),
+            },
+            Self::Change { changes, from: Some((from, version)) } => SentRequest {
                 kind: LeaderRequest::Change(changes.apply_to(&from)),
-                expected: Some(from),
+                read: Some(version),
             },
         }
     }
@@ -85,7 +86,14 @@ struct OpenRequest {
 
 impl OpenRequest {
     /// Handles an answer of the leader. `fresh` is the token of the next step, if there is one.
-    fn handle_answer(&mut self, now: Instant, answer: Answered, by: Address, fresh: Token) {
+    fn handle_answer(
+        &mut self,
+        now: Instant,
+        versioned: VersionedAnswer,
+        by: Address,
+        fresh: Token,
+    ) {
+        let VersionedAnswer { answer, version } = versioned;
         self.work = None;
         self.answer = None;
         // The request stays open: some node may lead soon.
@@ -111,10 +119,10 @@ impl OpenRequest {
         let wanted = changes.apply_to(&current);
         let has_to_write = from.is_none() || answer.outcome == Outcome::Busy;
         if has_to_write && wanted.are_valid() {
-            // If the answer is `Busy` although the constants have not changed in between, the leader cannot make a
-            // change at the moment. So the next step waits.
-            let waits = *from == Some(current);
-            if from.replace(current).is_none() {
+            // If the answer is `Busy` although there is no newer version, the leader cannot make a change at the
+            // moment. So the next step waits.
+            let waits = *from == Some((current, version));
+            if from.replace((current, version)).is_none() {
                 self.timeout_at = now + TIMEOUT;
             }
             self.token = fresh;
@@ -237,9 +245,10 @@ impl Requests {
         now: Instant,
         from: Address,
         token: Token,
-        answer: Answered,
+        versioned: VersionedAnswer,
         fresh: Token,
     ) -> bool {
+        let answer = versioned.answer;
         let mut open = self.0.iter_mut().filter(|open| !open.is_done);
         let Some(open) = open.find(|open| open.token == token) else { return false };
         // `NotLeader` has two meanings if `for_ms` is more than half a lease: the other node does not lead, or it
@@ -247,7 +256,7 @@ impl Requests {
         let half_lease_ms = answer.constants.lease_ms / 2;
         let kind = open.request.next_step().kind;
         let is_long = matches!(kind, LeaderRequest::Confirm { for_ms } if for_ms > half_lease_ms);
-        open.handle_answer(now, answer, from, fresh);
+        open.handle_answer(now, versioned, from, fresh);
         answer.outcome == Outcome::NotLeader && !is_long
     }
 
@@ -269,10 +278,10 @@ impl Requests {
             let me = protocols.own_address();
             let leader = announcements.known_leader(protocols, now);
             let Some((to, _)) = leader.filter(|(to, _)| *to != me) else { continue };
-            let SentRequest { kind, expected: from } = open.request.next_step();
+            let SentRequest { kind, read } = open.request.next_step();
             return protocols.swim.start_datagram(&to, out)
                 && leader::encode_ask(open.token, &kind, &mut out.builder)
-                && from.is_none_or(|from| leader::encode_change_from(&from, &mut out.builder));
+                && read.is_none_or(|read| leader::encode_change_from(read, &mut out.builder));
         }
         false
     }

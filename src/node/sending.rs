@@ -80,7 +80,7 @@ impl<const N: usize> Node<N> {
         }
         let clocks = self.protocols.clocks(now);
         let next = self.answers.poll_answer(&mut self.protocols.council, &clocks);
-        let Some((to, token, answer)) = next else { return false };
+        let Some((to, token, answer, version)) = next else { return false };
         // With the answer "done", the announcement says that this leader has not read the founding claim yet.
         let adds = answer.outcome == Outcome::NotLeader || self.end_check_since().is_some();
         let added =
@@ -88,5 +88,6 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.start_datagram(&to, out)
             && added.is_none_or(|it| leader::encode_beacon(&it, &mut out.builder))
             && leader::encode_answer(token, &answer, &mut out.builder)
+            && version.is_none_or(|it| leader::encode_change_from(it, &mut out.builder))
     }
 }

@@ -45,8 +45,8 @@ pub const BEACON: u8 = 38;
 pub const ASK: u8 = 39;
 /// Council: the answer to [`ASK`].
 pub const ANSWER: u8 = 40;
-/// Council: sent with an [`ASK`] that changes the constants. Contains the constants that the sender knows. If these are
-/// outdated, the leader changes nothing.
+/// Council: sent with an [`ASK`] or an [`ANSWER`]. Contains the version from which a change of the constants starts. If
+/// that version is outdated, the leader changes nothing.
 pub const CHANGE_FROM: u8 = 41;
 /// Council: the sender takes part in an inquiry, because a node was elected after an absence.
 pub const INQUIRY: u8 = 42;

@@ -88,7 +88,7 @@ pub(crate) fn vectors() -> Vec<(&'static str, OwnedSection)> {
         ("ask_confirm", ask(LeaderRequest::Confirm { for_ms: 1_500 })),
         ("ask_transfer", ask(LeaderRequest::Transfer { to: C })),
         ("ask_change", ask(LeaderRequest::Change(constants))),
-        ("change_from", OwnedSection::ChangeFrom(Constants::DEFAULT)),
+        ("change_from", OwnedSection::ChangeFrom(version(7, 300))),
         ("inquiry", OwnedSection::Inquiry(INQUIRY)),
         (
             "inquiry_seeking",
@@ -210,7 +210,7 @@ pub(crate) fn arbitrary() -> impl Strategy<Value = OwnedSection> {
                 OwnedSection::Answer(token, Answered { outcome, term, constants })
             }
         ),
-        constants().prop_map(OwnedSection::ChangeFrom),
+        any_version().prop_map(OwnedSection::ChangeFrom),
         (any_announcement(), constants()).prop_map(|(Announcement { id, .. }, constants)| {
             OwnedSection::Constants(KnownConstants { id, constants })
         }),

@@ -2,7 +2,7 @@
 //! without the code of midge, so that the tests notice mistakes in that code.
 
 use midge::Address;
-use midge::council::{self, Body, Constants};
+use midge::council::{self, Body};
 use midge::limits::{BUCKETS, MTU_BYTES};
 use midge::message;
 use midge::node::Announcement;
@@ -67,7 +67,7 @@ pub(crate) enum OwnedSection {
     Announcement(Box<Announcement>),
     Ask([u8; 4], LeaderRequest),
     Answer([u8; 4], Answered),
-    ChangeFrom(Constants),
+    ChangeFrom(council::Version),
     Inquiry(council::Inquiry),
     Ended(council::ToldEnd),
     ClaimCheck(council::ClaimCheck),
@@ -197,7 +197,7 @@ impl OwnedSection {
             Self::Announcement(beacon) => leader::encode_beacon(beacon, builder),
             Self::Ask(token, ask) => leader::encode_ask(Token(*token), ask, builder),
             Self::Answer(token, answer) => leader::encode_answer(Token(*token), answer, builder),
-            Self::ChangeFrom(from) => leader::encode_change_from(from, builder),
+            Self::ChangeFrom(from) => leader::encode_change_from(*from, builder),
             Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
             Self::Ended(told) => leader::encode_ended(told, builder),
             Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),

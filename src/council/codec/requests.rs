@@ -5,9 +5,9 @@ use super::{
     put_constants, put_ids, put_term, put_version, read_constants, read_term, read_version,
 };
 use crate::council::{
-    AnnouncedLeader, Announcement, Answered, AwaitedLeader, ClaimCheck, ClaimStep, Constants,
-    EndedCouncil, Inquiry, KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading,
-    Remarks, Term, ToldEnd, VoterLimits,
+    AnnouncedLeader, Announcement, Answered, AwaitedLeader, ClaimCheck, ClaimStep, EndedCouncil,
+    Inquiry, KnownConstants, LeaderRequest, NOBODY, Outcome, PROMISE_MS_MAX, Reading, Remarks,
+    Term, ToldEnd, Version, VoterLimits,
 };
 use crate::limits::BEACON_ADDRESSES;
 use crate::wire::codec::{Builder, Reader, Token};
@@ -91,11 +91,11 @@ impl PartSection<'_> {
         self.read_as(kind::ANSWER, |r| (r.token(), read_answer(r)))
     }
 
-    /// The constants on which a requested change is based. If the council has other constants when the request arrives,
-    /// the leader refuses the change. `None` if the section has no such constants.
+    /// The version from which a change starts. If the leader has another version when the request arrives, it refuses
+    /// the change. `None` if the section has no such version.
     #[must_use]
-    pub fn change_from(&self) -> Option<Constants> {
-        self.read_as(kind::CHANGE_FROM, read_constants)
+    pub fn change_from(&self) -> Option<Version> {
+        self.read_as(kind::CHANGE_FROM, read_version)
     }
 
     /// What the sender tells of its inquiry; `None` if the section has no inquiry.
@@ -146,7 +146,8 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
         kind::VOTER_LIMITS => drop(read_voter_limits(r)),
         kind::PREDECESSOR => drop(read_ended_council(r)),
-        _ => drop(read_constants(r)),
+        kind::CHANGE_FROM => drop(read_version(r)),
+        _ => drop(read_known_constants(r)),
     }
 }
 
@@ -348,10 +349,10 @@ pub fn encode_answer(Token(token): Token, answer: &Answered, builder: &mut Build
     })
 }
 
-/// Appends the constants on which a requested change is based, or returns `false` if there is no room.
-pub fn encode_change_from(from: &Constants, builder: &mut Builder<'_>) -> bool {
+/// Appends the version from which a change starts, or returns `false` if there is no room.
+pub fn encode_change_from(from: Version, builder: &mut Builder<'_>) -> bool {
     builder.section(kind::CHANGE_FROM, |b| {
-        put_constants(b, from);
+        put_version(b, from);
         true
     })
 }

@@ -16,7 +16,7 @@ fn request(cluster: &mut Cluster, leader: usize, client: Client) -> bool {
     let protocols = &mut cluster.hosts[leader].node.protocols;
     let kind = client(protocols.council.record().state.constants);
     let clocks = protocols.clocks(cluster.now);
-    let work = Work::begin(&mut protocols.council, &clocks, &SentRequest { kind, expected: None });
+    let work = Work::begin(&mut protocols.council, &clocks, &SentRequest { kind, read: None });
     matches!(work, Work::Committing { .. })
 }
 

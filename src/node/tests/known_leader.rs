@@ -1,6 +1,16 @@
 //! Which leader a node names, and when it stops naming that leader.
 
 use super::*;
+use crate::council::VersionedAnswer;
+
+const NOT_LEADER: VersionedAnswer = VersionedAnswer {
+    answer: Answered {
+        outcome: Outcome::NotLeader,
+        term: Term::ZERO,
+        constants: Constants::DEFAULT,
+    },
+    version: Version::ZERO,
+};
 
 impl Cluster {
     /// Three voters, the first of which leads, and host 4, the listener: a member without a vote.
@@ -188,9 +198,7 @@ fn member_that_says_it_does_not_lead_is_no_longer_named() {
     let mut refuse = |by: Address, for_ms| {
         let node = &mut cluster.hosts[listener].node;
         let token = node.ask(now, LeaderRequest::Confirm { for_ms }).unwrap();
-        let (term, constants) = (Term::ZERO, Constants::DEFAULT);
-        let answer = Answered { outcome: Outcome::NotLeader, term, constants };
-        node.handle_answer(now, (by, token), answer, false);
+        node.handle_answer(now, (by, token), NOT_LEADER, false);
         node.leader(now, None).leader
     };
     assert_eq!(refuse(address(2), 100), Some(address(1)), "host 2 never led");
@@ -211,9 +219,7 @@ fn member_sends_no_empty_announcement_after_the_leader_answers_that_it_does_not_
     let mut cluster = Cluster::with_a_listener();
     let (now, node) = (cluster.now, &mut cluster.hosts[3].node);
     let token = node.ask(now, LeaderRequest::Confirm { for_ms: 0 }).unwrap();
-    let (term, constants) = (Term::ZERO, Constants::DEFAULT);
-    let answer = Answered { outcome: Outcome::NotLeader, term, constants };
-    node.handle_answer(now, (address(1), token), answer, false);
+    node.handle_answer(now, (address(1), token), NOT_LEADER, false);
     // This makes an announcement due, as after a change of voters.
     node.announcements.sent = 0;
     let before: List<_> = cluster.hosts.iter().map(|host| host.node.stats()).collect();

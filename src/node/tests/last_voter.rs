@@ -30,7 +30,7 @@ impl Cluster {
     }
 
     /// Starts a node with `voter=never`, and returns its index.
-    fn start_worker(&mut self, host: u8) -> usize {
+    pub(super) fn start_worker(&mut self, host: u8) -> usize {
         let at = self.start(host, None);
         self.hosts[at].node.set_tags(self.now, "voter=never").unwrap();
         at
@@ -173,8 +173,8 @@ fn founder_without_a_vote_learns_of_the_council_from_the_last_voter() {
 #[test]
 fn founder_that_leaves_before_its_first_commit_still_gives_its_council_up() {
     let mut cluster = Cluster::new();
-    (1..=2).for_each(|host| _ = cluster.start(host, None));
-    cluster.hosts[1].node.set_tags(cluster.now, "voter=never").unwrap();
+    cluster.start(1, None);
+    cluster.start_worker(2);
     cluster.run(1_000);
     cluster.hosts[0].write_time = Duration::from_secs(1);
     cluster.hosts[0].node.found(cluster.now, Constants::DEFAULT).unwrap();

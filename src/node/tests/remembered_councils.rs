@@ -451,3 +451,49 @@ fn advice_about_a_recovery_ends_at_a_member_that_allows_it() {
         }
     }
 }
+
+/// An operator stops all nodes, removes their records, and starts them again. Datagrams from before are still on their
+/// way, and arrive when the new nodes know each other.
+#[test]
+fn late_datagrams_of_earlier_runs_do_not_prevent_a_new_cluster() {
+    let list = [1, 2, 3].map(address);
+    for (delay_ms, has_leader) in
+        [100, 1_000, 2_200].into_iter().flat_map(|ms| [(ms, true), (ms, false)])
+    {
+        let mut cluster = Cluster::with_three_voters();
+        if !has_leader {
+            cluster.need_clocks = [1, 2, 3].to_vec();
+            for host in 1..=4 {
+                let disk = cluster.remove(0).disk;
+                cluster.start(host, disk.as_ref());
+            }
+            cluster.need_clocks.clear();
+        }
+        cluster.run(30_000);
+        assert_eq!(cluster.leader().is_some(), has_leader);
+        let old = cluster.hosts[0].node.council().record().cluster;
+        cluster.hosts.iter_mut().for_each(|host| host.node.announcements.sent = 0);
+        cluster.distant = [1, 2, 3].map(|host| (host, Duration::from_secs(10))).to_vec();
+        cluster.run(2_000);
+        cluster.distant.clear();
+        cluster.hosts.clear();
+        let arrival = cluster.now + Duration::from_millis(delay_ms);
+        cluster.travelling.iter_mut().for_each(|(at, ..)| *at = arrival);
+        for host in 1..=3 {
+            let at = cluster.start(host, None);
+            cluster.hosts[at].node.found_with(cluster.now, &list, Constants::DEFAULT).unwrap();
+        }
+        cluster.start_worker(4);
+        cluster.run(30_000);
+        assert!(cluster.leader().is_some(), "{delay_ms} ms, {has_leader}");
+        assert!(cluster.hosts.iter().all(|host| host.node.council().record().cluster != old));
+    }
+}
+
+#[test]
+fn rule_for_datagrams_of_earlier_runs_is_needed() {
+    assert_needed(
+        Rule::IgnoreEarlierRun,
+        late_datagrams_of_earlier_runs_do_not_prevent_a_new_cluster,
+    );
+}

@@ -1,7 +1,7 @@
 //! Requests to the leader, from its own node and from other members.
 
 use super::*;
-use crate::council::{SentRequest, Work};
+use crate::council::{Answers, SentRequest};
 use crate::node::requests::{Answered, Changes};
 
 fn answered(reply: &Reply) -> Option<Answered> {
@@ -15,7 +15,36 @@ fn constants(cluster: &Cluster) -> Constants {
     cluster.hosts[0].node.council().record().state.constants
 }
 
+fn version(cluster: &Cluster) -> Version {
+    cluster.hosts[0].node.council().record().state.id
+}
+
 impl Cluster {
+    /// `hosts[0]` receives a request of host 2. Returns the outcome, if there is one after the next write of the disk.
+    fn receive_request(
+        &mut self,
+        token: u8,
+        kind: LeaderRequest,
+        read: Option<Version>,
+    ) -> Option<Outcome> {
+        let (host, now) = (&mut self.hosts[0], self.now);
+        let clocks = host.node.protocols.clocks(now);
+        let Node { answers, protocols, .. } = &mut *host.node;
+        let request = SentRequest { kind, read };
+        answers.handle_request(
+            &mut protocols.council,
+            &clocks,
+            address(2),
+            Token([token; 4]),
+            request,
+        );
+        host.run_disk(now);
+        let Node { answers, protocols, .. } = &mut *host.node;
+        let answer = answers.poll_answer(&mut protocols.council, &clocks);
+        self.run(100);
+        answer.map(|(_, _, answer, _)| answer.outcome)
+    }
+
     /// The leader, `hosts[0]`, has just lost contact with the other voters. Returns the cluster, and the index of the
     /// only node that the leader still reaches.
     fn with_lone_leader() -> (Self, usize) {
@@ -157,9 +186,12 @@ fn change_succeeds_between_distant_voters() {
 }
 
 #[test]
-fn change_is_lost_if_the_leader_does_not_compare_the_constants() {
+fn change_is_lost_if_the_leader_does_not_compare_the_versions() {
     let test = change_of_a_distant_member_does_not_undo_one_that_was_committed_meanwhile;
-    assert_needed(Rule::CompareConstants, test);
+    assert_needed(Rule::CompareVersions, test);
+    let test =
+        late_copy_of_a_change_does_not_undo_the_next_one_at_a_leader_that_does_not_remember_it;
+    assert_needed(Rule::CompareVersions, test);
 }
 
 #[test]
@@ -195,49 +227,71 @@ fn change_that_does_not_fit_the_current_constants_is_refused() {
 fn repeated_change_is_done_once() {
     let mut cluster = Cluster::founded(0);
     cluster.run(1_000);
-    let from = Constants::DEFAULT;
+    let (from, read) = (Constants::DEFAULT, Some(version(&cluster)));
     let to = Constants { voters: 5, ..from };
-    let change = |cluster: &mut Cluster, to, from| {
-        let clocks = cluster.hosts[0].node.protocols.clocks(cluster.now);
-        let request = SentRequest { kind: LeaderRequest::Change(to), expected: Some(from) };
-        let work = Work::begin(&mut cluster.hosts[0].node.protocols.council, &clocks, &request);
-        cluster.run(10);
-        let clocks = cluster.hosts[0].node.protocols.clocks(cluster.now);
-        work.answer(&mut cluster.hosts[0].node.protocols.council, &clocks).unwrap()
-    };
-    for _ in 0..2 {
-        assert_eq!(change(&mut cluster, to, from).outcome, Outcome::Done);
-        assert_eq!(constants(&cluster), to);
+    for token in 0..2 {
+        let outcome = cluster.receive_request(token, LeaderRequest::Change(to), read);
+        assert_eq!((outcome, constants(&cluster)), (Some(Outcome::Done), to));
     }
     // Another change that starts from the old constants would undo the first one.
-    let other = change(&mut cluster, Constants { drift_ppm: 600, ..from }, from);
-    assert_eq!((other.outcome, other.constants), (Outcome::Busy, to));
+    let other = LeaderRequest::Change(Constants { drift_ppm: 600, ..from });
+    assert_eq!(cluster.receive_request(2, other, read), Some(Outcome::Busy));
     assert_eq!(constants(&cluster), to);
 }
 
-/// The constants are again those from which the first change has started, so only its token shows that it is done.
+/// The constants are again those from which the first change has started, so only its version shows that it is old.
+#[test]
+fn late_copy_of_a_change_does_not_undo_the_next_one_at_a_leader_that_does_not_remember_it() {
+    for restarts in [false, true] {
+        let mut cluster = Cluster::founded(0);
+        cluster.run(1_000);
+        let read = Some(version(&cluster));
+        let first = LeaderRequest::Change(Constants { drift_ppm: 600, ..Constants::DEFAULT });
+        assert_eq!(cluster.receive_request(0, first, read), Some(Outcome::Done));
+        let back = Changes { drift_ppm: Some(Constants::DEFAULT.drift_ppm), ..Changes::default() };
+        assert_eq!(cluster.request_changes(&[(0, back)]), [Some(Outcome::Done)]);
+        if restarts {
+            let disk = cluster.remove(0).disk;
+            cluster.start(1, disk.as_ref());
+            cluster.run(20_000);
+        }
+        cluster.hosts[0].node.answers = Answers::NONE;
+        assert_eq!(cluster.receive_request(0, first, read), Some(Outcome::Busy));
+        assert_eq!(constants(&cluster), Constants::DEFAULT);
+    }
+}
+
+/// A member of the first release sends no version, so only the token shows that its change is done.
 #[test]
 fn late_copy_of_a_change_does_not_undo_the_next_one_after_many_confirmations() {
     let mut cluster = Cluster::founded(0);
     cluster.run(1_000);
-    let mut receive = |number: u32, kind, expected| {
-        let Node { answers, protocols, .. } = &mut *cluster.hosts[0].node;
-        let (clocks, request) = (protocols.clocks(cluster.now), SentRequest { kind, expected });
-        let token = Token(number.to_le_bytes());
-        answers.handle_request(&mut protocols.council, &clocks, address(2), token, &request);
-        cluster.run(100);
+    let mut receive = |token, kind| {
+        cluster.receive_request(token, kind, None);
         constants(&cluster)
     };
     let [usual, other] = [Constants::DEFAULT, Constants { drift_ppm: 600, ..Constants::DEFAULT }];
-    assert_eq!(receive(0, LeaderRequest::Change(other), Some(usual)), other);
-    assert_eq!(receive(1, LeaderRequest::Change(usual), Some(other)), usual);
-    for number in 2..100 {
-        receive(number, LeaderRequest::Confirm { for_ms: 0 }, None);
+    assert_eq!(receive(0, LeaderRequest::Change(other)), other);
+    assert_eq!(receive(1, LeaderRequest::Change(usual)), usual);
+    for token in 2..100 {
+        receive(token, LeaderRequest::Confirm { for_ms: 0 });
     }
-    assert_eq!(receive(0, LeaderRequest::Change(other), Some(usual)), usual);
+    assert_eq!(receive(0, LeaderRequest::Change(other)), usual);
     // A member that was restored from a snapshot may use the token for another change.
     let third = Constants { drift_ppm: 700, ..usual };
-    assert_eq!(receive(0, LeaderRequest::Change(third), Some(usual)), third);
+    assert_eq!(receive(0, LeaderRequest::Change(third)), third);
+}
+
+/// The member has the version from the answer to its question, so its first request for the change is not outdated.
+#[test]
+fn change_takes_two_round_trips_to_the_leader() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.distant = [(4, Duration::from_millis(40))].to_vec();
+    let changes = Changes { drift_ppm: Some(600), ..Changes::default() };
+    let token = cluster.hosts[3].node.change(cluster.now, changes).unwrap();
+    cluster.run(200);
+    let reply = cluster.hosts[3].node.reply(cluster.now, token);
+    assert_eq!(answered(&reply).map(|it| it.outcome), Some(Outcome::Done));
 }
 
 /// The leader would answer its next request from memory, and not carry it out.
@@ -260,23 +314,10 @@ fn node_that_was_restored_from_a_snapshot_does_not_repeat_its_tokens() {
 fn confirmation_does_not_get_the_answer_to_a_transfer_with_the_same_token() {
     let mut cluster = Cluster::founded(2);
     cluster.run(10_000);
-    let mut outcome_of = |kind| {
-        let Node { answers, protocols, .. } = &mut *cluster.hosts[0].node;
-        let (clocks, request) =
-            (protocols.clocks(cluster.now), SentRequest { kind, expected: None });
-        answers.handle_request(
-            &mut protocols.council,
-            &clocks,
-            address(2),
-            Token([7; 4]),
-            &request,
-        );
-        let answer = answers.poll_answer(&mut protocols.council, &clocks);
-        cluster.run(5_000);
-        answer.map(|(.., it)| it.outcome)
-    };
-    outcome_of(LeaderRequest::Transfer { to: crate::council::NOBODY });
-    assert_eq!(outcome_of(LeaderRequest::Confirm { for_ms: 0 }), Some(Outcome::NotLeader));
+    cluster.receive_request(7, LeaderRequest::Transfer { to: crate::council::NOBODY }, None);
+    cluster.run(5_000);
+    let outcome = cluster.receive_request(7, LeaderRequest::Confirm { for_ms: 0 }, None);
+    assert_eq!(outcome, Some(Outcome::NotLeader));
 }
 
 /// A change is done when a quorum has stored it.

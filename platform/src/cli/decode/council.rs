@@ -30,7 +30,7 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("term", answer.term.token());
         constants(output, &answer.constants);
     } else if let Some(from) = section.change_from() {
-        constants(output, &from);
+        numbers(output, "id_term id_seq", &[from.term.token(), from.seq]);
     } else if let Some(known) = section.known_constants() {
         numbers(output, "id_term id_seq", &[known.id.term.token(), known.id.seq]);
         constants(output, &known.constants);

@@ -19,8 +19,8 @@ enum Content {
     Announcement(Box<Announcement>),
     Ask(Token, LeaderRequest),
     Answer(Token, Answered),
-    /// The constants that a change is to replace.
-    ChangeFrom(Constants),
+    /// The version from which a change starts.
+    ChangeFrom(Version),
     Inquiry(Inquiry),
     Ended(ToldEnd),
 }
@@ -67,7 +67,7 @@ fn all() -> Vec<Content> {
         ]
         .map(|ask| Content::Ask(TOKEN, ask)),
     );
-    all.push(Content::ChangeFrom(Constants::DEFAULT));
+    all.extend([Version::ZERO, beacon(1).id].map(Content::ChangeFrom));
     all.extend([true, false].map(|is_asking| {
         let (is_seeking, reads_claim) = (!is_asking, is_asking);
         Content::Inquiry(Inquiry {
@@ -114,7 +114,7 @@ fn encode(content: &Content, builder: &mut Builder<'_>) -> bool {
         Content::Announcement(beacon) => encode_beacon(beacon, builder),
         Content::Ask(token, ask) => encode_ask(*token, ask, builder),
         Content::Answer(token, answer) => encode_answer(*token, answer, builder),
-        Content::ChangeFrom(from) => encode_change_from(from, builder),
+        Content::ChangeFrom(from) => encode_change_from(*from, builder),
         Content::Inquiry(inquiry) => encode_inquiry(inquiry, builder),
         Content::Ended(told) => encode_ended(told, builder),
     }
@@ -221,7 +221,7 @@ fn section_with_invalid_values_is_refused() {
             2,
             "two voters",
         ),
-        (Content::ChangeFrom(Constants::DEFAULT), BODY + 8, 2, "two voters before a change"),
+        (Content::ChangeFrom(Version::ZERO), BODY + 1, 0x80, "a version that is cut off"),
         (answer(Outcome::Done), BODY + 4, 6, "an unknown outcome"),
         (answer(Outcome::Done), BODY + 4 + 1 + 2 + 8, 2, "two voters in an answer"),
     ] {

@@ -125,10 +125,7 @@ fn council_announcements_and_requests_show_all_fields() {
         ("voter-limits, lease_ms 0", ", least_term_secs 1800000000"),
         ("predecessor, cluster 0000000700000000", ", term 7"),
         ("claim-check, cluster 0000000700000000", ", age_ms 5, step answer"),
-        (
-            "change-from, lease_ms 2000",
-            ", longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, voters 0",
-        ),
+        ("change-from, id_term 7", ", id_seq 300"),
     ] {
         assert_eq!(section_text(section), format!("section {section}{fields}"));
     }
