@@ -49,14 +49,12 @@ impl<const N: usize> Review<'_, N> {
     pub(super) fn successor_with_locks(&self) -> Option<u64> {
         let (protocols, transfers, now) = (self.protocols, &self.watch.transfers, self.now);
         let council = &protocols.council;
-        let stays = if council.is_elected_by_transfer() {
-            transfers.unchosen_in != council.record().term
-        } else {
-            // Its last transfer may have failed.
-            transfers.has_just_given_way(now, false)
-        };
+        let by_transfer = council.is_elected_by_transfer();
+        let is_chosen = by_transfer && transfers.unchosen_in != council.record().term;
+        let may_have_failed = !by_transfer && transfers.has_just_given_way(now, false);
         if !refuses_locks(protocols)
-            || stays
+            || is_chosen
+            || may_have_failed
             || protocols.is_any_voter_going()
             || council.claim(&protocols.clocks(now)).is_err()
             || !council.follows(Rule::PreferLeaderWithLocks)

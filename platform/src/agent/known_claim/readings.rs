@@ -53,7 +53,7 @@ impl KnownClaim {
             node.withdraw_inferred_end(self.former_voters.addresses());
         }
         if occasion.is_some() {
-            self.note_first_reading(now, node);
+            self.note_first_claim(now, node);
         }
         self.standing = occasion.map_or(Standing::Fitting, |it| self.apply_entry(now, node, it));
         if self.is_outdated() && occasion == Some(Occasion::Repair) && !has_changed {
@@ -140,7 +140,7 @@ impl KnownClaim {
 
     /// A node may read its first claim for a council only after an outage, when the claim may be a later one. Then the
     /// cluster id or the mark has to tell which claim the council has had.
-    fn note_first_reading<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
+    fn note_first_claim<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let council = node.council();
         let is_in_doubt = || node.end_check_since().is_some() || !node.may_have_leader(now);
         if let Some(claimant) = council.claimant()

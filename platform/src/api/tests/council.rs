@@ -161,12 +161,18 @@ fn status_names_a_member_of_another_council() {
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 0\n"));
 }
 
-/// The advice to start the node again may bring the conflict back.
-#[test]
-fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
+/// Three voters. The third one has just got the id of the second one.
+fn with_shared_id() -> World<Cluster> {
     let mut world = founded(3, 0);
     let now = world.now;
     world.app.nodes[2].handle_disruption(now, Some(id(1)));
+    world
+}
+
+/// The advice to start the node again may bring the conflict back.
+#[test]
+fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
+    let mut world = with_shared_id();
     world.run_ms(1_000);
     let other = world.app.nodes[2].status().own.address;
     let warning = KeptVote::of(&world.app.nodes[1]).expect("it votes").to_string();
@@ -175,10 +181,7 @@ fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
 
 #[test]
 fn status_names_members_with_the_same_id() {
-    let mut world = founded(3, 0);
-    // The third voter gets the id of the second one.
-    let now = world.now;
-    world.app.nodes[2].handle_disruption(now, Some(id(1)));
+    let mut world = with_shared_id();
     world.run_ms(5_000);
     let text = "; node-1, node-2 have the same node id, so neither votes: kill midge on the copy, remove \
                 the file `council` from its state directory, then start it: it gets a new id, and has no vote";
