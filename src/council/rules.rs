@@ -383,8 +383,6 @@ pub enum Rule {
     CommitOwnRemoval,
     /// A member that knows of an end does not store a council that has begun before that end.
     AdoptNoEarlierCouncil,
-    /// A node without a council ignores what a member has said of councils before its last restart.
-    IgnoreEarlierRun,
     /// A voter that stops gives a leader of the first release more time to replace a lost voter.
     StayForOldLeader,
     /// Of the councils that other members remember, a node keeps the latest one.

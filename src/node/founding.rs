@@ -303,18 +303,6 @@ pub(super) fn knows_council<const N: usize>(
     council.has_council() || council.awaits_state() || announcements.latest().is_some()
 }
 
-/// Whether this node ignores what a member has said of councils before its last restart. An operator may have removed
-/// all records to start over, and one late datagram would then keep this node from founding for good. A member that
-/// still remembers its council announces it again.
-pub(super) fn needs_current_news<const N: usize>(
-    protocols: &Protocols<N>,
-    announcements: &Announcements,
-) -> bool {
-    let council = &protocols.council;
-    (!knows_council(protocols, announcements) || council.can_give_up_founding())
-        && council.follows(Rule::IgnoreEarlierRun)
-}
-
 /// Whether this node may found a council with these constants.
 pub(super) fn check<const N: usize>(
     protocols: &Protocols<N>,

@@ -58,11 +58,6 @@ impl<const N: usize> Node<N> {
             now,
         );
         let Some(received) = received else { return Ok(None) };
-        if received.is_of_earlier_run
-            && founding::needs_current_news(&self.protocols, &self.announcements)
-        {
-            return Ok(Some(received));
-        }
         for section in received.sections.of_part(codec::SECTION_TYPES) {
             if !self.handle_section(now, &received, &section) {
                 self.refused_sections = self.refused_sections.wrapping_add(1);

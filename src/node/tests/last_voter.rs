@@ -30,7 +30,7 @@ impl Cluster {
     }
 
     /// Starts a node with `voter=never`, and returns its index.
-    pub(super) fn start_worker(&mut self, host: u8) -> usize {
+    fn start_worker(&mut self, host: u8) -> usize {
         let at = self.start(host, None);
         self.hosts[at].node.set_tags(self.now, "voter=never").unwrap();
         at
