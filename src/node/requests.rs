@@ -15,6 +15,7 @@ use crate::wire::{Outgoing, Token, leader};
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long a node waits for the leader's answer. A change of constants has this time twice: to read and to write them.
+/// If its version has become outdated in between, it has this time once more.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// While the leader waits for slow disks, a node repeats a request for a transfer this many times.
@@ -80,7 +81,7 @@ struct OpenRequest {
     /// the program gets at the timeout.
     answer: Option<(Answered, Address)>,
     is_done: bool,
-    /// How many times the request has begun anew: see [`TRANSFER_REPEATS`].
+    /// How many times the request has begun anew: see [`TIMEOUT`] and [`TRANSFER_REPEATS`].
     repeats: u8,
 }
 
@@ -122,7 +123,10 @@ impl OpenRequest {
             // If the answer is `Busy` although there is no newer version, the leader cannot make a change at the
             // moment. So the next step waits.
             let waits = *from == Some((current, version));
-            if from.replace((current, version)).is_none() {
+            let is_first_write = from.replace((current, version)).is_none();
+            let begins_anew = !is_first_write && !waits && self.repeats == 0;
+            self.repeats += u8::from(begins_anew);
+            if is_first_write || begins_anew {
                 self.timeout_at = now + TIMEOUT;
             }
             self.token = fresh;

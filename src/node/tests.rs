@@ -481,6 +481,10 @@ impl Cluster {
 
     fn ask(&mut self, at: usize, request: LeaderRequest) -> Reply {
         let token = self.hosts[at].node.ask(self.now, request).unwrap();
+        self.await_reply(at, token)
+    }
+
+    fn await_reply(&mut self, at: usize, token: Token) -> Reply {
         loop {
             let reply = self.hosts[at].node.reply(self.now, token);
             if !matches!(reply, Reply::Pending(_)) {

@@ -194,6 +194,19 @@ fn change_is_lost_if_the_leader_does_not_compare_the_versions() {
     assert_needed(Rule::CompareVersions, test);
 }
 
+/// The member asks the former leader, is refused by the new one, and asks again. Each round trip takes 1.1 s.
+#[test]
+fn change_of_a_distant_member_succeeds_although_the_leader_changes_after_the_reading() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.distant = [(4, Duration::from_millis(550))].to_vec();
+    let changes = Changes { drift_ppm: Some(600), ..Changes::default() };
+    let token = cluster.hosts[3].node.change(cluster.now, changes).unwrap();
+    cluster.run(1_500);
+    cluster.transfer_to(1);
+    let reply = cluster.await_reply(3, token);
+    assert_eq!(answered(&reply).map(|it| it.outcome), Some(Outcome::Done));
+}
+
 #[test]
 fn answer_to_a_change_has_the_new_constants() {
     let mut cluster = Cluster::founded(3);
