@@ -123,18 +123,18 @@ fn answered(council: &Council, done: Result<(), Outcome>, constants: Constants) 
     VersionedAnswer { answer, version: record.state.id }
 }
 
-/// Proposes the constants `to`. If `read` is not the newest version, the request is outdated, and is refused.
-/// There is one exception: if the current constants already equal `to`, the change counts as done, because a former
-/// leader may have made it.
+/// Proposes the constants `to`. If they may have changed since the version `read`, the request is outdated, and is
+/// refused. There is one exception: if the current constants already equal `to`, the change counts as done, because a
+/// former leader may have made it.
 fn change_constants(
     council: &mut Council,
     now: &Now,
     to: Constants,
     read: Option<Version>,
 ) -> Result<Version, Outcome> {
-    let (newest, current) = (council.record().state.id, council.record().state.constants);
-    let is_outdated =
-        read.is_some_and(|read| read != newest) && council.follows(Rule::CompareVersions);
+    let current = council.record().state.constants;
+    let is_outdated = read.is_some_and(|read| !council.has_constants_of(read))
+        && council.follows(Rule::CompareVersions);
     // The election for greater tokens cannot wait for any change.
     let has_to_wait =
         council.delays_client_change(now.mono) || council.term_after_removal(now).is_some();

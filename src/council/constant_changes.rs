@@ -1,6 +1,6 @@
 //! Rule 9 of `docs/council.md`: how constants change.
 
-use super::{ChangeError, Constants, Council, Now, Role, Rule, Voter};
+use super::{ChangeError, Constants, Council, Now, Role, Rule, Version, Voter};
 use crate::time::Duration;
 
 /// Rule 9: the shortest lease is this many round trips to the farthest voter. With a shorter lease, a voter might start
@@ -56,6 +56,12 @@ impl Council {
             self.propose(now, &|state| state.constants = to);
         }
         Ok(())
+    }
+
+    /// Whether the constants have not changed since this version. A leader knows that only of versions of its own term.
+    pub(super) fn has_constants_of(&self, version: Version) -> bool {
+        let (since, newest) = (self.leadership.constants_since, self.record.state.id);
+        version == newest || since.term == newest.term && (since..newest).contains(&version)
     }
 
     /// Rule 9: the shortest lease that this leader accepts. Returns `None` if this node does not lead, if no quorum has

@@ -14,7 +14,7 @@ impl Council {
     /// Changes the replicated state, and sends the new version to the voters.
     pub(super) fn propose(&mut self, now: &Now, change: &dyn Fn(&mut State)) {
         let next = self.next_version();
-        let (me, peers) = (self.settings.me, &self.peers);
+        let (me, peers, before) = (self.settings.me, &self.peers, self.record.state.constants);
         self.record.change(|record| {
             change(&mut record.state);
             // The addresses of voters may have changed since the last version.
@@ -23,6 +23,11 @@ impl Council {
             peers.iter().for_each(|peer| configuration.relocate(&peer.voter));
             record.state.id = next;
         });
+        if self.record.state.constants != before
+            || self.leadership.constants_since.term != next.term
+        {
+            self.leadership.constants_since = next;
+        }
         self.leadership.proposed_at = now.mono;
         self.forget_slow_members();
         self.update_peers();

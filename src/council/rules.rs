@@ -74,7 +74,7 @@ pub enum Rule {
     AwaitSlowVoters,
     /// A leader that takes too long for its first commit does not keep voters from elections.
     DoubtLeader,
-    /// A leader changes constants only if the sender of the request has read the newest version.
+    /// A leader changes constants only if they have not changed since the version that the sender has read.
     CompareVersions,
     /// A former leader tells all members that it leads no more, the voters repeat what they know of the leader,
     /// and members in doubt ask for a confirmation.

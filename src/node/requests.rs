@@ -40,8 +40,8 @@ pub enum Reply {
 pub(super) enum Request {
     /// A request with one step.
     Once(LeaderRequest),
-    /// The node reads the council's constants, changes some, and writes them. If the leader has made another version in
-    /// between, the node tries again.
+    /// The node reads the council's constants, changes some, and writes them. If they have changed in between, or another
+    /// leader was elected, the node tries again.
     Change {
         changes: Changes,
         /// The constants that were read last, and their version; `None` = not read yet.
@@ -139,7 +139,10 @@ impl OpenRequest {
         let (outcome, constants) = match answer.outcome {
             // With the wanted changes, the constants would be invalid.
             _ if has_to_write => (Outcome::Constants, current),
-            Outcome::Done => (Outcome::Done, wanted),
+            // A leader of the first release takes what was sent, whatever constants it had before.
+            Outcome::Done => {
+                (Outcome::Done, from.map_or(wanted, |(read, _)| changes.apply_to(&read)))
+            }
             outcome => (outcome, current),
         };
         self.answer = Some((Answered { outcome, constants, ..answer }, by));

@@ -91,8 +91,8 @@ impl PartSection<'_> {
         self.read_as(kind::ANSWER, |r| (r.token(), read_answer(r)))
     }
 
-    /// The version from which a change starts. If the leader has another version when the request arrives, it refuses
-    /// the change. `None` if the section has no such version.
+    /// The version from which a change starts. If the constants may have changed since then, the leader refuses the
+    /// change. `None` if the section has no such version.
     #[must_use]
     pub fn change_from(&self) -> Option<Version> {
         self.read_as(kind::CHANGE_FROM, read_version)

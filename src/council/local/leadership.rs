@@ -83,6 +83,8 @@ pub(crate) struct Leadership {
     pub(crate) client_changes: u8,
     /// When the last change of a client was committed; [`Instant::FAR_FUTURE`] until then.
     pub(crate) client_commit_at: Instant,
+    /// This version, and all that this node has proposed since, have the same constants and the same term.
+    pub(crate) constants_since: Version,
     transfer: Option<Transfer>,
     pub(crate) disk_check: DiskCheck,
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
@@ -122,6 +124,7 @@ impl Leadership {
         wants_step: false,
         client_changes: 0,
         client_commit_at: Instant::ZERO,
+        constants_since: Version::ZERO,
         transfer: None,
         disk_check: DiskCheck::NONE,
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },

@@ -274,6 +274,39 @@ fn late_copy_of_a_change_does_not_undo_the_next_one_at_a_leader_that_does_not_re
     }
 }
 
+/// Otherwise a distant member could change nothing while the fleet grows or shrinks.
+#[test]
+fn change_is_not_outdated_by_a_change_of_the_voters() {
+    let mut cluster = Cluster::founded(0);
+    cluster.run(1_000);
+    let read = version(&cluster);
+    (2..=3).for_each(|host| _ = cluster.start(host, None));
+    cluster.run(10_000);
+    assert!(version(&cluster) > read);
+    let to = Constants { drift_ppm: 600, ..Constants::DEFAULT };
+    cluster.receive_request(0, LeaderRequest::Change(to), Some(read));
+    assert_eq!(constants(&cluster), to);
+}
+
+/// Such a leader compares no versions, so it undoes the other change. The answer has to show that.
+#[test]
+fn answer_has_the_constants_that_a_leader_of_the_first_release_has_taken() {
+    let mut cluster = Cluster::with_a_listener();
+    cluster.hosts[0]
+        .node
+        .protocols
+        .council
+        .set_rules(mutation::rules().and_without(Rule::CompareVersions));
+    cluster.distant = [(4, Duration::from_millis(40))].to_vec();
+    let none = Changes::default();
+    let token = cluster.hosts[3].node.change(cluster.now, Changes { drift_ppm: Some(600), ..none });
+    cluster.run(60);
+    cluster.hosts[0].node.change(cluster.now, Changes { heartbeat_ms: Some(400), ..none }).unwrap();
+    let reply = cluster.await_reply(3, token.unwrap());
+    assert_eq!(constants(&cluster), Constants { drift_ppm: 600, ..Constants::DEFAULT });
+    assert_eq!(answered(&reply).map(|it| it.constants), Some(constants(&cluster)));
+}
+
 /// A member of the first release sends no version, so only the token shows that its change is done.
 #[test]
 fn late_copy_of_a_change_does_not_undo_the_next_one_after_many_confirmations() {
