@@ -216,7 +216,8 @@ impl<const N: usize> Api<'_, N> {
         match endpoint.access {
             Take => self.locks.abandon(self.now, ConnectionId::from_number(cursor.at)),
             Receive => self.abandon_next_message(request, cursor),
-            Read if matches!(endpoint.path, "/v1/leader" | "/v1/config") => {
+            // A change that went on could undo the next one of the same operator.
+            Read | Change if matches!(endpoint.path, "/v1/leader" | "/v1/config") => {
                 self.node.cancel(token_in(cursor))
             }
             Ask => self.abandon_list_keys(cursor),

@@ -216,6 +216,17 @@ fn every_node_can_show_and_change_the_constants() {
     assert!(text.starts_with("lease_ms      2000\npromise_ms    3000\n"), "{text}");
 }
 
+/// The operator may set the right value next. A request that went on would undo that.
+#[test]
+fn change_ends_when_its_client_has_gone() {
+    let mut world = founded(3, 1);
+    let client = world.ask(b"POST /v1/config?drift_ppm=100 HTTP/1.1\r\nHost: x\r\n\r\n");
+    drop(client);
+    world.settle();
+    world.run_ms(2_000);
+    assert_eq!(world.request_json("GET /v1/config").1["drift_ppm"], 500);
+}
+
 #[test]
 fn member_without_a_vote_asks_the_leader_for_the_constants() {
     let mut cluster = started(4);
