@@ -135,7 +135,7 @@ pub const SHARED_IDS: usize = 4;
 pub const SERVED_REQUESTS: usize = 32;
 
 /// A leader remembers this many of its last heartbeats. The acknowledgement of an earlier one does not extend the
-/// lease. A leader that proposes nothing sends at most this many heartbeats during one lease.
+/// lease. A leader that proposes nothing sends at most this many heartbeats after the last acknowledged one.
 pub const HEARTBEATS: usize = 64;
 
 /// Keys of a node. A cluster needs two while it changes its key.

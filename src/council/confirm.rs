@@ -6,8 +6,9 @@
 //! heartbeat, whatever the clocks say. `docs/council-safety.md` has the whole argument.
 
 use super::replicated::HEARTBEATS_A_LEASE;
-use super::{Council, NoClaim, Now, Role, Round, Rule};
+use super::{Constants, Council, NoClaim, Now, Role, Round, Rule};
 use crate::limits::HEARTBEATS;
+use crate::time::{Duration, Instant};
 
 /// Requests can start this many heartbeats without a wait, and [`ROUNDS_A_LEASE`] more in each lease.
 const ROUNDS_AT_ONCE: u32 = 8;
@@ -16,9 +17,13 @@ const ROUNDS_A_LEASE: u32 = 24;
 // acknowledgement of a forgotten one does not extend the lease.
 const _: () = assert!(HEARTBEATS_A_LEASE + ROUNDS_AT_ONCE + ROUNDS_A_LEASE <= HEARTBEATS as u32);
 
+/// While a quorum answers, a round waits for at most this long. A request has little time, however long the lease is.
+const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+
 impl Council {
     /// Starts a round of heartbeats for a request that has just arrived. After many rounds in a short time, the next
-    /// round waits for up to a 24th of a lease. Requests that arrive during this wait share the round.
+    /// round waits for up to a 24th of a lease, and for at most 250 ms while a quorum answers. Requests that arrive
+    /// during this wait share the round.
     ///
     /// # Errors
     /// [`NoClaim`] tells why this node does not claim to lead.
@@ -31,8 +36,12 @@ impl Council {
         }
         // This is the number of the next heartbeat, so acknowledgements of earlier heartbeats do not count.
         let round = Round { term, number: self.leadership.lease.last_heartbeat() + 1 };
-        let pause = self.record.state.constants.lease().scale(1, ROUNDS_A_LEASE);
-        let at = self.leadership.next_round_at(now.mono, pause, ROUNDS_AT_ONCE);
+        let mut pause = self.record.state.constants.lease().scale(1, ROUNDS_A_LEASE);
+        let mut at = self.leadership.next_round_at(now.mono, pause, ROUNDS_AT_ONCE);
+        if at > now.mono + LONGEST_PAUSE && self.may_send_extra_heartbeat() {
+            // An extra heartbeat does not delay the later rounds.
+            (at, pause) = (now.mono + LONGEST_PAUSE, Duration::ZERO);
+        }
         // A heartbeat that is already due by `at` also serves this round. A leader that is the only voter needs none.
         if at < self.leadership.heartbeat_at() && !self.is_acknowledged(round) {
             self.leadership.schedule_round(at, pause);
@@ -41,6 +50,22 @@ impl Council {
             }
         }
         Ok(round)
+    }
+
+    /// Lets a leader send its next heartbeat within a second, however long the lease is. A voter that has restarted
+    /// needs one to name the leader, and a voter that leaves says so in its acknowledgement.
+    pub(crate) fn hasten_heartbeat(&mut self, now: Instant) {
+        if self.may_send_extra_heartbeat() {
+            self.leadership.send_heartbeat_by(now + Constants::LONGEST_RESEND_INTERVAL);
+        }
+    }
+
+    /// Whether this node leads, and a quorum has acknowledged one of its last heartbeats. Then it no longer needs the
+    /// earlier ones, so further heartbeats may take their places.
+    fn may_send_extra_heartbeat(&self) -> bool {
+        let next = self.leadership.lease.last_heartbeat() + 1;
+        let number = next.saturating_sub(ROUNDS_AT_ONCE.into());
+        self.is_acknowledged(Round { term: self.record.term, number })
     }
 
     /// Whether this node still leads in the term of this round.

@@ -101,13 +101,20 @@ impl<const N: usize> Node<N> {
         members.iter().for_each(|address| swim.request_details(*address));
     }
 
-    /// Call this after each datagram. A voter of the first release may leave without telling the leader, and exit right
-    /// after the members know. Then the next one may leave.
-    pub(super) fn handle_left_voter(&mut self, now: Instant) {
-        let Protocols { council, swim, .. } = &self.protocols;
-        let mut voters = council.record().state.configuration.voters();
-        if council.role() == Role::Leader && voters.any(|it| swim.has_member_left(it.address)) {
+    /// Call this after each datagram, which may tell a leader that a voter leaves, or has left.
+    pub(super) fn handle_leaving_voters(&mut self, now: Instant) {
+        let Protocols { council, swim, .. } = &mut self.protocols;
+        if council.role() != Role::Leader {
+            return;
+        }
+        let voters = || council.record().state.configuration.voters();
+        // A voter of the first release may leave without telling the leader, and exit right after the members know.
+        // Then the next one may leave.
+        if voters().any(|it| swim.has_member_left(it.address)) {
             self.tasks.schedule_soon(now);
+        }
+        if voters().any(|it| swim.condition(it.address).is_leaving() && is_live(swim, it)) {
+            council.hasten_heartbeat(now);
         }
     }
 

@@ -51,7 +51,7 @@ impl<const N: usize> Node<N> {
         let received = received.inspect_err(|why| self.answer_rejected(now, from, bytes, *why))?;
         self.handle_introduction(now);
         self.handle_stop(now);
-        self.handle_left_voter(now);
+        self.handle_leaving_voters(now);
         self.protocols.links.handle_answers(
             &mut self.protocols.council,
             &mut self.protocols.swim,
@@ -322,6 +322,10 @@ impl<const N: usize> Node<N> {
         if let Some(member) = introduced {
             self.announcements.handle_introduction(&self.protocols, now, member);
             self.end_news.note_member(now, member);
+            let council = &mut self.protocols.council;
+            if council.record().state.configuration.voters().any(|it| it.address == member) {
+                council.hasten_heartbeat(now);
+            }
             self.predecessor_news.note_member(&self.protocols, now, member);
         }
         let is_shared = self.id_conflicts.check(&mut self.protocols, now, introduced);

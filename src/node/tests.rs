@@ -43,6 +43,7 @@ mod late_marks;
 mod late_readings;
 mod leases_elsewhere;
 mod lockless_leaders;
+mod long_leases;
 mod lost_recoveries;
 mod lost_voters;
 mod lost_votes;

@@ -176,6 +176,10 @@ impl Leadership {
         self.heartbeat_at
     }
 
+    pub(crate) fn send_heartbeat_by(&mut self, at: Instant) {
+        self.heartbeat_at = self.heartbeat_at.min(at);
+    }
+
     pub(crate) const fn last_heartbeat(&self) -> u64 {
         self.last_heartbeat
     }

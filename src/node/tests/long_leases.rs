@@ -1,0 +1,67 @@
+//! With a long lease, heartbeats are far apart. Requests, restarts and leaves must not have to wait for the next one.
+
+use super::*;
+use crate::limits::HEARTBEATS;
+
+const LONG: Constants = Constants {
+    lease_ms: 600_000,
+    promise_ms: 600_000,
+    heartbeat_ms: 150_000,
+    ..Constants::DEFAULT
+};
+const CONFIRM: LeaderRequest = LeaderRequest::Confirm { for_ms: 0 };
+
+/// Host 1 leads three voters, and has just sent a heartbeat.
+fn with_long_lease() -> Cluster {
+    let mut cluster = Cluster::founded_with(LONG, 2);
+    cluster.run(400_000);
+    assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
+    cluster.ask(0, CONFIRM);
+    cluster
+}
+
+#[test]
+fn leader_with_a_long_lease_confirms_many_requests_in_time() {
+    let mut cluster = with_long_lease();
+    for count in 0..3 * HEARTBEATS {
+        let reply = cluster.ask(count % 3, CONFIRM);
+        assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done), "{count}");
+    }
+}
+
+/// The leader has to remember the last heartbeat that a quorum has acknowledged.
+#[test]
+fn requests_to_a_leader_without_a_quorum_start_fewer_heartbeats_than_it_remembers() {
+    let mut cluster = with_long_lease();
+    (0..20).for_each(|_| _ = cluster.ask(0, CONFIRM));
+    let next_number = |cluster: &mut Cluster| {
+        let protocols = &mut cluster.hosts[0].node.protocols;
+        let clocks = protocols.clocks(cluster.now);
+        protocols.council.start_round(&clocks).unwrap().number
+    };
+    let first = next_number(&mut cluster);
+    cluster.hosts[0].cut = true;
+    for _ in 0..400 {
+        let number = next_number(&mut cluster);
+        assert!(number - first < HEARTBEATS as u64, "{number} after {first}");
+        cluster.run(250);
+    }
+}
+
+#[test]
+fn restarted_voter_names_the_leader_before_the_next_regular_heartbeat() {
+    let mut cluster = with_long_lease();
+    let disk = cluster.remove(2).disk;
+    let voter = cluster.start(3, disk.as_ref());
+    cluster.run(2_000);
+    assert_eq!(cluster.named_by(voter), Some(address(1)));
+}
+
+#[test]
+fn follower_leaves_before_the_next_regular_heartbeat() {
+    let mut cluster = with_long_lease();
+    cluster.hosts[2].node.leave(cluster.now);
+    cluster.run(5_000);
+    assert!(cluster.hosts[2].node.has_left());
+    assert!(!cluster.voters(0).contains(&3));
+}
