@@ -60,8 +60,8 @@ impl Council {
         }
     }
 
-    /// Whether this node leads, and a quorum has acknowledged one of its last heartbeats. Then it no longer needs the
-    /// earlier ones, so further heartbeats may take their places.
+    /// Whether this node leads, and a quorum has acknowledged one of its last heartbeats. Then its lease does not
+    /// rest on the earlier ones, so further heartbeats may take their places.
     fn may_send_extra_heartbeat(&self) -> bool {
         let next = self.leadership.lease.last_heartbeat() + 1;
         let number = next.saturating_sub(ROUNDS_AT_ONCE.into());

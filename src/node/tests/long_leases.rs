@@ -49,6 +49,28 @@ fn requests_to_a_leader_without_a_quorum_start_fewer_heartbeats_than_it_remember
 }
 
 #[test]
+fn leader_confirms_in_time_although_a_heartbeat_is_lost() {
+    let mut cluster = with_long_lease();
+    cluster.hosts[0].cut = true;
+    let token = cluster.hosts[0].node.ask(cluster.now, CONFIRM).unwrap();
+    cluster.run(100);
+    cluster.hosts[0].cut = false;
+    let reply = cluster.await_reply(0, token);
+    assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done), "{reply:?}");
+}
+
+/// The leader forgets the last heartbeat that the voter has acknowledged, and with it the round trip.
+#[test]
+fn lease_can_be_lowered_after_a_voter_has_missed_many_confirmations() {
+    let mut cluster = with_long_lease();
+    cluster.remove(2);
+    (0..2 * HEARTBEATS).for_each(|_| _ = cluster.ask(0, CONFIRM));
+    let reply = cluster
+        .ask(0, LeaderRequest::Change(Constants { lease_ms: 2_000, heartbeat_ms: 500, ..LONG }));
+    assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done), "{reply:?}");
+}
+
+#[test]
 fn restarted_voter_names_the_leader_before_the_next_regular_heartbeat() {
     let mut cluster = with_long_lease();
     let disk = cluster.remove(2).disk;
