@@ -84,16 +84,11 @@ impl Work {
             Self::Confirming { round, .. } if !council.is_open(round) => {
                 Some(answered(council, Err(Outcome::NotLeader), constants))
             }
-            Self::Confirming { round, .. } if !council.is_acknowledged(round) => {
-                // The heartbeat may be lost.
-                council.hasten_heartbeat(now.mono);
-                None
-            }
-            Self::Confirming { for_ms, .. } => {
+            Self::Confirming { for_ms, round } => council.is_acknowledged(round).then(|| {
                 let granted =
                     council.grant_client_lease(now, for_ms).map(drop).ok_or(Outcome::NotLeader);
-                Some(answered(council, granted, constants))
-            }
+                answered(council, granted, constants)
+            }),
             Self::Checking { to, until } => {
                 let prepared = if council.delays_client_transfer(now.mono) {
                     Ok(None)

@@ -68,7 +68,7 @@ impl Council {
     /// answered lately, or if this node requires a bounded clock and has none.
     #[must_use]
     pub fn shortest_lease(&self, now: &Now) -> Option<Duration> {
-        let is_answering = |id| self.is_answering(now.mono, id) && !self.misses_all_heartbeats(id);
+        let is_answering = |id| self.is_answering(now.mono, id);
         if self.role != Role::Leader || !self.has_quorum(&is_answering) {
             return None;
         }
@@ -86,12 +86,5 @@ impl Council {
         let is_unknown =
             for_clocks > Duration::ZERO && state.configuration.voters().any(is_unheard);
         Some(for_network.max(if is_unknown { state.constants.lease() } else { for_clocks }))
-    }
-
-    /// Whether this voter has acknowledged only heartbeats that this leader no longer remembers. With a long lease, that
-    /// can happen long before the voter counts as silent.
-    fn misses_all_heartbeats(&self, id: u64) -> bool {
-        let lease = &self.leadership.lease;
-        self.peers.get(id).is_some_and(|it| it.number != 0 && lease.sent_at(it.number).is_none())
     }
 }

@@ -93,14 +93,13 @@ impl Council {
             && !target.len().is_multiple_of(2)
     }
 
-    /// How long the node `id` took to answer the newest heartbeat that it has acknowledged. `None` if this leader
-    /// remembers no such heartbeat.
+    /// How long the node `id` took to answer the newest heartbeat that it has acknowledged. `None` if there is no
+    /// such heartbeat, or if this leader had already forgotten it.
     pub(crate) fn round_trip(&self, id: u64) -> Option<Duration> {
         if id == self.settings.me.id {
             return Some(Duration::ZERO);
         }
-        let peer = self.peers.get(id)?;
-        Some(peer.heard_at.since(self.leadership.lease.sent_at(peer.number)?))
+        self.peers.get(id)?.round_trip
     }
 
     /// Rule 7: whether a learner is near enough to become a voter. A node that becomes the only voter may be anywhere.

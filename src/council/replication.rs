@@ -226,7 +226,8 @@ impl Council {
             if self.follows(Rule::AckOfNumber) { ack.number } else { lease.last_heartbeat() };
         let promised = self.acknowledged_end(number);
         self.measure_write(now.mono, message.from.id, ack.id);
-        if self.peers.receive_ack(now.mono, message.from.id, ack, promised) {
+        let sent_at = self.leadership.lease.sent_at(ack.number);
+        if self.peers.receive_ack(now.mono, message.from.id, ack, sent_at, promised) {
             self.advance_commit(now);
             // The inquiry may have delayed this step.
             self.advance_joint_configuration(now);

@@ -34,6 +34,8 @@ pub(crate) struct Peer {
     pub(crate) failed_check_at: Instant,
     /// The number of the newest heartbeat of this term that it has acknowledged; 0 = none.
     pub(crate) number: u64,
+    /// The last round trip that this leader has measured. It lasts longer than the leader's memory of that heartbeat.
+    pub(crate) round_trip: Option<Duration>,
     /// The version of its replicated state, as it last told this node.
     pub(crate) accepted: Version,
     /// The latest lease end that it has acknowledged in this term, in true time and in monotonic time.
@@ -106,6 +108,7 @@ impl Peer {
             is_linked: false,
             failed_check_at: Instant::ZERO,
             number: 0,
+            round_trip: None,
             accepted: Version::ZERO,
             lease_end: LeaseEnd::NONE,
             records_true_time: false,
@@ -373,12 +376,14 @@ impl Peers {
         now: Instant,
         id: u64,
         ack: &Ack,
+        sent_at: Option<Instant>,
         promised: Option<LeaseEnd>,
     ) -> bool {
         let Some(peer) = self.get_mut(id) else { return false };
         // A late or repeated acknowledgement does not show that the peer still answers.
         if ack.number > peer.number {
             peer.heard_at = now;
+            peer.round_trip = sent_at.map(|at| now.since(at));
         }
         // The acknowledgement of an earlier heartbeat may be out of date.
         if ack.number >= peer.number {

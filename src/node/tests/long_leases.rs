@@ -52,22 +52,28 @@ fn requests_to_a_leader_without_a_quorum_start_fewer_heartbeats_than_it_remember
 fn leader_confirms_in_time_although_a_heartbeat_is_lost() {
     let mut cluster = with_long_lease();
     cluster.hosts[0].cut = true;
-    let token = cluster.hosts[0].node.ask(cluster.now, CONFIRM).unwrap();
-    cluster.run(100);
+    let round = cluster.hosts[0].node.confirm(cluster.now, None).unwrap();
+    cluster.run(500);
     cluster.hosts[0].cut = false;
-    let reply = cluster.await_reply(0, token);
-    assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done), "{reply:?}");
+    assert!(!cluster.hosts[0].node.is_confirmed(round));
+    cluster.run(1_000);
+    assert!(cluster.hosts[0].node.is_confirmed(round));
 }
 
-/// The leader forgets the last heartbeat that the voter has acknowledged, and with it the round trip.
+/// The leader forgets the last heartbeat that the voter has acknowledged, but must not forget the round trip.
 #[test]
-fn lease_can_be_lowered_after_a_voter_has_missed_many_confirmations() {
+fn lease_still_has_to_fit_a_voter_that_has_missed_many_confirmations() {
     let mut cluster = with_long_lease();
+    cluster.distant = [(3, Duration::from_millis(120))].to_vec();
+    cluster.ask(0, CONFIRM);
+    cluster.run(500);
     cluster.remove(2);
     (0..2 * HEARTBEATS).for_each(|_| _ = cluster.ask(0, CONFIRM));
-    let reply = cluster
-        .ask(0, LeaderRequest::Change(Constants { lease_ms: 2_000, heartbeat_ms: 500, ..LONG }));
-    assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == Outcome::Done), "{reply:?}");
+    for (lease_ms, outcome) in [(200, Outcome::Constants), (2_000, Outcome::Done)] {
+        let lower = Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..LONG };
+        let reply = cluster.ask(0, LeaderRequest::Change(lower));
+        assert!(matches!(reply, Reply::Answered(it, _) if it.outcome == outcome), "{reply:?}");
+    }
 }
 
 #[test]
