@@ -36,7 +36,6 @@ impl Council {
         }
         // This is the number of the next heartbeat, so acknowledgements of earlier heartbeats do not count.
         let round = Round { term, number: self.leadership.lease.last_heartbeat() + 1 };
-        self.leadership.requested_round = round;
         let mut pause = self.record.state.constants.lease().scale(1, ROUNDS_A_LEASE);
         let mut at = self.leadership.next_round_at(now.mono, pause, ROUNDS_AT_ONCE);
         if at > now.mono + LONGEST_PAUSE && self.may_send_extra_heartbeat() {
@@ -58,14 +57,6 @@ impl Council {
     pub(crate) fn hasten_heartbeat(&mut self, now: Instant) {
         if self.may_send_extra_heartbeat() {
             self.leadership.send_heartbeat_by(now + Constants::LONGEST_RESEND_INTERVAL);
-        }
-    }
-
-    /// Call this after each heartbeat. If a request waits for it, its loss must not delay the answer for long.
-    pub(super) fn follow_up_round(&mut self, now: Instant) {
-        let round = self.leadership.requested_round;
-        if self.is_open(round) && !self.is_acknowledged(round) {
-            self.hasten_heartbeat(now);
         }
     }
 

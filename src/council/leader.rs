@@ -29,7 +29,6 @@ impl Council {
         self.extend_lease(now);
         let pause = self.pause_between_heartbeats();
         self.leadership.note_heartbeat(now.mono, pause, &self.record.state.constants);
-        self.follow_up_round(now.mono);
     }
 
     /// Notes what follows if this node has a lease. If it leads for certain, it has not been away.

@@ -78,7 +78,7 @@ impl LeaseEnd {
 
 /// A heartbeat of a leader, with its acknowledgements. The round is complete when a quorum has acknowledged this
 /// heartbeat, or a later one of the same term.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Round {
     /// The term.
     pub term: Term,

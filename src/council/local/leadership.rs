@@ -1,6 +1,6 @@
 //! The state of a leader: its lease, its timers, and to whom it transfers its leadership.
 
-use crate::council::lease::{Lease, Round};
+use crate::council::lease::Lease;
 use crate::council::promise::Promise;
 use crate::council::replicated::Constants;
 use crate::council::term::{Term, Version};
@@ -85,8 +85,6 @@ pub(crate) struct Leadership {
     pub(crate) client_commit_at: Instant,
     /// This version, and all that this node has proposed since, have the same constants and the same term.
     pub(crate) constants_since: Version,
-    /// The newest round that a request has started.
-    pub(crate) requested_round: Round,
     transfer: Option<Transfer>,
     pub(crate) disk_check: DiskCheck,
     /// It counts only while `is_checking_end`. An `Option<EndCheck>` would have a byte that is not zero in
@@ -127,7 +125,6 @@ impl Leadership {
         client_changes: 0,
         client_commit_at: Instant::ZERO,
         constants_since: Version::ZERO,
-        requested_round: Round { term: Term::ZERO, number: 0 },
         transfer: None,
         disk_check: DiskCheck::NONE,
         end_check: EndCheck { until: Instant::ZERO, delays_wait: false },

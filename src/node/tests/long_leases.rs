@@ -48,18 +48,6 @@ fn requests_to_a_leader_without_a_quorum_start_fewer_heartbeats_than_it_remember
     }
 }
 
-#[test]
-fn leader_confirms_in_time_although_a_heartbeat_is_lost() {
-    let mut cluster = with_long_lease();
-    cluster.hosts[0].cut = true;
-    let round = cluster.hosts[0].node.confirm(cluster.now, None).unwrap();
-    cluster.run(500);
-    cluster.hosts[0].cut = false;
-    assert!(!cluster.hosts[0].node.is_confirmed(round));
-    cluster.run(1_000);
-    assert!(cluster.hosts[0].node.is_confirmed(round));
-}
-
 /// The leader forgets the last heartbeat that the voter has acknowledged, but must not forget the round trip.
 #[test]
 fn lease_still_has_to_fit_a_voter_that_has_missed_many_confirmations() {
