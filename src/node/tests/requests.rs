@@ -20,13 +20,23 @@ fn version(cluster: &Cluster) -> Version {
 }
 
 impl Cluster {
-    /// `hosts[0]` receives a request of host 2. Returns the outcome, if there is one after the next write of the disk.
+    /// The outcome of [`answer_request`](Self::answer_request).
     fn receive_request(
         &mut self,
         token: u8,
         kind: LeaderRequest,
         read: Option<Version>,
     ) -> Option<Outcome> {
+        self.answer_request(token, kind, read).map(|answer| answer.outcome)
+    }
+
+    /// `hosts[0]` receives a request of host 2. Returns the answer, if there is one after the next write of the disk.
+    fn answer_request(
+        &mut self,
+        token: u8,
+        kind: LeaderRequest,
+        read: Option<Version>,
+    ) -> Option<Answered> {
         let (host, now) = (&mut self.hosts[0], self.now);
         let clocks = host.node.protocols.clocks(now);
         let Node { answers, protocols, .. } = &mut *host.node;
@@ -42,7 +52,7 @@ impl Cluster {
         let Node { answers, protocols, .. } = &mut *host.node;
         let answer = answers.poll_answer(&mut protocols.council, &clocks);
         self.run(100);
-        answer.map(|(_, _, answer, _)| answer.outcome)
+        answer.map(|(_, _, answer, _)| answer)
     }
 
     /// The leader, `hosts[0]`, has just lost contact with the other voters. Returns the cluster, and the index of the
@@ -248,7 +258,8 @@ fn repeated_change_is_done_once() {
     }
     // Another change that starts from the old constants would undo the first one.
     let other = LeaderRequest::Change(Constants { drift_ppm: 600, ..from });
-    assert_eq!(cluster.receive_request(2, other, read), Some(Outcome::Busy));
+    let other = cluster.answer_request(2, other, read).unwrap();
+    assert_eq!((other.outcome, other.constants), (Outcome::Busy, to));
     assert_eq!(constants(&cluster), to);
 }
 
