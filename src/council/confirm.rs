@@ -64,8 +64,7 @@ impl Council {
     /// rest on the earlier ones, so further heartbeats may take their places.
     fn may_send_extra_heartbeat(&self) -> bool {
         let next = self.leadership.lease.last_heartbeat() + 1;
-        let number = next.saturating_sub(ROUNDS_AT_ONCE.into());
-        self.is_acknowledged(Round { term: self.record.term, number })
+        self.is_heartbeat_acknowledged(next.saturating_sub(ROUNDS_AT_ONCE.into()))
     }
 
     /// Whether this node still leads in the term of this round.
@@ -82,5 +81,10 @@ impl Council {
         let acknowledges =
             |id| id == me || self.peers.get(id).is_some_and(|peer| peer.number >= round.number);
         self.is_open(round) && self.has_quorum(&acknowledges)
+    }
+
+    /// Whether this node leads, and a quorum has acknowledged this heartbeat of its term, or a later one.
+    pub(super) fn is_heartbeat_acknowledged(&self, number: u64) -> bool {
+        self.is_acknowledged(Round { term: self.record.term, number })
     }
 }

@@ -3,7 +3,7 @@
 use super::first_release::HOLD;
 use super::local::Stage;
 use super::promise::{NO_TRUE_TIME, Promise};
-use super::{Constants, Council, LeaseEnd, NoClaim, Now, Round, Rule, Term, Voter};
+use super::{Constants, Council, LeaseEnd, NoClaim, Now, Rule, Term, Voter};
 use crate::time::{Duration, Instant};
 
 /// While a quorum answers, a leader waits at most this long for the disks to store its first version, or a joint
@@ -329,8 +329,8 @@ impl Council {
     /// When this leader repeats its last heartbeat, because a datagram may have been lost. It repeats a heartbeat once,
     /// and only if no quorum has acknowledged it.
     fn next_repetition(&self) -> Instant {
-        let round = Round { term: self.record.term, number: self.leadership.last_heartbeat() };
-        if self.is_acknowledged(round) { Instant::FAR_FUTURE } else { self.leadership.repeat_at() }
+        let is_acknowledged = self.is_heartbeat_acknowledged(self.leadership.last_heartbeat());
+        if is_acknowledged { Instant::FAR_FUTURE } else { self.leadership.repeat_at() }
     }
 
     /// When [`handle_leader_timeout`](Self::handle_leader_timeout) is due.

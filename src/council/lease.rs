@@ -184,6 +184,14 @@ impl Lease {
         }
     }
 
+    /// Does the same for a heartbeat that was sent too long ago. Only the peer that has acknowledged it still has the
+    /// `end` of its lease.
+    pub(super) fn expire_if_forgotten(&mut self, now: &Now, number: u64, end: LeaseEnd) {
+        if self.sent(number).is_none() && end.has_passed_in_true_time(now) {
+            self.expired = self.expired.max(number);
+        }
+    }
+
     pub(super) const fn last_expired_heartbeat(&self) -> u64 {
         self.expired
     }

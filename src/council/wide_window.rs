@@ -2,7 +2,7 @@
 //! left, the leader does without true time. See "In true time" in `docs/council.md`.
 
 use super::promise::NO_TRUE_TIME;
-use super::{Council, LeaseEnd, Now, Role, Round, Rule};
+use super::{Council, LeaseEnd, Now, Role, Rule};
 use crate::time::Duration;
 
 impl Council {
@@ -61,7 +61,7 @@ impl Council {
     fn rests_on_expired_heartbeat(&self) -> bool {
         let expired = self.leadership.lease.last_expired_heartbeat();
         expired != 0
-            && !self.is_acknowledged(Round { term: self.record.term, number: expired + 1 })
+            && !self.is_heartbeat_acknowledged(expired + 1)
             && self.follows(Rule::ExpireHeartbeats)
     }
 
@@ -77,6 +77,9 @@ impl Council {
     pub(super) fn expire_heartbeats(&mut self, now: &Now) {
         if self.usable(now).window.is_none() || self.lease_end().has_passed_in_true_time(now) {
             self.leadership.lease.expire_heartbeats(now);
+            for peer in self.peers.iter() {
+                self.leadership.lease.expire_if_forgotten(now, peer.number, peer.lease_end);
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::council::promise::NO_TRUE_TIME;
+use crate::limits::HEARTBEATS;
 
 const fn lease(lease_ms: u32) -> Constants {
     Constants { lease_ms, heartbeat_ms: lease_ms / 4, ..Constants::DEFAULT }
@@ -224,6 +225,27 @@ fn heartbeat_without_true_time_does_not_revive_a_lease_that_a_pause_has_ended() 
 fn mutant_that_forgets_expired_heartbeats_is_found() {
     let test = heartbeat_without_true_time_does_not_revive_a_lease_that_a_pause_has_ended;
     mutation::assert_needed(Rule::ExpireHeartbeats, test);
+}
+
+/// A leader without a quorum repeats an uncommitted version each second, and each repetition is a heartbeat.
+#[test]
+fn lease_that_a_pause_has_ended_stays_over_if_the_leader_has_forgotten_its_heartbeat() {
+    let mut cluster = Cluster::with_round_trip(20);
+    cluster.clock_window_ns = Some(2_000_000);
+    let long = Constants { promise_ms: 600_000, ..lease(600_000) };
+    for constants in [Constants { promise_ms: 600_000, ..lease(2_000) }, long] {
+        let now = cluster.now();
+        cluster.node(1).change_constants(&now, constants).unwrap();
+        cluster.run(4_000);
+    }
+    cluster.cut.push(1);
+    let now = cluster.now();
+    cluster.node(1).change_constants(&now, Constants { heartbeat_ms: 100_000, ..long }).unwrap();
+    cluster.run(2_000 * HEARTBEATS as u64);
+    let now = cluster.now();
+    let later_ns = cluster.node(1).claim(&now).unwrap().true_ns + 1;
+    cluster.node(1).note_window(&Now { window: TimeWindow::new(later_ns, later_ns), ..now });
+    assert_eq!(cluster.node(1).claim(&Now { window: None, ..now }), Err(NoClaim::NotAcknowledged));
 }
 
 #[test]
