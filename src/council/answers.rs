@@ -174,6 +174,16 @@ impl Received {
     }
 }
 
+/// An answer that the leader has to send to another member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DueAnswer {
+    pub(crate) to: Address,
+    pub(crate) token: Token,
+    pub(crate) answer: Answered,
+    /// The version of the [`VersionedAnswer`], if the member wants it.
+    pub(crate) version: Option<Version>,
+}
+
 /// The requests of other members, the oldest first. Answered requests stay in the list while there is room. So if a
 /// member repeats a transfer or a change, the leader does not carry it out again.
 #[derive(Debug)]
@@ -222,18 +232,19 @@ impl Answers {
         !self.0.is_full()
     }
 
-    /// The next answer to send: its receiver, its token, the answer, and its version if the receiver wants that.
-    pub(crate) fn poll_answer(
-        &mut self,
-        council: &mut Council,
-        now: &Now,
-    ) -> Option<(Address, Token, Answered, Option<Version>)> {
+    /// The next answer to send.
+    pub(crate) fn poll_answer(&mut self, council: &mut Council, now: &Now) -> Option<DueAnswer> {
         let mut owed = self.0.iter_mut().filter(|received| received.is_owed);
         owed.find_map(|received| {
             let answer = received.work.answer(council, now)?;
             (received.work, received.is_owed) = (Work::Answered(answer), false);
             let version = received.request.read.map(|_| answer.version);
-            Some((received.from, received.token, answer.answer, version))
+            Some(DueAnswer {
+                to: received.from,
+                token: received.token,
+                answer: answer.answer,
+                version,
+            })
         })
     }
 }

@@ -89,7 +89,7 @@ mod wide_window;
 mod tests;
 
 pub use announcement::Announcement;
-pub(crate) use answers::{Answers, DISK_CHECK_TIME, SentRequest, VersionedAnswer, Work};
+pub(crate) use answers::{Answers, DISK_CHECK_TIME, DueAnswer, SentRequest, VersionedAnswer, Work};
 pub(crate) use change_timeouts::{DISK_STALL, LONG_DISK_STALL};
 pub(crate) use choice::{Eligible, PossibleVoter, ShowMembers, choose_voters, voter_target};
 pub use configuration::{Configuration, Voter, Voters};

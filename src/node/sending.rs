@@ -1,7 +1,7 @@
 //! Encodes the datagrams of the council, in the order of their urgency.
 
 use super::Node;
-use crate::council::{Append, Body, Outcome, VoterLimits};
+use crate::council::{Append, Body, DueAnswer, Outcome, VoterLimits};
 use crate::time::Instant;
 use crate::wire::{Outgoing, council as codec, leader};
 
@@ -80,7 +80,7 @@ impl<const N: usize> Node<N> {
         }
         let clocks = self.protocols.clocks(now);
         let next = self.answers.poll_answer(&mut self.protocols.council, &clocks);
-        let Some((to, token, answer, version)) = next else { return false };
+        let Some(DueAnswer { to, token, answer, version }) = next else { return false };
         // With the answer "done", the announcement says that this leader has not read the founding claim yet.
         let adds = answer.outcome == Outcome::NotLeader || self.end_check_since().is_some();
         let added =

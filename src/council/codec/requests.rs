@@ -145,9 +145,8 @@ pub(super) fn read_any(kind: u8, r: &mut Reader<'_>) {
         kind::ENDED => drop(read_ended(r)),
         kind::CLAIM_CHECK => drop(read_claim_check(r)),
         kind::VOTER_LIMITS => drop(read_voter_limits(r)),
-        kind::PREDECESSOR => drop(read_ended_council(r)),
         kind::CHANGE_FROM => drop(read_version(r)),
-        _ => drop(read_known_constants(r)),
+        _ => drop(read_ended_council(r)),
     }
 }
 

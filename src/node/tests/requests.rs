@@ -52,7 +52,7 @@ impl Cluster {
         let Node { answers, protocols, .. } = &mut *host.node;
         let answer = answers.poll_answer(&mut protocols.council, &clocks);
         self.run(100);
-        answer.map(|(_, _, answer, _)| answer)
+        answer.map(|it| it.answer)
     }
 
     /// The leader, `hosts[0]`, has just lost contact with the other voters. Returns the cluster, and the index of the

@@ -3,7 +3,7 @@
 use midge::Address;
 use midge::council::{
     AnnouncedLeader, Append, Body, ClaimStep, Constants, Message, Reading, Report, State, ToldEnd,
-    Voters,
+    Version, Voters,
 };
 use midge::node::Announcement;
 use midge::node::requests::LeaderRequest;
@@ -30,9 +30,9 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
         output.number("term", answer.term.token());
         constants(output, &answer.constants);
     } else if let Some(from) = section.change_from() {
-        numbers(output, "id_term id_seq", &[from.term.token(), from.seq]);
+        version(output, from);
     } else if let Some(known) = section.known_constants() {
-        numbers(output, "id_term id_seq", &[known.id.term.token(), known.id.seq]);
+        version(output, known.id);
         constants(output, &known.constants);
     } else if let Some(inquiry) = section.inquiry() {
         output.hex("cluster", inquiry.cluster, 16);
@@ -174,14 +174,14 @@ fn message(output: &mut Output<'_>, message: &Message) {
     output.hex("to", message.to.id, 16);
     output.number("term", message.term.token());
     match &message.body {
-        Body::PreVote { id } => numbers(output, "id_term id_seq", &[id.term.token(), id.seq]),
+        Body::PreVote { id } => version(output, *id),
         Body::PreVoted { granted, id } => {
             output.flag("granted", *granted);
-            numbers(output, "id_term id_seq", &[id.term.token(), id.seq]);
+            version(output, *id);
         }
         Body::Vote { id, transfer } => {
             output.flag("transfer", *transfer);
-            numbers(output, "id_term id_seq", &[id.term.token(), id.seq]);
+            version(output, *id);
         }
         Body::Voted { report } => {
             output.flag("granted", report.is_some());
@@ -231,6 +231,10 @@ fn append(output: &mut Output<'_>, append: &Append) {
     if let Some(state) = &append.state {
         replicated_state(output, state);
     }
+}
+
+fn version(output: &mut Output<'_>, id: Version) {
+    numbers(output, "id_term id_seq", &[id.term.token(), id.seq]);
 }
 
 fn constants(output: &mut Output<'_>, constants: &Constants) {
