@@ -81,3 +81,16 @@ fn follower_leaves_before_the_next_regular_heartbeat() {
     assert!(cluster.hosts[2].node.has_left());
     assert!(!cluster.voters(0).contains(&3));
 }
+
+#[test]
+fn new_node_knows_when_the_leader_replaces_a_lost_voter() {
+    let mut cluster = with_long_lease();
+    cluster.remove(2);
+    let new = cluster.start(4, None);
+    cluster.run(5_000);
+    let timeout = cluster.hosts[new].node.voter_timeout();
+    assert_eq!(timeout, LONG.heartbeat().times(3));
+    assert!(!cluster.hosts[new].node.council().has_vote());
+    cluster.run(timeout.as_micros() / 1_000 + 10_000);
+    assert!(cluster.hosts[new].node.council().has_vote());
+}
