@@ -18,7 +18,7 @@ use crate::address::Address;
 use crate::council::{Announcement, Council, LONG_DISK_STALL, LeaseEnd, Now, Role, Round, Voter};
 use crate::limits::BEACON_ADDRESSES;
 use crate::member::State;
-use crate::time::{Instant, TimeWindow};
+use crate::time::{Duration, Instant, TimeWindow};
 use crate::wire::Token;
 use crate::wire::key_notice::Standing;
 
@@ -37,6 +37,13 @@ impl<const N: usize> Node<N> {
     pub fn may_have_leader(&self, now: Instant) -> bool {
         self.protocols.council.role() == Role::Leader
             || self.announcements.known_leader(&self.protocols, now).is_some()
+    }
+
+    /// The lease of this node's council. A node without a vote has it from the newest constants that it has heard of.
+    /// The result means nothing while the node knows no council.
+    #[must_use]
+    pub fn known_lease(&self) -> Duration {
+        self.protocols.council.constants_to_tell().constants.lease()
     }
 
     /// The leader before the last [`Event::Leader`](crate::Event::Leader); `None` if there was none.

@@ -82,15 +82,52 @@ fn follower_leaves_before_the_next_regular_heartbeat() {
     assert!(!cluster.voters(0).contains(&3));
 }
 
-#[test]
-fn new_node_knows_when_the_leader_replaces_a_lost_voter() {
+/// Like [`with_long_lease`], with a fourth member that has no vote.
+fn with_spare_member() -> Cluster {
     let mut cluster = with_long_lease();
-    cluster.remove(2);
-    let new = cluster.start(4, None);
+    cluster.start(4, None);
     cluster.run(5_000);
-    let timeout = cluster.hosts[new].node.voter_timeout();
-    assert_eq!(timeout, LONG.heartbeat().times(3));
-    assert!(!cluster.hosts[new].node.council().has_vote());
-    cluster.run(timeout.as_micros() / 1_000 + 10_000);
-    assert!(cluster.hosts[new].node.council().has_vote());
+    cluster.ask(0, CONFIRM);
+    cluster
+}
+
+#[test]
+fn member_without_a_vote_knows_the_lease() {
+    assert_eq!(with_spare_member().hosts[3].node.known_lease(), LONG.lease());
+}
+
+#[test]
+fn voter_stops_beside_a_failed_one_before_the_next_regular_heartbeat() {
+    for stopping in [0, 1] {
+        let mut cluster = with_spare_member();
+        cluster.remove(2);
+        cluster.hosts[stopping].node.stop(cluster.now);
+        cluster.run(30_000);
+        assert!(cluster.hosts[stopping].node.may_stop(), "{stopping}");
+        assert_eq!(cluster.voters(2), [1, 2, 4]);
+    }
+}
+
+#[test]
+fn voter_that_stops_after_a_crash_of_the_leader_leaves_a_majority_behind() {
+    let mut cluster = with_spare_member();
+    cluster.remove(0);
+    cluster.run(1_000);
+    cluster.hosts[0].node.stop(cluster.now);
+    while !cluster.hosts[0].node.may_stop() {
+        cluster.run(1_000);
+    }
+    cluster.remove(0);
+    cluster.run(2 * u64::from(LONG.lease_ms));
+    assert!(cluster.leader().is_some());
+}
+
+#[test]
+fn leader_that_was_cut_off_with_a_spare_member_keeps_its_voters() {
+    let mut cluster = with_spare_member();
+    (cluster.hosts[1].cut, cluster.hosts[2].cut) = (true, true);
+    cluster.run(60_000);
+    (cluster.hosts[1].cut, cluster.hosts[2].cut) = (false, false);
+    cluster.run(200_000);
+    assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
 }

@@ -1,9 +1,8 @@
 //! Describes each member as a possible voter, from what gossip and the council know of it.
 
 use crate::config::tag;
-use crate::council::{Constants, NOBODY, PeerStatus, PossibleVoter, Role, Rule, Voter};
+use crate::council::{NOBODY, PeerStatus, PossibleVoter, Role, Rule, Voter};
 use crate::member::{Member, State};
-use crate::node::Node;
 use crate::node::id_conflicts::IdConflicts;
 use crate::node::protocols::Protocols;
 use crate::node::voter_watch::VoterWatch;
@@ -15,19 +14,6 @@ const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// If this many heartbeat intervals take longer than that timeout, the leader waits that long instead.
 const UNANSWERED_HEARTBEATS: u32 = 3;
-
-fn voter_timeout(constants: &Constants) -> Duration {
-    VOTER_TIMEOUT.max(constants.heartbeat().times(UNANSWERED_HEARTBEATS))
-}
-
-impl<const N: usize> Node<N> {
-    /// For how long a voter has to be silent before the leader replaces it: 10 s, or three heartbeats if they take
-    /// longer. A node without a vote takes the heartbeat from the newest constants that it has heard of.
-    #[must_use]
-    pub fn voter_timeout(&self) -> Duration {
-        voter_timeout(&self.protocols.council.constants_to_tell().constants)
-    }
-}
 
 /// During a change of voters, a node that is there answers at least once in this time.
 const PRESENCE: Duration = Duration::from_secs(3);
@@ -102,9 +88,14 @@ fn describe_member<const N: usize>(
     let peer = council.peers().find(|peer| peer.voter == voter);
     let votes = council.record().state.configuration.contains(voter.id);
     let answers = if votes && !member.own {
+        let heartbeats = council.record().state.constants.heartbeat().times(UNANSWERED_HEARTBEATS);
         // A voter that leaves cannot wait until the leader has missed enough answers of a failed one.
         let is_given_up = member.state == State::Failed && council.is_any_voter_leaving();
-        let timeout = voter_timeout(&council.record().state.constants);
+        // A voter that stops can wait for the usual timeout, but not for heartbeats that are far apart.
+        let is_hurried = member.state == State::Failed
+            && now.since(since) >= VOTER_TIMEOUT
+            && protocols.is_any_voter_going();
+        let timeout = if is_hurried { VOTER_TIMEOUT } else { VOTER_TIMEOUT.max(heartbeats) };
         !is_given_up
             && council.has_answered(now, voter.id, timeout)
             && (council.role() != Role::Leader || watch.silences.of(voter.id) < timeout)

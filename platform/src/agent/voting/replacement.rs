@@ -13,9 +13,9 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// A leader of the first release needs 30 s, and longer if datagrams are lost.
 const LONGEST_WAIT_BESIDE_OLD_VOTER: Duration = Duration::from_secs(180);
 
-/// With heartbeats that are far apart, the leader needs more than [`LONGEST_WAIT`] to notice that a voter is lost.
-fn longest_wait(voter_timeout: Duration) -> Duration {
-    LONGEST_WAIT.max(voter_timeout.times(2))
+/// The lost voter may have led. Then an election comes before its replacement, and takes up to two leases.
+fn longest_wait(lease: Duration) -> Duration {
+    LONGEST_WAIT.max(lease.times(3))
 }
 
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Replacement {
     /// Whether the council still counts the voter that this node was, and may have the quorum to replace it.
     pub(super) fn is_awaited<const N: usize>(&self, now: Instant, node: &Node<N>) -> bool {
         let waited = now.since(self.waits_since);
-        let has_time = waited < longest_wait(node.voter_timeout())
+        let has_time = waited < longest_wait(node.known_lease())
             || waited < LONGEST_WAIT_BESIDE_OLD_VOTER && node.has_first_release_voter(now);
         if !has_time {
             return false;
@@ -68,9 +68,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn check_waits_longer_than_the_leader_does_for_a_silent_voter() {
-        for (timeout_s, wait_s) in [(10, 60), (30, 60), (90, 180), (450, 900)] {
-            assert_eq!(longest_wait(Duration::from_secs(timeout_s)), Duration::from_secs(wait_s));
+    fn check_waits_for_a_minute_or_three_leases() {
+        for (lease_s, wait_s) in [(0, 60), (1, 60), (20, 60), (60, 180), (600, 1_800)] {
+            assert_eq!(longest_wait(Duration::from_secs(lease_s)), Duration::from_secs(wait_s));
         }
     }
 }
