@@ -13,9 +13,10 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// A leader of the first release needs 30 s, and longer if datagrams are lost.
 const LONGEST_WAIT_BESIDE_OLD_VOTER: Duration = Duration::from_secs(180);
 
-/// The lost voter may have led. Then an election comes before its replacement, and takes up to two leases.
+/// The lost voter may have led, and an election takes up to two leases. The next leader may need almost another one to
+/// give that voter up, and five for a member that fails to take the vote.
 fn longest_wait(lease: Duration) -> Duration {
-    LONGEST_WAIT.max(lease.times(3))
+    LONGEST_WAIT.max(lease.times(10))
 }
 
 #[derive(Debug)]
@@ -68,8 +69,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn check_waits_for_a_minute_or_three_leases() {
-        for (lease_s, wait_s) in [(0, 60), (1, 60), (20, 60), (60, 180), (600, 1_800)] {
+    fn check_waits_for_a_minute_or_ten_leases() {
+        for (lease_s, wait_s) in [(0, 60), (1, 60), (6, 60), (20, 200), (600, 6_000)] {
             assert_eq!(longest_wait(Duration::from_secs(lease_s)), Duration::from_secs(wait_s));
         }
     }
