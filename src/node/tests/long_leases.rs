@@ -131,3 +131,15 @@ fn leader_that_was_cut_off_with_a_spare_member_keeps_its_voters() {
     cluster.run(200_000);
     assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
 }
+
+/// A joint configuration would need the spare member, or the one follower that the leader has chosen to keep.
+#[test]
+fn leader_that_stops_after_both_followers_have_failed_changes_no_voters() {
+    let mut cluster = with_spare_member();
+    cluster.remove(2);
+    cluster.remove(1);
+    let version = cluster.hosts[0].node.council().record().state.id;
+    cluster.hosts[0].node.stop(cluster.now);
+    cluster.run(60_000);
+    assert_eq!(cluster.hosts[0].node.council().record().state.id, version);
+}
