@@ -15,6 +15,9 @@ const FAILED_LEARNER_TIMEOUTS: u32 = 6;
 /// A learner is slow if its first write takes this long.
 const SLOW_LEARNING: Duration = Duration::from_secs(7);
 
+/// An answer counts for this long even if gossip says otherwise, because gossip may be wrong about a distant voter.
+const FRESH_ANSWER: Duration = Duration::from_secs(3);
+
 impl Council {
     /// Rule 7: begins to replace the voters by `target`. If these are the voters already, nothing changes.
     ///
@@ -447,13 +450,22 @@ impl Council {
         self.has_newest(id) && self.is_answering(now.mono, id) && self.is_near(now, id)
     }
 
+    /// With a long lease, a voter counts as answering long after it has failed. Gossip shows that sooner.
+    fn has_probably_failed(&self, now: Instant, id: u64) -> bool {
+        let peer = self.peers.get(id);
+        peer.is_some_and(|it| it.gossip.seems_dead && now.since(it.heard_at) >= FRESH_ANSWER)
+    }
+
     /// Rule 7, step 2: whether the leader can propose the joint configuration. All learners have to be ready. A
     /// majority of the old voters and a majority of the new ones have to answer, and to have the newest version.
     fn can_learners_join(&self, now: &Now) -> bool {
         let (old, target) = (self.record.state.configuration.old_set(), self.change.target());
         // A voter whose disk has stalled still answers, but could not store the joint configuration.
-        let is_answering =
-            |voter: &&Voter| self.is_answering(now.mono, voter.id) && self.has_newest(voter.id);
+        let is_answering = |voter: &&Voter| {
+            self.is_answering(now.mono, voter.id)
+                && !self.has_probably_failed(now.mono, voter.id)
+                && self.has_newest(voter.id)
+        };
         let is_old = |voter: &&Voter| old.contains(voter);
         let learners = || target.iter().filter(|v| !old.contains(v));
         let is_ready = |v: &Voter| self.can_join(now, v.id) && !self.is_leaving(v.id);

@@ -132,14 +132,21 @@ fn leader_that_was_cut_off_with_a_spare_member_keeps_its_voters() {
     assert_eq!((cluster.leader(), cluster.voters(0)), (Some(0), [1, 2, 3].to_vec()));
 }
 
-/// A joint configuration would need the spare member, or the one follower that the leader has chosen to keep.
+/// With a joint configuration, the next election would need the spare member, or the follower that is to stay.
 #[test]
-fn leader_that_stops_after_both_followers_have_failed_changes_no_voters() {
-    let mut cluster = with_spare_member();
-    cluster.remove(2);
-    cluster.remove(1);
-    let version = cluster.hosts[0].node.council().record().state.id;
-    cluster.hosts[0].node.stop(cluster.now);
-    cluster.run(60_000);
-    assert_eq!(cluster.hosts[0].node.council().record().state.id, version);
+fn leader_changes_no_voters_after_both_followers_have_failed() {
+    for (heartbeat_ms, stops) in [(LONG.heartbeat_ms, true), (20_000, false)] {
+        let mut cluster = with_spare_member();
+        cluster.ask(0, LeaderRequest::Change(Constants { heartbeat_ms, ..LONG }));
+        cluster.run(1_000);
+        cluster.remove(2);
+        cluster.remove(1);
+        let before = cluster.hosts[0].node.council().record().state.clone();
+        assert_eq!(before.constants.heartbeat_ms, heartbeat_ms);
+        if stops {
+            cluster.hosts[0].node.stop(cluster.now);
+        }
+        cluster.run(100_000);
+        assert_eq!(cluster.hosts[0].node.council().record().state, before, "{stops}");
+    }
 }

@@ -94,8 +94,7 @@ fn describe_member<const N: usize>(
         // A voter that stops can wait for the usual timeout, but not for heartbeats that are far apart.
         let is_hurried = member.state == State::Failed
             && now.since(since) >= VOTER_TIMEOUT
-            && protocols.is_any_voter_going()
-            && is_quorum_alive(protocols);
+            && protocols.is_any_voter_going();
         let timeout = if is_hurried { VOTER_TIMEOUT } else { VOTER_TIMEOUT.max(heartbeats) };
         !is_given_up
             && council.has_answered(now, voter.id, timeout)
@@ -118,16 +117,6 @@ fn describe_member<const N: usize>(
         has_disk: !protocols.swim.is_diskless(member.address),
         turn: council.learner_turn(now, voter.id),
     }
-}
-
-/// Whether gossip shows a quorum of the voters as alive. Under a long lease, the council goes on counting a voter that
-/// has failed. So it could begin a change that it cannot commit, and whose new voters the next election then needs.
-fn is_quorum_alive<const N: usize>(protocols: &Protocols<N>) -> bool {
-    let Protocols { council, swim, .. } = protocols;
-    let is_alive = |voter: &Voter| {
-        swim.member(voter.address).is_some_and(|it| it.state == State::Alive && it.id == voter.id)
-    };
-    council.record().state.configuration.has_quorum_of(&is_alive)
 }
 
 /// Whether a node answers this leader while a voter leaves, and has not left itself. Gossip may declare a distant node
