@@ -87,7 +87,7 @@ build: ## build the agent and the library, for development
 	@.ci/setup base
 	cargo build --workspace
 
-lint: ## check formatting, clippy, documentation, released names and dependencies
+lint: ## check formatting, clippy, documentation and dependencies
 	@.ci/setup base lint
 	cargo fmt --all --check
 	cargo fmt --check --manifest-path size-report/firmware/Cargo.toml
@@ -102,7 +102,6 @@ lint: ## check formatting, clippy, documentation, released names and dependencie
 	RUSTDOCFLAGS="-D warnings" cargo doc --package midge --no-deps
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" \
 		cargo doc --package midge-agent --no-deps --document-private-items
-	.ci/released check
 	.ci/dependencies
 	.ci/service
 
@@ -174,7 +173,6 @@ test-32: ## the tests of the core and of the agent's clocks with 32-bit pointers
 	@.ci/setup base i686
 	.ci/cargo target i686-unknown-linux-musl test --package midge
 	.ci/cargo target i686-unknown-linux-musl test --package midge-agent --lib -- monotonic:: os::
-	.ci/cargo target i686-unknown-linux-musl test --package midge-agent --test released_api driver::
 
 test-official: ## compare the clock arithmetic with the official ClockBound clients
 	@.ci/setup base
@@ -205,9 +203,7 @@ chaos: tiny ## real agents under faults of network, disk and clock (root; QUICK=
 	@.ci/setup base chaos
 	@# The soak changes the clocks of agents through the C library, so its agents are linked dynamically.
 	cargo build --workspace --bin midge --bin chaos $(if $(filter sim,$(BUILD)),--profile sim,--example manual)
-	@# Only two scenarios need the last release, and the short form runs them only if ONLY names them.
-	released=$(if $(filter soak_mixed soak_finds,$(or $(ONLY),$(if $(QUICK),,soak_mixed))),$$(.ci/released)) && \
-		MIDGE_BIN=$(TINY) SOAK_BIN=$(TARGET_DIR)/$(BUILD)/midge RELEASED_BIN="$$released" \
+	MIDGE_BIN=$(TINY) SOAK_BIN=$(TARGET_DIR)/$(BUILD)/midge \
 		$(TARGET_DIR)/$(BUILD)/chaos $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
 soak: ## 30 busy agents for 10 minutes, and a flood: no heap use, no growth (SOAK_SECONDS, FLOOD_DATAGRAMS)

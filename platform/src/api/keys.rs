@@ -389,7 +389,7 @@ impl fmt::Display for Why {
 const fn explain_silence(failure: Failure) -> &'static str {
     match failure {
         Failure::NoHandler => "has no key",
-        Failure::TooOld => "cannot be asked: it is a midge-mini, or an agent of the first release",
+        Failure::TooOld => "cannot be asked: it is a midge-mini, or has the tag locks=no",
         Failure::Unreachable => "cannot be reached",
         Failure::Busy => "is busy",
         Failure::ProgramFailed => "does not answer: it runs another release",

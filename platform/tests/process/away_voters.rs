@@ -80,7 +80,7 @@ fn assert_survives_loss_of_another_voter(council: &mut Council, agent: usize) {
     council.leader_after(leader.token);
 }
 
-/// Kubernetes stops the next pod as soon as the last one is ready, and voters of the last release do not wait.
+/// Kubernetes stops the next pod as soon as the last one is ready.
 #[test]
 fn voter_that_has_lost_its_vote_is_ready_when_the_next_one_may_stop() {
     let mut council = Council::found(3, &["--state-dir=STATE"]);

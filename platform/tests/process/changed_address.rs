@@ -13,14 +13,12 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::electing::{Council, hosts, voters_at, wait_for_probes};
+use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command_with_default_signals, eventually, midge,
-    released, request, run, stderr, write_program,
+    request, stderr, write_program,
 };
-use crate::late_network::{
-    DEFAULT_ROUTE, in_network, ip, start_on_other_host, start_program_on_other_host, wait_for_link,
-};
+use crate::late_network::{DEFAULT_ROUTE, in_network, ip, start_on_other_host, wait_for_link};
 
 /// The options of an agent that is bound to all addresses, and chooses the one that it advertises.
 fn options(more: &[&str]) -> Options {
@@ -461,49 +459,5 @@ fn member_drops_the_copied_record_of_a_voter_that_runs() {
     eventually("the member has stored its own record", || {
         let is_own = fs::read(&copy).unwrap().windows(4).any(|octets| octets == own);
         if is_own { Ok(()) } else { Err(council.agents[1].log()) }
-    });
-}
-
-/// A member on the second machine is cut off while the only voter is replaced, so it still announces the former voter.
-/// The new voter starts at another address, where it has no vote, and finds this member. That runs the last release,
-/// because a later one drops its old news when it hears of the newer version.
-#[test]
-fn voter_away_from_its_address_does_not_lose_its_vote_to_old_news() {
-    let program = released();
-    in_network("", move || {
-        let host = [
-            "--bind=0.0.0.0:6434",
-            "--advertise=10.2.0.3",
-            "--period=200",
-            "--tag=voter=never",
-            "--join=10.2.0.2",
-        ];
-        let (other, directory) = start_program_on_other_host(program, &host);
-        let states = Directory::new();
-        let start = |name, port, join: &str, more: &[&str]| {
-            let state = format!("--state-dir={}", states.path(name).display());
-            let more = [&["--eligible-after=0", "--voters=1", &state], more].concat();
-            let (bind, join) = (format!("10.2.0.2:{port}"), vec![join.to_string()]);
-            Agent::start(&Options { bind, join, ..options(&more) })
-        };
-        let first = start("first", 6434, "10.2.0.3", &["--bootstrap"]);
-        let token = wait_for_leader(&first, "10.2.0.2:6434", 0);
-        assert_eq!(wait_for_known_leader(&directory.path("api")), "10.2.0.2:6434");
-
-        ip(&["link", "set", "near", "down"]);
-        let mut second = start("second", 6435, "10.2.0.2:6434", &[]);
-        second.wait_for_log(&["event=voters"]);
-        run(&first, &["leave"]);
-        let token = wait_for_leader(&second, "10.2.0.2:6435", token);
-        second.crash();
-
-        ip(&["link", "set", "near", "up"]);
-        let mut away = start("second", 6436, "10.2.0.3", &[]);
-        away.wait_for_log(&["a new node id: the file `council` is from another address"]);
-        away.wait_for_log(&["event=voters"]);
-        wait_for_probes(&away, 3);
-        away.crash();
-        wait_for_leader(&start("second", 6435, "10.2.0.3", &[]), "10.2.0.2:6435", token);
-        drop(other);
     });
 }

@@ -22,7 +22,7 @@ const ALWAYS_NULL: &[&str] = &[
     "disruption_marker",
     // Needs a second, unrelated council.
     "other_council",
-    // Needs a member that runs an earlier release.
+    // The agent has no trouble with tags to report.
     "/paths/~1v1~1tags/post/responses/200/content/application~1json/schema/properties/trouble",
 ];
 

@@ -10,7 +10,7 @@ use midge_agent::monotonic;
 use nix::sys::signal::Signal;
 
 use crate::claims::{Claim, claims, conflict};
-use crate::harness::{Agent, Directory, Options, eventually, released, wait_for_one_view};
+use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
 
 /// Options of an agent that may vote at once and logs its claims. No other process uses the agent's address, so the
 /// agent can use it again after a restart.
@@ -89,14 +89,11 @@ impl Council {
         council
     }
 
-    /// An agent of the last release founds a council. Its lease is long, so that it goes on leading. The other agents
-    /// run this version, and join with the options `more`.
-    pub(crate) fn led_by_released(count: usize, more: &[&str]) -> Self {
-        let founder = voter(&[LONG_LEASE, &["--bootstrap"]].concat());
-        Self::found_by(
-            Options { program: released().into(), ..founder },
-            (1..count).map(|_| voter(more)),
-        )
+    /// An agent with the tag `locks=no` founds a council. Its lease is long, so that it goes on leading. The other
+    /// agents join with the options `more`, and never vote, so that it has no successor.
+    pub(crate) fn led_without_locks(count: usize, more: &[&str]) -> Self {
+        let founder = voter(&[LONG_LEASE, &["--bootstrap", "--tag=locks=no"]].concat());
+        Self::found_by(founder, (1..count).map(|_| voter(&[more, &["--voter=never"]].concat())))
     }
 
     /// Starts the founder, and lets the others join it.
@@ -220,19 +217,6 @@ impl Council {
     pub(crate) fn restart(&mut self, agents: &[usize]) {
         let hosts: Vec<_> = self.agents.iter().map(|agent| agent.addr().to_string()).collect();
         self.restart_at(agents, &hosts);
-    }
-
-    /// Restarts all agents with the program of this build.
-    pub(crate) fn upgrade(&mut self) {
-        self.upgrade_apart(self.agents.len());
-    }
-
-    /// The same for the first `count` agents. They get only each other as seeds.
-    pub(crate) fn upgrade_apart(&mut self, count: usize) {
-        self.options.iter_mut().for_each(|options| options.program = crate::harness::binary());
-        self.restart_apart(count);
-        // The last release logs its claims with another clock.
-        self.before.iter_mut().for_each(String::clear);
     }
 
     /// Like [`restart`](Self::restart) for the first `count` agents, but they get only each other as seeds.

@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::Instant;
 
-use crate::electing::{Council, voter};
-use crate::harness::{Options, midge, released, stderr, stdout};
+use crate::electing::Council;
+use crate::harness::{midge, stderr, stdout};
 
 const KEEP: &[&str] = &["--state-dir=STATE", "--keep-vote"];
 
@@ -25,22 +25,6 @@ fn agents_that_all_restart_at_other_addresses_elect_a_leader() {
         }
     }
     council.check_claims();
-}
-
-/// One of the three agents runs the last release, which has no `--keep-vote`. So this agent has no vote at its new
-/// address. The other two agents elect a leader without it.
-#[test]
-fn two_moved_agents_elect_a_leader_although_the_third_one_loses_its_vote() {
-    let mut council = Council::found(1, KEEP);
-    let join = vec![council.agents[0].addr().to_string()];
-    let new = Options { join: join.clone(), ..voter(KEEP) };
-    let old = Options { program: released().into(), join, ..voter(&["--state-dir=STATE"]) };
-    council.join(vec![new, old]);
-    council.wait_for_three_live_voters();
-    let last = council.leader_other_than(2);
-    council.move_all();
-    council.leader_after(last.token);
-    council.wait_for_three_live_voters();
 }
 
 /// A voter that has missed a move finds the moved voter only by this tag.

@@ -15,7 +15,7 @@ use crate::claims::conflict;
 use crate::electing::{Council, voter};
 use crate::harness::{
     Agent, Directory, Options, Running, add_key, cluster_with, command_with_default_signals,
-    eventually, new_key, new_key_file, released, request, run, stderr, stdout, wait_for_one_view,
+    eventually, new_key, new_key_file, request, run, stderr, stdout, wait_for_one_view,
 };
 use crate::mini::Mini;
 
@@ -384,12 +384,11 @@ fn members_without_a_key_are_listed_and_prevent_a_change() {
     let file = format!("--key-file={}", file.to_str().expect("UTF-8"));
     let named = |name: &str| format!("--name={name}");
     let with_key = |name| vec![named(name), file.clone(), "--seal=accept".into()];
-    let old_agent = Options { program: released().into(), ..Options::default() };
     let agents = cluster_with(4, |at| match at {
         0 => Options { more: with_key("a"), ..Options::default() },
         1 => Options { more: with_key("b"), ..Options::default() },
         2 => Options { more: vec![named("c")], ..Options::default() },
-        _ => Options { more: vec![named("d")], ..old_agent.clone() },
+        _ => Options { more: vec![named("d"), "--tag=locks=no".into()], ..Options::default() },
     });
     let rows = eventually("the list shows which members have a key", || {
         let rows = list(&agents[0])?;

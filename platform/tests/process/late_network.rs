@@ -2,7 +2,7 @@
 
 use std::ffi::CString;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
@@ -297,16 +297,8 @@ fn claim_before_the_address_changes(ended: &str, has_run: bool) {
 /// Starts an agent as if on another machine: at 10.2.0.3, in its own network namespace. A link connects this namespace
 /// to the test. At its end of the link, the test has the address 10.2.0.2.
 pub(crate) fn start_on_other_host(options: &[&str]) -> (Running, Directory) {
-    start_program_on_other_host(&binary(), options)
-}
-
-/// The same with `program`, a build of midge.
-pub(crate) fn start_program_on_other_host(
-    program: &Path,
-    options: &[&str],
-) -> (Running, Directory) {
     let directory = Directory::new();
-    let mut command = command_of(program, &["agent", "--cluster=test", "--api"]);
+    let mut command = command_of(&binary(), &["agent", "--cluster=test", "--api"]);
     command.arg(directory.path("api")).args(options).stderr(Stdio::null());
     // SAFETY: between fork and exec, the closure makes only one system call. It neither allocates nor locks.
     unsafe { command.pre_exec(|| Ok(enter_new_network()?)) };

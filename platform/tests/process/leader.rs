@@ -86,25 +86,6 @@ fn members_that_stay_take_over_from_voters_that_stop_together() {
     council.check_claims();
 }
 
-/// The leader does not notice that voters stop. So one of them asks for the leadership, and replaces the other.
-#[test]
-fn followers_of_a_leader_of_the_last_release_stop_together() {
-    let mut council = Council::led_by_released(3, DURABLE);
-    council.wait_for_voters(3);
-    let spare = Options { join: vec![council.agents[0].addr().into()], ..voter(DURABLE) };
-    council.join(vec![spare]);
-    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
-    wait_for_names(&council.agents);
-    council.agents[1..3].iter().for_each(|agent| agent.signal(Signal::SIGTERM));
-    council.agents[1..3].iter_mut().for_each(|agent| assert!(agent.wait_for_end().success()));
-    let voters = council.agents[3].get("/v1/voters").unwrap().to_string();
-    assert!(voters.contains(council.agents[3].addr()), "{voters}");
-    eventually("a node leads", || {
-        let answer = council.agents[3].get("/v1/leader?confirm=1")?;
-        if answer["valid"] == "yes" { Ok(()) } else { Err(answer.to_string()) }
-    });
-}
-
 /// `--on-term=leave` makes the agent leave for good. Another member takes its place as a voter.
 #[test]
 fn leader_that_leaves_is_replaced() {

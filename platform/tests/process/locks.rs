@@ -12,7 +12,7 @@ use nix::sys::socket::{MsgFlags, recv};
 use serde_json::Value;
 
 use crate::electing::{Council, LONG_LEASE, hosts, voter};
-use crate::harness::{Agent, DEADLINE, Options, eventually, released, request, takes_less_than};
+use crate::harness::{Agent, DEADLINE, Options, eventually, request, takes_less_than};
 
 /// How long the lease of a lock lasts.
 const LEASE: Duration = Duration::from_secs(5);
@@ -327,22 +327,23 @@ fn each_lost_lock_becomes_an_event() {
 }
 
 /// A client asks the leader to transfer its leadership, and names no successor. The leader prefers a voter that can
-/// grant locks. Without this preference, it would choose the first other voter in its list: here an agent of the last
-/// release, which knows no locks.
+/// grant locks. Without this preference, it would choose the first other voter in its list: here an agent with the tag
+/// `locks=no`.
 #[test]
 fn leader_transfers_its_leadership_to_an_agent_that_knows_locks() {
     let mut council = Council::start(vec![voter(&[LONG_LEASE, &["--bootstrap"]].concat())]);
     let seed = council.agents[0].addr().to_string();
     let options = voter(&["--state-dir=STATE", "--on-term=leave"]);
     let join = || Options { join: vec![seed.clone()], bind: hosts(1).remove(0), ..options.clone() };
-    let old = || Options { program: released().into(), ..join() };
-    council.join(vec![old(), old()]);
+    let more = [&options.more[..], &["--tag=locks=no".into()]].concat();
+    let without_locks = || Options { more: more.clone(), ..join() };
+    council.join(vec![without_locks(), without_locks()]);
     council.wait_for_voters(3);
     council.join(vec![join()]);
-    // An old agent leaves, and the new agent becomes a voter in its place.
+    // An agent without locks leaves, and the new agent becomes a voter in its place.
     council.agents[1].signal(Signal::SIGTERM);
     assert!(council.agents[1].wait_for_end().success());
-    eventually("the new agent and the other old one vote, and are up to date", || {
+    eventually("the new agent and the other one without locks vote, and are up to date", || {
         let answer = council.agents[0].get("/v1/voters")?;
         let voters = answer["voters"].as_array().ok_or("no voters")?;
         let is_ready = |agent: &Agent| {
@@ -359,16 +360,16 @@ fn leader_transfers_its_leadership_to_an_agent_that_knows_locks() {
     assert_eq!(council.leader_after(first.token).agent, 3);
 }
 
-/// The leader is an agent of the last release. A request for a lock fails, and the error says to replace this leader.
+/// The leader has the tag `locks=no`. A request for a lock fails, and the error says to replace this leader.
 #[test]
-fn leader_of_the_last_release_grants_no_locks() {
-    let council = Council::led_by_released(2, &["--state-dir=STATE"]);
+fn leader_without_locks_grants_none() {
+    let council = Council::led_without_locks(2, &["--state-dir=STATE"]);
     let agent = &council.agents[1];
-    eventually("the agent knows that the leader is too old", || {
+    eventually("the agent knows that the leader has no locks", || {
         let (status, answer) = ask(agent, "PUT", "a");
         let error = answer["error"].as_str().unwrap_or_default();
         let says_why = error.contains(
-            "does not support locks: its midge is too old, or a midge-mini; replace it on ",
+            "does not support locks: it is a midge-mini, or has the tag locks=no; replace it on ",
         ) && status == 503;
         if says_why && answer["code"] == "old_leader" { Ok(()) } else { Err(answer.to_string()) }
     });

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{REPLACING_COMMAND, Store, claim_of_recovery};
 use crate::electing::{Council, hosts, voters_at};
-use crate::harness::{Agent, eventually, released, replace_file, request, run};
+use crate::harness::{Agent, eventually, replace_file, request, run};
 use crate::removed_claim::new_node;
 use crate::scaled_to_zero::{join_next_cluster, leave, voter_and_member};
 
@@ -142,28 +142,6 @@ fn new_voter_writes_the_mark_that_is_missing() {
     council.join(new_node(&store, &recovered));
     council.agents[2].wait_for_log(&["bootstrap_claim="]);
     leave(&mut council, &[1]);
-    store.wait_for_claim(&own_claim(&council.agents[2], &claim, token));
-}
-
-/// The recovered node runs the first release, and is the only voter.
-#[test]
-fn member_without_a_vote_marks_the_recovery_of_an_old_node() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut options = store.options(&hosts(3));
-    options[0].more.extend(["--voters".into(), "1".into()]);
-    options[2].program = released().into();
-    let members = options.split_off(1);
-    let mut council = Council::start(options);
-    store.wait_until_read(&council.agents);
-    council.join(members);
-    for agent in &council.agents {
-        agent.wait_for_log(&["event=leader "]);
-    }
-    let (token, claim) = (council.leader_after(0).token, store.claim());
-    council.agents[0].crash();
-    council.wait_for_possible_recovery(2);
-    run(&council.agents[2], &["recover", "--force"]);
-    let token = council.leader_after(token).token;
     store.wait_for_claim(&own_claim(&council.agents[2], &claim, token));
 }
 

@@ -226,8 +226,8 @@ fn message_goes_to_the_next_leader_if_the_first_one_is_paused() {
 }
 
 #[test]
-fn agents_of_the_last_release_are_reported_as_too_old() {
-    let council = Council::led_by_released(3, &["--state-dir=STATE", "--name=n#"]);
+fn agents_without_messages_are_reported() {
+    let council = Council::led_without_locks(3, &["--state-dir=STATE", "--name=n#"]);
     let mut cluster = Cluster { council, inboxes: Vec::new(), directory: Directory::new() };
     (1..3).for_each(|agent| cluster.start_inbox(agent, "cat", &[]));
     let agents = &cluster.council.agents;
@@ -236,17 +236,15 @@ fn agents_of_the_last_release_are_reported_as_too_old() {
     let error = format!("{} ", agents[0].addr());
     assert!(stderr(&output).starts_with(&error), "{}", stderr(&output));
     assert!(stderr(&output).contains("it does not support messages"), "{}", stderr(&output));
-    eventually("the leader is known to be old", || {
+    eventually("the leader is known to have no messages", || {
         let output = run(&agents[1], &["send", "hi"], b"");
         let text = stderr(&output);
-        if text.contains("does not support messages: its midge is too old") {
+        if text.contains("does not support messages: it is a midge-mini") {
             Ok(())
         } else {
             Err(text)
         }
     });
-    // `agents[0]` is of the last release, so its API cannot send messages.
-    fails(&agents[0], &["send", "hi"], "the agent is too old for this command");
 }
 
 #[test]

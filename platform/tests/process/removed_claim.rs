@@ -7,8 +7,8 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, now_us};
-use crate::harness::{Agent, Options, eventually, released, replace_file, run, stdout};
-use crate::marked_claim::{cluster_id, own_claim};
+use crate::harness::{Agent, Options, eventually, replace_file, run, stdout};
+use crate::marked_claim::cluster_id;
 use crate::scaled_to_zero::{join_next_cluster, leave_all, wait_for_three_voters};
 
 /// All nodes fail. The operator waits until the last lease has ended, and removes the claim.
@@ -58,117 +58,6 @@ fn nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
         assert_eq!(store.claim().len(), 16, "{}", store.claim());
         council.check_claims();
     }
-}
-
-fn found_with_the_first_release(store: &Store) -> Council {
-    let mut options = store.options(&hosts(3));
-    options.iter_mut().for_each(|options| options.program = released().into());
-    let council = Council::start(options);
-    council.wait_for_voters(3);
-    council
-}
-
-#[test]
-fn upgraded_cluster_renews_its_claim_and_gives_it_back() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = found_with_the_first_release(&store);
-    council.upgrade();
-    let token = council.leader_after(0).token;
-    assert_eq!(
-        store.claim(),
-        own_claim(&council.agents[0], &cluster_id(&council.agents[0]), token)
-    );
-    council.wait_for_three_live_voters();
-    leave_all(&mut council);
-    council.join(store.options(&hosts(1)));
-    council.leader_after(token);
-}
-
-/// An upgrade may replace the founder before any new node votes. Then nothing would show whose claim this is.
-#[test]
-fn new_member_without_a_vote_renews_the_claim_of_the_first_release() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = found_with_the_first_release(&store);
-    let token = council.leader_after(0).token;
-    council.join(new_node(&store, council.agents[0].addr()));
-    council.agents[3].wait_for_log(&["event=leader "]);
-    store.wait_for_claim(&own_claim(&council.agents[3], &cluster_id(&council.agents[3]), token));
-}
-
-/// The first release begins in generation 0. So this cluster is far behind the clock, like one that is weeks old.
-#[test]
-fn voters_that_return_to_a_removed_claim_lead_above_any_cluster_that_may_have_had_it() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = found_with_the_first_release(&store);
-    council.upgrade();
-    let token = council.leader_after(0).token;
-    lose_all(&store, &mut council);
-    council.join(store.options(&hosts(1)));
-    let token = council.leader_after(token).token;
-    lose_all(&store, &mut council);
-    council.restart_apart(3);
-    let token = council.leader_after(token).token;
-    store.wait_for_claim(&own_claim(&council.agents[0], &cluster_id(&council.agents[0]), token));
-    council.check_claims();
-}
-
-/// The cluster id says nothing about the founder here, so the nodes have to remember the claim.
-#[test]
-fn upgraded_nodes_that_return_do_not_lead_beside_the_founder_of_a_new_claim() {
-    let store = Store::new(&only_writing_an_id());
-    let mut council = found_with_the_first_release(&store);
-    council.upgrade();
-    council.agents.iter().for_each(|agent| _ = agent.wait_for_log(&["bootstrap_claim="]));
-    let token = council.leader_after(0).token;
-    lose_all(&store, &mut council);
-    council.join(store.options(&hosts(1)));
-    council.leader_after(token);
-    council.restart_apart(3);
-    council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
-    join_next_cluster(&council, &[0, 1, 2]);
-}
-
-/// The former voters have never read their claim. Only its mark shows them that it is not theirs.
-#[test]
-fn nodes_that_are_upgraded_as_they_return_do_not_lead_beside_a_lone_founder() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut council = found_with_the_first_release(&store);
-    lose_all(&store, &mut council);
-    council.join(store.options(&hosts(1)));
-    store.wait_until_read(&council.agents[3..]);
-    council.upgrade_apart(3);
-    council.agents[..3].iter().for_each(Agent::wait_until_cluster_is_forgotten);
-}
-
-/// A voter of the first release is upgraded. It has never read its claim, and finds one of a node that it does not know.
-fn upgrade_beside_unknown_founder(store: &Store) -> Council {
-    let mut options = store.options(&hosts(1));
-    options[0].program = released().into();
-    let mut council = Council::start(options);
-    council.agents[0].wait_for_log(&["event=leader "]);
-    store.put_claim(OTHER_FOUNDER);
-    council.upgrade();
-    council
-}
-
-/// That node may have founded this cluster, and have been replaced before the upgrade.
-#[test]
-fn leader_warns_of_a_claim_that_no_node_has_renewed() {
-    let store = Store::new(REPLACING_COMMAND);
-    let council = upgrade_beside_unknown_founder(&store);
-    council.agents[0].wait_for_log(&["bootstrap_claim=unrenewed"]);
-    assert_eq!(store.claim(), OTHER_FOUNDER);
-}
-
-/// That node has not founded its cluster yet.
-#[test]
-fn leader_gives_way_when_the_claim_of_an_unknown_founder_gets_a_mark() {
-    let store = Store::new(REPLACING_COMMAND);
-    let council = upgrade_beside_unknown_founder(&store);
-    let token = council.leader_after(0).token;
-    council.agents[0].wait_for_log(&[&format!("bootstrap_claim={OTHER_FOUNDER}")]);
-    store.put_claim(&marked_claim(OTHER_FOUNDER, token));
-    council.agents[0].wait_until_cluster_is_forgotten();
 }
 
 /// The store refuses the first two attempts.

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{KEEPING_COMMAND, REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts};
-use crate::harness::{Agent, Options, eventually, released, replace_file, run};
+use crate::harness::{Agent, Options, eventually, replace_file, run};
 use crate::marked_claim::own_claim;
 
 pub(crate) fn leave_all(council: &mut Council) {
@@ -61,46 +61,6 @@ fn new_nodes_found_the_next_cluster_after_all_have_left() {
         wait_for_three_voters(&council.agents[first + 3]);
     }
     council.check_claims();
-}
-
-/// The members cannot read the claim, and were off while a later cluster began and ended. The terms of their own cluster
-/// count from 1, so they do not show that it is the earlier one. It could have a leader elsewhere.
-#[test]
-fn founder_waits_for_a_remembered_cluster_of_the_last_release_until_the_operator_starts_over() {
-    let members = [1, 2];
-    let mut earlier = Council::led_by_released(3, &["--state-dir=STATE", "--tag=voter=never"]);
-    for at in members {
-        eventually("the member stores its cluster", || {
-            let voters = earlier.agents[at].get("/v1/voters")?;
-            fs::metadata(earlier.state(at).join("council")).map_err(|e| e.to_string())?;
-            if voters["voters"][0].is_object() { Ok(()) } else { Err(voters.to_string()) }
-        });
-    }
-    leave(&mut earlier, &members);
-    earlier.agents[0].crash();
-    let store = Store::new(REPLACING_COMMAND);
-    let mut later = Council::start(store.options(&hosts(1)));
-    let last = later.leader_after(0);
-    leave(&mut later, &[0]);
-    earlier.restart(&members);
-    let mut options = store.options(&hosts(1));
-    options[0].join = members.map(|at| earlier.agents[at].addr().to_string()).into();
-    let mut next = Council::start(options);
-    eventually("the worker hears of the earlier cluster", || {
-        let status = run(&next.agents[0], &["status"]);
-        if status.contains("remembers") { Ok(()) } else { Err(status) }
-    });
-    // The voters of a remembered cluster have about 12 s to elect a leader. The worker has to wait for longer.
-    next.agents[0].wait_for_uptime(20_000);
-    assert!(next.claims().is_empty() && store.claim().starts_with("ended-"), "{}", store.claim());
-    leave(&mut next, &[0]);
-    leave(&mut earlier, &members);
-    members.iter().for_each(|at| fs::remove_file(earlier.state(*at).join("council")).unwrap());
-    fs::remove_file(next.state(0).join("council")).unwrap();
-    store.remove_claim();
-    earlier.restart(&members);
-    next.restart(&[0]);
-    next.leader_after(last.token);
 }
 
 /// Machines that are off at night: all nodes return with their state directories.
@@ -454,24 +414,4 @@ fn founder_that_leaves_at_once_gives_the_claim_back() {
         council.leader_after(0);
         council.check_claims();
     }
-}
-
-/// Two old voters leave before the last node does. They return after it, or before it.
-#[test]
-fn old_voters_of_the_ended_cluster_join_the_next_one() {
-    let store = Store::new(REPLACING_COMMAND);
-    let mut options = store.options(&hosts(3));
-    let mut old = options.split_off(1);
-    old.iter_mut().for_each(|it| it.program = released().into());
-    let mut council = Council::start(options);
-    store.wait_until_read(&council.agents);
-    council.join(old);
-    for night in [[0, 1, 2], [1, 2, 0]] {
-        council.wait_for_three_live_voters();
-        (0..3).rev().for_each(|at| leave(&mut council, &[at]));
-        assert!(store.claim().starts_with("ended-"), "{}", store.claim());
-        council.restart(&night);
-        council.agents.iter().for_each(|it| _ = it.wait_for_log(&["event=leader "]));
-    }
-    council.wait_for_three_live_voters();
 }

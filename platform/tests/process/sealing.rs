@@ -12,10 +12,10 @@ use crate::claims::conflict;
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
 use crate::founding::check_awaits_council;
 use crate::harness::{
-    Agent, Directory, Options, binary, command_with_default_signals, eventually, midge, released,
-    request, run, skip, stdout, wait_for_one_view, write_program,
+    Agent, Directory, Options, binary, command_with_default_signals, eventually, midge, request,
+    run, skip, stdout, wait_for_one_view, write_program,
 };
-use crate::mixed_cluster::Clients;
+use crate::lease_clients::Clients;
 
 /// Writes a file that only its owner can read.
 fn write_secret(path: &Path, text: &str) {
@@ -155,21 +155,20 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Agents that run these programs, without a key.
-    fn found(programs: &[&Path]) -> Self {
+    /// Four agents without a key.
+    fn found() -> Self {
         let directory = Directory::new();
-        let hosts = hosts(programs.len() as u32);
-        let options = |(at, program): (usize, &&Path)| {
+        let hosts = hosts(4);
+        let options = |at: usize| {
             let state = format!("--state-dir={}", directory.path(&format!("state{at}")).display());
             Options {
-                program: program.into(),
                 bind: hosts[at].clone(),
                 api: Some(directory.path(&format!("api{at}"))),
                 join: hosts.iter().filter(|host| **host != hosts[at]).cloned().collect(),
                 ..voter(&[&state])
             }
         };
-        let options: Vec<_> = programs.iter().enumerate().map(options).collect();
+        let options: Vec<_> = (0..hosts.len()).map(options).collect();
         let mut founder = options[0].clone();
         founder.more.push("--bootstrap".into());
         let mut agents = vec![Agent::start(&founder)];
@@ -207,8 +206,7 @@ impl Cluster {
         lines.filter(is_suspicion).collect()
     }
 
-    /// Restarts an agent with the program of this build and these options. Checks that no other agent is suspected
-    /// meanwhile.
+    /// Restarts an agent with these options. Checks that no other agent is suspected meanwhile.
     fn restart(&mut self, at: usize, sealing: &[&str]) {
         let addr = self.agents[at].addr().to_string();
         // Earlier restarts of other agents may have left suspicions in the logs.
@@ -216,7 +214,6 @@ impl Cluster {
         self.agents[at].signal(Signal::SIGTERM);
         assert!(self.agents[at].wait_for_end().success(), "{}", self.agents[at].log());
         let options = &mut self.options[at];
-        options.program = binary();
         options
             .more
             .retain(|option| !option.starts_with("--key-file") && !option.starts_with("--seal"));
@@ -230,13 +227,11 @@ impl Cluster {
     }
 }
 
-/// The fourth agent starts with the program of the last release, which cannot seal datagrams.
 #[test]
 fn running_cluster_moves_to_sealing_with_one_leader_and_no_suspicion() {
     let directory = Directory::new();
     let key = key_file(&directory, "key");
-    let new = binary();
-    let mut cluster = Cluster::found(&[&new, &new, &new, released()]);
+    let mut cluster = Cluster::found();
     let sockets: Vec<_> = cluster.agents.iter().map(|agent| agent.api().to_owned()).collect();
     let mut clients = Clients::start(&sockets);
     for (seal, word) in [("--seal=accept", "accept"), ("--seal=require", "require")] {

@@ -9,9 +9,7 @@ use nix::sys::signal::Signal;
 
 use crate::claim_store::{REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts, voter, voters_at};
-use crate::harness::{
-    Directory, Options, eventually, midge, released, request, run, skip, stderr, stdout,
-};
+use crate::harness::{Directory, Options, eventually, midge, request, run, skip, stderr, stdout};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -127,38 +125,6 @@ impl SlowDisk {
     fn end_stall(&self) {
         fs::remove_file(self.0.path("stalled")).unwrap();
     }
-}
-
-#[test]
-fn slow_voter_of_the_first_release_only_delays_an_election() {
-    let disk = SlowDisk::new();
-    let mut council = Council::found(1, DURABLE);
-    let join = vec![council.agents[0].addr().to_string()];
-    let old = Options { join: join.clone(), program: released().into(), ..disk.voter(DURABLE) };
-    council.join(vec![old, Options { join, ..voter(DURABLE) }]);
-    council.wait_for_voters(3);
-    council.wait_for_three_live_voters();
-    let token = council.leader_after(0).token;
-    disk.slow_down();
-    council.agents[0].crash();
-    assert_eq!(council.leader_after(token).agent, 2);
-}
-
-/// The two old voters give each other pre-votes, and begin terms faster than the slow disks store a vote.
-#[test]
-fn slow_voter_ends_the_race_of_a_slow_and_a_fast_voter_of_the_first_release() {
-    let disk = SlowDisk::new();
-    let mut council = Council::start(vec![disk.voter(&["--state-dir=STATE", "--bootstrap"])]);
-    let join = vec![council.agents[0].addr().to_string()];
-    let old = |options| Options { join: join.clone(), program: released().into(), ..options };
-    council.join(vec![old(disk.voter(DURABLE)), old(voter(DURABLE))]);
-    council.wait_for_voters(3);
-    council.wait_for_three_live_voters();
-    let token = council.leader_after(0).token;
-    disk.slow_down();
-    council.restart(&[0]);
-    council.leader_after(token);
-    council.check_claims();
 }
 
 #[test]

@@ -17,8 +17,6 @@ pub(crate) enum Build {
     /// This version.
     #[default]
     This,
-    /// The last release, which reads only short names and tags.
-    Last,
     /// A later version, which also understands a later protocol.
     Later,
     /// A later version with a fault: it uses the later protocol at once, even if other members do not

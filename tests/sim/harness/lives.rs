@@ -8,7 +8,6 @@ use midge::seal::SESSION_BYTES;
 use midge::{Config, Incarnation, Instant};
 
 use super::faulty::{Fault, Faulty};
-use super::last::Last;
 use super::later::{Build, Later};
 use super::machine::{self, Capacity};
 use super::process::{HostId, Meter, Process, ProcessId, Slow};
@@ -122,7 +121,6 @@ impl World {
         }
         node = match start.build {
             Build::This => node,
-            Build::Last => Box::new(Last::new(node)),
             later => Box::new(Later::new(node, later, Rc::clone(&self.received_later))),
         };
         if let Some(sealing) = self.sealing {
@@ -132,7 +130,7 @@ impl World {
         }
         node.init(&config, entropy, node_seed, Instant::from_micros(clock_start))
             .expect("the simulator's configuration is valid");
-        if self.hosts[host].disk.kept.is_some() && !matches!(start.build, Build::Last) {
+        if self.hosts[host].disk.kept.is_some() {
             node.seat_mut().set_keeps_record(true);
         }
         self.processes.push(Process {

@@ -10,7 +10,7 @@
 //! - [`hostile`]: an attacker; [`sealing`]: the key of sealed clusters, which the attacker does not have
 //! - [`faulty`]: nodes that break a rule on purpose, to test the checks
 //! - [`locking`]: nodes with locks; [`messaging`]: nodes with locks and messages
-//! - [`later`]: nodes of a later version; [`dialect`]: their protocol; [`last`]: nodes of the last release
+//! - [`later`]: nodes of a later version; [`dialect`]: their protocol
 //! - [`council`]: requests to a council, and waiting for a leader
 //! - [`truth`]: the clocks and disks of the hosts
 //! - [`judge`]: the rules that a council must never break; [`chronicle`]: the history of a council, and whether its
@@ -27,7 +27,6 @@ pub(crate) mod digests;
 pub(crate) mod faulty;
 pub(crate) mod hostile;
 pub(crate) mod judge;
-pub(crate) mod last;
 pub(crate) mod later;
 pub(crate) mod lives;
 pub(crate) mod locking;

@@ -153,7 +153,7 @@ impl World {
         // the sender's table counts.
         let is_too_old = self.hosts[to].running.iter().any(|&p| {
             let receiver = &self.processes[p];
-            matches!(receiver.build, Build::This | Build::Last)
+            receiver.build == Build::This
                 && receiver.incarnations.iter().any(|own| Some(own.epoch) == epoch)
         });
         if is_too_old {

@@ -1,6 +1,5 @@
 //! Clusters whose nodes have different versions, for example during an upgrade.
 
-use midge::config::short_name;
 use midge::limits::MTU_BYTES;
 use midge::wire::{Builder, Details, Header, PROTOCOL, Token, header, kind, probe};
 
@@ -18,12 +17,11 @@ use crate::runner::{Outcome, Params, Report, Scenario};
 pub(crate) const NODE_BY_NODE: Scenario =
     Scenario { name: "upgrade", seeds: 8, nodes: 20, run: node_by_node };
 
-/// Some nodes run this version, and others the last release. Every third node has a long name and long tags. Nodes of
-/// this version must learn the whole names and tags. Nodes of the last release must learn the short forms.
+/// Every third node has a long name and long tags. All nodes must learn the whole names and tags.
 pub(crate) const LONG_DETAILS: Scenario =
     Scenario { name: "long_details", seeds: 8, nodes: 20, run: long_details };
 
-/// With this prefix, a name is too long for the last release.
+/// With this prefix, a name is longer than its short form.
 const LONG_PREFIX: &str = "prometheus-alertmanager-59b955578d-";
 
 fn long_details(params: Params) -> Outcome {
@@ -33,9 +31,8 @@ fn long_details(params: Params) -> Outcome {
     let has_long_details = |host: HostId| host.is_multiple_of(3);
     for host in 0..count {
         let start = Start::with_seeds(&[0]);
-        let build = if host % 3 == 1 { Build::Last } else { Build::This };
         let name_prefix = if has_long_details(host) { LONG_PREFIX } else { "" };
-        world.start(host, &Start { build, name_prefix, ..start });
+        world.start(host, &Start { name_prefix, ..start });
     }
     world.await_one_view("forming", Scope::Cluster, JOIN_WITHIN)?;
     let name =
@@ -52,17 +49,11 @@ fn long_details(params: Params) -> Outcome {
     let from = world.now;
     let all_know_details = |world: &mut World| {
         world.healthy().all(|p| {
-            let is_last = world.processes[p].build == Build::Last;
             let mut correct = 0;
             if let Some(node) = &world.processes[p].node {
                 node.visit_members(&mut |member| {
                     let host = world.host_of(member.address).unwrap_or(usize::MAX);
-                    let (mut name, mut tags) = (name(host), tags(host));
-                    if is_last && has_long_details(host) {
-                        name = short_name(&name).as_str().to_owned();
-                        tags = format!("zone=z{host}");
-                    }
-                    correct += usize::from(member.name == name && member.tags == tags);
+                    correct += usize::from(member.name == name(host) && member.tags == tags(host));
                 });
             }
             correct == count

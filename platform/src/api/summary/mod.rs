@@ -224,7 +224,7 @@ impl<const N: usize> fmt::Display for OldVoters<'_, N> {
         let task = self.task;
         write!(
             f,
-            "the leader does not support {task}: its midge is too old, or a midge-mini; replace it on "
+            "the leader does not support {task}: it is a midge-mini, or has the tag locks=no; replace it on "
         )?;
         let voters = node.voters(now.mono);
         let is_old = |address: &Address| node.lacks_locks(*address);

@@ -5,7 +5,6 @@ use std::ops::{Deref, DerefMut};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::OnceLock;
 use std::{fs, io};
 
 use nix::libc;
@@ -19,20 +18,6 @@ use super::Directory;
 pub(crate) fn binary() -> PathBuf {
     let given = std::env::var_os("MIDGE_BIN").map(PathBuf::from);
     given.unwrap_or_else(|| env!("CARGO_BIN_EXE_midge").into())
-}
-
-/// The agent of the last release. The first call builds it.
-pub(crate) fn released() -> &'static Path {
-    static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    BUILT.get_or_init(|| {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let target = Path::new(env!("CARGO_BIN_EXE_midge")).ancestors().nth(2);
-        let mut build = Command::new(root.join(".ci/released"));
-        build.env("CARGO_TARGET_DIR", target.expect("a target directory"));
-        let output = build.output().expect("the script runs");
-        assert!(output.status.success(), "{}", stderr(&output));
-        stdout(&output).trim().into()
-    })
 }
 
 /// Runs a command of `midge` to its end, without the `MIDGE_` variables of this process.

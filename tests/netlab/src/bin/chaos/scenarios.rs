@@ -18,7 +18,7 @@ type Scenario = fn(&mut Cluster, bool) -> Outcome;
 pub(crate) type Entry = (&'static str, &'static str, Scenario);
 
 /// The scenarios in the order in which the long form runs them.
-pub(crate) static SCENARIOS: [Entry; 21] = [
+pub(crate) static SCENARIOS: [Entry; 19] = [
     ("burst", file!(), burst),
     ("crash", file!(), crash),
     ("pause", file!(), pause),
@@ -34,18 +34,16 @@ pub(crate) static SCENARIOS: [Entry; 21] = [
     ("storm", leader::FILE, leader::storm),
     ("nightly", nightly::FILE, nightly::nightly),
     ("soak", soak::FILE, soak::soak),
-    ("soak_mixed", soak::FILE, soak::soak_mixed),
-    ("soak_finds", soak::FILE, soak::soak_finds),
     ("lease", soak::lease::FILE, soak::lease::lease),
     ("slow_disks", soak::slow_disks::FILE, soak::slow_disks::slow_disks),
     ("flood", flood::FILE, flood::flood),
     ("system_calls", system_calls::FILE, system_calls::system_calls),
 ];
 
-/// Scenarios that the short form leaves out. Each of them takes at least a minute, needs the program of the last
-/// release, or tests the same as another scenario.
-pub(crate) const NOT_IN_SHORT: [&str; 7] =
-    ["system_calls", "failover", "storm", "soak_mixed", "soak_finds", "lease", "slow_disks"];
+/// Scenarios that the short form leaves out. Each of them takes at least a minute, or tests the same as another
+/// scenario.
+pub(crate) const NOT_IN_SHORT: [&str; 5] =
+    ["system_calls", "failover", "storm", "lease", "slow_disks"];
 
 /// When a fault has ended, the agents must have one view within this time: each agent lists exactly the running agents.
 const HEALED: Duration = Duration::from_secs(10);

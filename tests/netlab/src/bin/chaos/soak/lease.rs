@@ -32,7 +32,7 @@ const BUSY_SESSIONS: u64 = 20;
 
 pub(crate) fn lease(cluster: &mut Cluster, quick: bool) -> Outcome {
     let length = s(read_number("SOAK_SECONDS")?.unwrap_or(if quick { 10 } else { 420 }));
-    let mut equipment = equip(cluster, &["SOAK_BIN"])?;
+    let mut equipment = equip(cluster)?;
     equipment.ppm = 0;
     let mut counts = Vec::new();
     let chosen = read_number("SOAK_LEASE")?.map(u32::try_from).transpose()?;

@@ -58,12 +58,11 @@ const RESTART: Duration = Duration::from_millis(100);
 /// What all machines have in common.
 #[derive(Clone)]
 pub(super) struct Equipment {
-    /// The `midge` programs that run as agents. Each start of an agent chooses one of them at random. They are linked
-    /// dynamically with the C library, so that `library` can replace the functions for clocks and disks.
-    pub(super) agents: Vec<PathBuf>,
-    /// The `midge` program that runs `midge lead` and `midge lock`. It comes from this source tree. Some agents may be
-    /// of the last release, which lacks these commands. `None` = there are no jobs.
-    pub(super) job_starter: Option<PathBuf>,
+    /// The `midge` program. It is linked dynamically with the C library, so that `library` can replace the functions
+    /// for clocks and disks.
+    pub(super) program: PathBuf,
+    /// Whether the machines run `midge lead` and `midge lock`.
+    pub(super) has_jobs: bool,
     /// The library that [`compile`] makes.
     pub(super) library: PathBuf,
     /// The greatest rate at which clocks are slewed, parts per million.
@@ -79,9 +78,8 @@ pub(super) struct Machine<'a> {
     equipment: Equipment,
     directory: PathBuf,
     clock: Clock,
-    random: Random,
-    /// Draws how long each job runs. `random` cannot do this: it has to give the same numbers in each test with the
-    /// same seed, but the number of jobs that start depends on the agents.
+    /// Draws how long each job runs. The generator of the faults cannot do this: it has to give the same numbers in
+    /// each test with the same seed, but the number of jobs that start depends on the agents.
     job_lengths: Random,
     /// The addresses of all machines.
     seeds: Vec<Ipv4Addr>,
@@ -104,21 +102,10 @@ impl<'a> Machine<'a> {
         fs::create_dir(&directory)?;
         let clock = Clock::new(&directory.join("clock"), random, seconds, equipment.ppm)?;
         let founds = seeds[0] == node.address();
-        let (equipment, seeds, random) = (equipment.clone(), seeds.to_vec(), random.split());
-        let job_lengths = random.clone().split();
+        let (equipment, seeds) = (equipment.clone(), seeds.to_vec());
+        let job_lengths = random.split();
         let (agent, wrappers) = (None, [const { None }; _]);
-        Ok(Self {
-            node,
-            equipment,
-            directory,
-            clock,
-            random,
-            job_lengths,
-            seeds,
-            founds,
-            agent,
-            wrappers,
-        })
+        Ok(Self { node, equipment, directory, clock, job_lengths, seeds, founds, agent, wrappers })
     }
 
     pub(super) fn address(&self) -> Ipv4Addr {
@@ -138,8 +125,7 @@ impl<'a> Machine<'a> {
     /// Starts the agent, and calls [`start_jobs`](Self::start_jobs).
     pub(super) fn start(&mut self) -> io::Result<()> {
         let own = self.address();
-        let program = self.random.below(self.equipment.agents.len());
-        let mut agent = self.midge(&self.equipment.agents[program], "agent");
+        let mut agent = self.midge("agent");
         agent.args(["--log=debug", "--eligible-after=1000", "--bind", &own.to_string()]);
         agent.args(["--name", &format!("node{}", own.octets()[3])]);
         agent.arg("--state-dir").arg(self.disk());
@@ -161,7 +147,9 @@ impl<'a> Machine<'a> {
     /// For each job, starts `midge lead` or `midge lock`. If this command has ended, starts it again, as a service
     /// manager does. The command ends with its job, or at once if it finds no agent.
     pub(super) fn start_jobs(&mut self) -> io::Result<()> {
-        let Some(program) = &self.equipment.job_starter else { return Ok(()) };
+        if !self.equipment.has_jobs {
+            return Ok(());
+        }
         for (number, job) in JOBS.iter().enumerate() {
             if let Some((wrapper, started)) = &mut self.wrappers[number]
                 && (started.elapsed() < RESTART || wrapper.try_wait()?.is_none())
@@ -169,7 +157,7 @@ impl<'a> Machine<'a> {
                 continue;
             }
             let (name, rest) = job.arguments.split_first().expect("a command");
-            let mut wrapper = self.midge(program, name);
+            let mut wrapper = self.midge(name);
             wrapper.args(rest).arg("--").arg(env::current_exe()?);
             wrapper.arg("--job").arg(self.runs_log(number));
             let length_ms = self.job_lengths.below(job.length_ms);
@@ -182,8 +170,8 @@ impl<'a> Machine<'a> {
         Ok(())
     }
 
-    fn midge(&self, program: &Path, command: &str) -> Command {
-        let mut midge = Command::new(program);
+    fn midge(&self, command: &str) -> Command {
+        let mut midge = Command::new(&self.equipment.program);
         midge.env_clear().env("LD_PRELOAD", &self.equipment.library).stdin(Stdio::null());
         midge.env(VARIABLE, self.directory.join("clock"));
         midge.arg(command).arg("--api").arg(self.socket());
@@ -300,7 +288,7 @@ pub(super) fn runs(machines: &[Machine<'_>]) -> io::Result<[Vec<Claim>; JOBS.len
         netlab::runs::runs(&logs.map(Result::unwrap_or_default).collect::<Vec<_>>())
     });
     // The other jobs may never have run: they need a lock, and a short test may end before a machine gets one.
-    if runs[0].is_empty() && machines[0].equipment.job_starter.is_some() {
+    if runs[0].is_empty() && machines[0].equipment.has_jobs {
         return Err(io::Error::other("no leader ran its job: jobs.log of each machine says why"));
     }
     Ok(runs)

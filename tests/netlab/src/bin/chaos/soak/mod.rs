@@ -29,7 +29,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use judge::{Kind, Violation};
+use judge::Violation;
 use machine::Equipment;
 use machines::{FOUNDER, MACHINES, Machines, Verdict};
 use random::Random;
@@ -49,9 +49,6 @@ const LEADERLESS_NOTABLE: Duration = s(5);
 /// The list of faults begins this long before the time without a leader.
 const LISTED_BEFORE: Duration = s(15);
 
-/// `soak_finds` must find both known violations of the last release in at most this many clusters.
-const CLUSTERS_MAX: u64 = 40;
-
 /// How long a cluster lives, and which faults it has. Again and again, the cluster goes through a storm of faults, a
 /// replacement of its founder, and a power cut of all machines.
 #[derive(Clone, Copy)]
@@ -66,20 +63,10 @@ struct Plan {
     replaced: Duration,
     /// All machines are back within this time after a power cut.
     back: Duration,
-    /// Whether the founder is replaced and all machines lose their power. `false` = there are only storms.
-    has_blackouts: bool,
 }
 
-const FULL: Plan = Plan {
-    life: s(300),
-    storm: s(40),
-    fault: s(12),
-    replaced: s(15),
-    back: s(15),
-    has_blackouts: true,
-};
-const QUICK: Plan =
-    Plan { life: s(1), storm: s(8), fault: s(4), replaced: s(1), back: s(6), has_blackouts: true };
+const FULL: Plan = Plan { life: s(300), storm: s(40), fault: s(12), replaced: s(15), back: s(15) };
+const QUICK: Plan = Plan { life: s(1), storm: s(8), fault: s(4), replaced: s(1), back: s(6) };
 
 const fn s(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -96,21 +83,18 @@ fn read_number(variable: &str) -> Outcome<Option<u64>> {
     Ok(Some(number.ok_or_else(|| format!("{variable}: {} is no number", text.display()))?))
 }
 
-/// Reads the paths of agents from these environment variables. Compiles `machine.c`, which slews the clocks of
-/// processes and stalls their disks.
-fn equip(cluster: &Cluster, variables: &[&str]) -> Outcome<Equipment> {
-    let mut agents = Vec::new();
-    for name in variables {
-        let agent = env::var_os(name).filter(|agent| !agent.is_empty());
-        let agent = agent.ok_or_else(|| format!("{name} is not set: use make chaos"))?;
-        let agent = Path::new(&agent).canonicalize();
-        agents.push(agent.map_err(|error| format!("{name}: {error}"))?);
-    }
+/// Reads the path of the agent from `SOAK_BIN`. Compiles `machine.c`, which slews the clocks of processes and stalls
+/// their disks.
+fn equip(cluster: &Cluster) -> Outcome<Equipment> {
+    let program = env::var_os("SOAK_BIN").filter(|program| !program.is_empty());
+    let program = program.ok_or("SOAK_BIN is not set: use make chaos")?;
+    let program =
+        Path::new(&program).canonicalize().map_err(|error| format!("SOAK_BIN: {error}"))?;
     let library = machine::compile(cluster.path("").as_ref())?;
     let ppm = read_number("SOAK_PPM")?.unwrap_or(clock::PPM_MAX);
     Ok(Equipment {
-        agents,
-        job_starter: None,
+        program,
+        has_jobs: false,
         library,
         ppm,
         lease_ms: None,
@@ -118,24 +102,12 @@ fn equip(cluster: &Cluster, variables: &[&str]) -> Outcome<Equipment> {
     })
 }
 
-/// Runs clusters of agents from this source tree under all faults.
+/// Runs clusters of agents under all faults.
 pub(crate) fn soak(cluster: &mut Cluster, quick: bool) -> Outcome {
-    let mut equipment = equip(cluster, &["SOAK_BIN"])?;
-    equipment.job_starter = equipment.agents.first().cloned();
+    let mut equipment = equip(cluster)?;
+    equipment.has_jobs = true;
     equipment.scenario = with_quick_option("soak", quick);
     run_clusters(cluster, &equipment, if quick { QUICK } else { FULL })
-}
-
-/// Like [`soak`], but some agents of each cluster are of the last release. With slewed clocks, this release may have
-/// two leaders. It also forgets the council when all machines lose their power. So the clocks are not slewed here, and
-/// the power fails only for single machines. No machine is replaced either.
-pub(crate) fn soak_mixed(cluster: &mut Cluster, quick: bool) -> Outcome {
-    let mut equipment = equip(cluster, &["SOAK_BIN", "RELEASED_BIN"])?;
-    equipment.job_starter = equipment.agents.first().cloned();
-    equipment.ppm = 0;
-    equipment.scenario = with_quick_option("soak_mixed", quick);
-    let plan = if quick { QUICK } else { FULL };
-    run_clusters(cluster, &equipment, Plan { has_blackouts: false, ..plan })
 }
 
 /// What to write after `make chaos ONLY=` to run this scenario again, in its short form if `quick` is true.
@@ -165,9 +137,8 @@ fn run_clusters(cluster: &Cluster, equipment: &Equipment, plan: Plan) -> Outcome
             break;
         }
     }
-    // Some clusters may never grant a lock: those with agents of the last release, which has no locks, and those with a
-    // short life.
-    if runs == 0 && equipment.agents.len() == 1 && plan.life >= FULL.life {
+    // A cluster with a short life may never grant a lock.
+    if runs == 0 && plan.life >= FULL.life {
         return Err("no machine ever got a lock: jobs.log of each machine says why".into());
     }
     Ok(format!(
@@ -177,36 +148,6 @@ fn run_clusters(cluster: &Cluster, equipment: &Equipment, plan: Plan) -> Outcome
         start.elapsed().as_secs(),
         longest.as_secs_f64()
     ))
-}
-
-/// Checks that the soak can find violations. The last release has two known ones: with slewed clocks, there may be two
-/// leaders. After a power cut of all machines, it may found a second council, whose fencing tokens are lower.
-pub(crate) fn soak_finds(cluster: &mut Cluster, _quick: bool) -> Outcome {
-    let equipment = equip(cluster, &["RELEASED_BIN"])?;
-    // No cluster has both slewed clocks and power cuts of all machines. So one violation cannot hide the other.
-    let storms = Plan { storm: s(60), has_blackouts: false, ..QUICK };
-    let mut seed = 0;
-    for (kind, ppm, plan) in
-        [(Kind::TwoLeaders, clock::PPM_MAX, storms), (Kind::TokenFell, 0, QUICK)]
-    {
-        let equipment = Equipment { ppm, ..equipment.clone() };
-        let mut is_missing = true;
-        while is_missing {
-            seed += 1;
-            if seed > CLUSTERS_MAX {
-                return Err(format!(
-                    "{CLUSTERS_MAX} clusters of the last release did not show {kind:?}"
-                )
-                .into());
-            }
-            let Err(error) = run_cluster(cluster, &equipment, seed, plan) else { continue };
-            // Other errors do not count: the last release also fails to elect a leader on slow disks.
-            let Ok(found) = error.downcast::<Violation>() else { continue };
-            println!("chaos: soak_finds: seed {seed}: {:?}", found.kind);
-            is_missing = found.kind != kind;
-        }
-    }
-    Ok(format!("the last release, kinds of violations missed: 0 after {seed} clusters"))
 }
 
 /// Runs one cluster from its start to its end.
@@ -228,11 +169,10 @@ fn run_cluster(
         loop {
             storm(&mut machines, &mut random, &plan)?;
             machines.recover(PATIENCE)?;
-            if plan.has_blackouts {
-                replace_founder(&mut machines, &mut random, plan.replaced)?;
-                black_out(&mut machines, &mut random, plan.back)?;
-                machines.recover(PATIENCE)?;
-            }
+
+            replace_founder(&mut machines, &mut random, plan.replaced)?;
+            black_out(&mut machines, &mut random, plan.back)?;
+            machines.recover(PATIENCE)?;
             let verdict = machines.judge()?;
             let (from, until) = verdict.longest_leaderless;
             if until - from > LEADERLESS_MAX {

@@ -20,7 +20,7 @@ const SYNC: Duration = s(2);
 const TARGET: Duration = s(10);
 
 pub(crate) fn slow_disks(cluster: &mut Cluster, quick: bool) -> Outcome {
-    let equipment = equip(cluster, &["SOAK_BIN"])?;
+    let equipment = equip(cluster)?;
     let runs = if quick { 1 } else { 12 };
     let times = (1..=runs).map(|seed| kill_leader(cluster, &equipment, seed));
     let mut times = times.collect::<Outcome<Vec<_>>>()?;
