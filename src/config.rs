@@ -24,11 +24,9 @@ pub const fn node_id(random: u64, founds: bool) -> u64 {
 pub struct Config<'a> {
     /// The cluster's name: `[A-Za-z0-9._-]`, 1 to 32 bytes. Nodes of other clusters are ignored.
     pub cluster: &'a str,
-    /// The node's name: 1 to 63 bytes of UTF-8 without control characters. Members with a protocol below 3 see the
-    /// [short form](short_name) of a name with more than 32 bytes.
+    /// The node's name: 1 to 63 bytes of UTF-8 without control characters.
     pub name: &'a str,
-    /// Tags, `key=value` separated by commas, at most 512 bytes; may be empty. Members with a protocol below 3 see only
-    /// the first tags, up to 128 bytes.
+    /// Tags, `key=value` separated by commas, at most 512 bytes; may be empty.
     pub tags: &'a str,
     /// The node id, made by [`node_id`]. If this is 0, [`Node`](crate::Node) uses the id in `record`. Without a record,
     /// it makes a new id.

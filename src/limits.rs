@@ -15,12 +15,11 @@ pub const NAME_BYTES: usize = 63;
 /// than 12 rows, a node has less room for its own name and tags: 63 bytes, plus 45 for each row.
 pub const TAGS_BYTES: usize = 512;
 
-/// The longest name that members with a protocol below 3 can read. If a name is longer, they get its
-/// [short form](crate::config::short_name).
+/// The longest name in the field `name` of the details. If a name is longer, that field has its
+/// [short form](crate::config::short_name), and a later field has the whole name.
 pub const SHORT_NAME_BYTES: usize = 32;
 
-/// The longest tags that members with a protocol below 3 can read. If a node has longer tags, these members get only
-/// the first ones.
+/// The longest tags in the field `tags` of the details. If a node has longer tags, the rest is in a later field.
 pub const SHORT_TAGS_BYTES: usize = 128;
 
 /// The most seeds that a node can have.
@@ -44,10 +43,6 @@ pub const PULLS: usize = 4;
 /// How many replies can wait to be sent: hellos, challenges, refusals, and pages of the member table. Further ones are
 /// dropped and counted, and the other nodes ask again.
 pub const REPLIES: usize = 8;
-
-/// The former name of [`REPLIES`].
-#[deprecated = "use REPLIES"]
-pub const ANSWERS: usize = REPLIES;
 
 /// How many buckets a member table has. A bucket is a group of rows with a common digest. Two nodes compare these
 /// digests to find the rows that differ.
@@ -85,10 +80,6 @@ pub const REFUTATION_END: u32 = 1 << 31;
 /// Unix milliseconds, the limit is the year 2074.
 pub const EPOCH_RUMOUR_END: u64 = 3 << 40;
 
-/// The former name of [`EPOCH_RUMOUR_END`].
-#[deprecated = "use EPOCH_RUMOUR_END"]
-pub const EPOCH_HEARSAY_END: u64 = EPOCH_RUMOUR_END;
-
 /// A lower epoch is not a time: a node without a clock may count its starts instead. In Unix milliseconds, this is the
 /// year 2004.
 pub const EPOCH_OF_A_CLOCK: u64 = 1 << 40;
@@ -121,10 +112,6 @@ pub const COUNCIL_REPLIES: usize = COUNCIL_PEERS;
 
 /// How many requests to the leader a node can have open at the same time.
 pub const OWN_REQUESTS: usize = 4;
-
-/// The former name of [`OWN_REQUESTS`].
-#[deprecated = "use OWN_REQUESTS"]
-pub const ASKS: usize = OWN_REQUESTS;
 
 /// Two live members may have the same node id, for example after a disk was copied. A node remembers this many such
 /// ids. It forgets the oldest one first, but never its own id.

@@ -73,11 +73,6 @@ impl Reject {
         Self::NotAllowed,
     ];
 
-    /// The former name of [`Checksum`](Self::Checksum).
-    #[deprecated = "use Checksum"]
-    #[allow(non_upper_case_globals, reason = "it was a variant")]
-    pub const Tag: Self = Self::Checksum;
-
     /// The index in [`Reject::ALL`] and in the counters.
     pub const fn index(self) -> usize {
         self as usize

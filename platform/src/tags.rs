@@ -36,8 +36,8 @@ pub(crate) fn changed_tags(
     (!keeps_vote || add_keep_tag(&mut tags)).then_some(tags)
 }
 
-/// A tag that is set moves to the end of the list. Only the tag `voter` moves to the start: earlier releases read only
-/// the first 128 bytes of the list, and must not miss `voter=never`.
+/// A tag that is set moves to the end of the list. Only the tag `voter` moves to the start: a member whose table is
+/// short of room drops the last tags, and must not miss `voter=never`.
 fn change(present: &str, tag: &str, is_removed: bool) -> Option<String<TAGS_BYTES>> {
     let key = if is_removed { tag } else { cut(tag, b'=').map_or(tag, |(key, _)| key) };
     let is_first = !is_removed && key == "voter";

@@ -50,7 +50,6 @@ mod change_timeouts;
 mod claim;
 mod confirm;
 mod constant_changes;
-mod deprecated;
 mod doubt;
 mod election;
 mod ended;
@@ -124,12 +123,6 @@ pub use term::{NOBODY, Term, Version};
 pub(crate) use told_claim::ToldClaim;
 pub(crate) use trace::Trace;
 pub use voter_limits::VoterLimits;
-#[allow(deprecated, reason = "programs may still use these names")]
-pub use {
-    deprecated::{Kinship, Known, Remains, Until, kinship},
-    promise::Told,
-    term::Id,
-};
 
 use crate::time::{Duration, Instant};
 use configuration::{is_majority, majority_value};
@@ -143,12 +136,6 @@ use of_council::OfCouncil;
 use old_race::OldRace;
 use recovery::OtherPromise;
 use slewed_clocks::{LongPromise, MissedVersions};
-
-/// The former name of [`replicated`].
-#[deprecated = "use replicated"]
-pub mod register {
-    pub use super::replicated::*;
-}
 
 /// The role of a node, as in Raft.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

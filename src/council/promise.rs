@@ -190,14 +190,6 @@ impl Release {
     }
 }
 
-/// The former name of [`NO_TRUE_TIME`].
-#[deprecated = "use NO_TRUE_TIME"]
-pub const NEVER_NS: i64 = NO_TRUE_TIME;
-
-/// The former name of [`RemainingPromise`].
-#[deprecated = "use RemainingPromise"]
-pub type Told = RemainingPromise;
-
 #[cfg(test)]
 mod tests {
     use super::*;

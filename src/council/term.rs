@@ -165,10 +165,6 @@ impl Version {
     }
 }
 
-/// The former name of [`Version`].
-#[deprecated = "use Version"]
-pub type Id = Version;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -137,13 +137,11 @@ impl<const N: usize> Swim<N> {
     /// See [`Node::lacks_locks`](crate::Node::lacks_locks).
     #[must_use]
     pub fn lacks_locks(&self, address: Address) -> bool {
-        self.is_known_to_lack(address, LOCKS_PROTOCOL)
-            || self.member(address).is_some_and(|it| it.refuses_locks())
+        self.member(address).is_some_and(|it| it.refuses_locks())
     }
 
-    /// See [`Node::reads_short_details`](crate::Node::reads_short_details).
-    #[must_use]
-    pub fn reads_short_details(&self, address: Address) -> bool {
+    /// Whether a member is known to speak only protocols without long names and tags.
+    pub(crate) fn reads_short_details(&self, address: Address) -> bool {
         self.is_known_to_lack(address, LONG_DETAILS_PROTOCOL)
     }
 

@@ -12,10 +12,6 @@ use crate::wire::Rumour;
 /// is at most 24 hours ahead: see `epoch_limit`.
 const EPOCH_AHEAD_MS: u64 = 24 * 3_600_000;
 
-/// Without a clock, an agent of the first release does not refute rumours with this epoch or a later one. In Unix
-/// milliseconds, this is the year 2039.
-pub(super) const FIRST_RUMOUR_END: u64 = 1 << 41;
-
 impl<const N: usize> Swim<N> {
     /// Handles a rumour that `sender` has sent. Returns whether the rumour has changed the row of another member. With
     /// `reconciling`, the rumour comes from a page of the sender's member table.
@@ -150,14 +146,12 @@ impl<const N: usize> Swim<N> {
     }
 
     /// The latest epoch that this node believes in a rumour about a member other than the sender: see section 2.5 of
-    /// `docs/wire.md`. A node without a clock believes epochs below `FIRST_RUMOUR_END`. While a live member states
-    /// that epoch or a later one about itself, the node believes epochs below `EPOCH_RUMOUR_END`.
+    /// `docs/wire.md`. A node without a clock believes epochs below `EPOCH_RUMOUR_END`.
     pub(super) fn epoch_limit(&self) -> u64 {
         if self.setup.epoch >= EPOCH_OF_A_CLOCK {
             return self.setup.unix_ms(self.now).max(self.latest_epoch) + EPOCH_AHEAD_MS;
         }
-        let has_later_member = self.latest_epoch >= FIRST_RUMOUR_END;
-        (if has_later_member { EPOCH_RUMOUR_END } else { FIRST_RUMOUR_END }) - 1
+        EPOCH_RUMOUR_END - 1
     }
 
     /// The member that counts as the accuser: the one that the rumour names, if this node knows it, and otherwise the

@@ -34,7 +34,7 @@ pub enum Failure {
     Busy,
     /// No program of the receiver accepts requests of this kind.
     NoHandler,
-    /// The receiver cannot handle messages: it is an agent of the first release, or a node with the tag `locks=no`.
+    /// The receiver cannot handle messages: it has the tag `locks=no`.
     TooOld,
     /// A program of the receiver has got the request, and has failed.
     ProgramFailed,

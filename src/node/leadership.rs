@@ -59,9 +59,6 @@ pub struct VoterStatus {
     pub since: Instant,
     /// Whether it is a live member: alive or suspect. A member with another id at its address does not count.
     pub is_live: bool,
-    /// The former name of [`is_live`](Self::is_live).
-    #[deprecated = "use is_live"]
-    pub is_there: bool,
     /// Whether an election can count on this voter, because it has answered this node lately. If this node had no
     /// reason to contact the voter, the voter only has to be alive.
     pub answers: bool,
@@ -131,7 +128,6 @@ fn listed_voters<const N: usize>(
     }
 }
 
-#[allow(deprecated, reason = "programs may still read `is_there`")]
 fn voter_status<const N: usize>(
     protocols: &Protocols<N>,
     now: Instant,
@@ -175,7 +171,6 @@ fn voter_status<const N: usize>(
         state: member.map(|member| member.state),
         since,
         is_live,
-        is_there: is_live,
         answers: is_live && now.since(answers_from) < answers_for,
         answered: Some(answered).filter(|at| *at > Instant::ZERO),
         accepted: peer.map_or(Version::ZERO, |peer| peer.accepted),

@@ -107,19 +107,10 @@ impl<const N: usize> Node<N> {
         self.protocols.swim.member(address)
     }
 
-    /// Whether the member at this address is known not to support locks: it runs an early version without them, or has
-    /// the tag `locks=no`.
+    /// Whether the member at this address has the tag `locks=no`, and so supports no locks.
     #[must_use]
     pub fn lacks_locks(&self, address: Address) -> bool {
         self.protocols.swim.lacks_locks(address)
-    }
-
-    /// Whether the member at this address is known to run an early version, which reads only names of up to 32 bytes
-    /// and tags of up to 128 bytes. Such a member gets the [short form](crate::config::short_name) of a longer name,
-    /// and only the first tags, up to 128 bytes.
-    #[must_use]
-    pub fn reads_short_details(&self, address: Address) -> bool {
-        self.protocols.swim.reads_short_details(address)
     }
 
     /// A summary of this node and its cluster.

@@ -34,7 +34,6 @@ mod claim_checks;
 mod clock;
 mod condition;
 mod council;
-mod deprecated;
 mod end_news;
 mod ending;
 mod forgetting;
@@ -89,8 +88,6 @@ use abstention::Abstentions;
 use announcements::Announcements;
 use claim_checks::ClaimChecks;
 use clock::Reading;
-#[allow(deprecated, reason = "these are the names of the last release")]
-pub use deprecated::{Beacon, Seen, ask};
 use end_news::EndNews;
 pub use founding::FoundError;
 use id_conflicts::IdConflicts;

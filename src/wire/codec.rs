@@ -41,13 +41,6 @@ pub enum Flaw {
     Twice = 4,
 }
 
-impl Flaw {
-    /// The former name of [`Surplus`](Self::Surplus).
-    #[deprecated = "use Surplus"]
-    #[allow(non_upper_case_globals, reason = "it was a variant")]
-    pub const Behind: Self = Self::Surplus;
-}
-
 /// Greater than each [`Flaw`] as a number.
 const FLAWS: u32 = 8;
 

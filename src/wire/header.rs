@@ -42,7 +42,7 @@ mod flag {
     pub(super) const KEEPS_RECORD: u8 = 128;
 }
 
-/// The flags of a header that concern the council. The first release sets none of them, and ignores them.
+/// The flags of a header that concern the council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Condition(u8);
 
@@ -181,12 +181,6 @@ pub fn is_of(cluster: &str, bytes: &[u8]) -> bool {
 /// Finishes a datagram: writes its checksum.
 pub fn write_checksum(cluster: &str, builder: &mut Builder<'_>) {
     write_checksum_in(ClusterCrc::of(cluster), builder);
-}
-
-/// The old name of [`write_checksum`].
-#[deprecated = "use write_checksum"]
-pub fn seal(cluster: &str, builder: &mut Builder<'_>) {
-    write_checksum(cluster, builder);
 }
 
 pub(crate) fn write_checksum_in(cluster: ClusterCrc, builder: &mut Builder<'_>) {

@@ -149,7 +149,7 @@ impl<'a> Details<'a> {
 /// This byte stands for [`LongDetails::is_diskless`].
 const DISKLESS: u8 = 1;
 
-/// What has no place in the other fields of [`Details`]. Members with a protocol below 3 skip it.
+/// What has no place in the other fields of [`Details`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LongDetails<'a> {
     /// The name if it has more than 32 bytes, else empty.
@@ -194,7 +194,7 @@ pub fn shortened<const MAX: usize>(name: &str) -> String<MAX, u8> {
     short
 }
 
-/// The name for members with a protocol below 3: see [`shortened`].
+/// The name for the field `name` of [`Details`]: see [`shortened`].
 #[must_use]
 pub fn short_name(name: &str) -> String<SHORT_NAME_BYTES, u8> {
     shortened(name)

@@ -39,7 +39,3 @@ pub use read::{open, read};
 pub use reconcile::{Buckets, Page, PageRequest};
 pub use rumour::{Rumour, Rumours};
 pub use section::{Field, PartSection, Section, Sections};
-
-/// The old name of [`PartSection`].
-#[deprecated = "use PartSection"]
-pub type CouncilSection<'a> = PartSection<'a>;

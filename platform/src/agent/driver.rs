@@ -106,8 +106,6 @@ pub(crate) struct Driver<'s, E> {
     pub(super) inquires_since: Instant,
     /// The node has left or stopped. The agent only waits for its programs to end.
     pub(super) has_stopped: bool,
-    /// The log has a warning about a member that cannot read the whole name or all tags of this node.
-    pub(super) has_warned_of_truncated_name: bool,
 }
 
 /// What signals have asked for, and the loop still has to do.
@@ -531,14 +529,10 @@ impl<E: Embedder> Driver<'_, E> {
             log_lines::event(record);
             // A node that knows a leader is ready, even if no seed answers.
             self.api.is_ready |= matches!(record.kind, Kind::Joined | Kind::First | Kind::Leader);
-            let has_new_details = matches!(record.kind, Kind::MemberJoined | Kind::MemberUpdated);
             if record.kind == Kind::MemberJoined {
                 self.voting.claim.joined_at = os::now();
             }
             self.api.wake();
-            if has_new_details && !self.has_warned_of_truncated_name {
-                self.has_warned_of_truncated_name = log_lines::warn_truncated_name(self.node);
-            }
         }
     }
 

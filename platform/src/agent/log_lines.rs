@@ -3,13 +3,12 @@
 use core::fmt;
 
 use log::Level;
-use midge::config::short_name;
 use midge::{Address, Member, Node, Reject, Status};
 
 use super::advertise::{Choice, Doubt};
 use super::api_socket::ApiListener;
 use crate::api::events::EventRecord;
-use crate::api::{Api, Figure, find_truncating_member};
+use crate::api::{Api, Figure};
 use crate::http::Stats;
 use crate::logger::{log_always, say};
 use crate::os;
@@ -109,19 +108,6 @@ pub(super) fn lost_address(address: Address, may_move: bool) {
         "if it does not come back, start midge with another --bind, and with --keep-vote if this is the only voter"
     };
     warn(format_args!("addr={address} note=\"this machine no longer has this address; {then}\""));
-}
-
-/// Warns if the name or the tags of this node are too long for a member with an earlier release. Returns whether there
-/// was a warning.
-pub(super) fn warn_truncated_name<const N: usize>(node: &Node<N>) -> bool {
-    let Some(address) = find_truncating_member(node) else { return false };
-    let short = short_name(node.status().own.name);
-    let name = Quoted(&short);
-    warn(format_args!(
-        "addr={address} short_name={name} note=\"that member runs an earlier release, which reads 32 bytes of a name \
-         and 128 bytes of tags. Until it is upgraded, it sees this node with the short name and only the first tags\""
-    ));
-    true
 }
 
 pub(super) fn tcp_listeners(listeners: &[Option<ApiListener>]) {

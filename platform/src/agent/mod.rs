@@ -194,7 +194,6 @@ pub(crate) fn prepare<'s, E: Embedder>(
         inquires_since: Instant::ZERO,
         claim_log: ClaimLog::EMPTY,
         has_stopped: false,
-        has_warned_of_truncated_name: false,
     })
 }
 

@@ -143,12 +143,6 @@ impl<'p> TrueTime<'p> {
         self.keep_reading(reading, node);
     }
 
-    /// The former name of [`update_node`](Self::update_node).
-    #[deprecated = "use update_node"]
-    pub fn tell<const N: usize>(&mut self, node: &mut Node<N>) {
-        self.update_node(node);
-    }
-
     /// Like [`update_node`](Self::update_node), but opens no segment, so it is fast enough for each round of the
     /// event loop.
     pub(crate) fn refresh<const N: usize>(&mut self, node: &mut Node<N>) {

@@ -57,28 +57,17 @@ use crate::locks::Locks;
 use crate::messages::Messages;
 use crate::seeds::Seeds;
 
-pub use crate::address::{
-    AddressError, DEFAULT_PORT, HOST_BYTES, HTTP_PORT, Target, parse_address, parse_target,
-};
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
 pub(crate) use leave::KeptVote;
 pub(crate) use locks::{Progress, WRONG_NAME};
 pub(crate) use messages::explain_failure;
-pub(crate) use settings::find_truncating_member;
 pub(crate) use stats::Figure;
 pub use stats::{Counters, Hooks as HookStats, LoopStats, SyncStats};
 pub use summary::{LostClaim, VotingStatus};
 
 #[cfg(test)]
 pub(crate) mod tests;
-
-#[deprecated(note = "moved to `midge_agent::address`")]
-pub mod address {
-    //! An old path to [`crate::address`].
-
-    pub use crate::address::*;
-}
 
 /// Facts about the agent that the API shows.
 #[derive(Clone, Copy, Debug)]

@@ -1,13 +1,11 @@
 //! `POST /v1/tags` and `POST /v1/log`: change the tags and the log level of a running agent.
 
-use midge::limits::{SHORT_NAME_BYTES, SHORT_TAGS_BYTES, TAGS_BYTES};
-use midge::{Address, ConfigError, Member, Node};
+use midge::ConfigError;
+use midge::limits::TAGS_BYTES;
 
 use super::arguments::{refuse, refuse_query};
 use super::{Api, members};
-use crate::http::{
-    ArgumentError, ContentType, Reply, Request, StatusCode, TextBuffer, Values, show,
-};
+use crate::http::{ArgumentError, ContentType, Reply, Request, StatusCode, TextBuffer, Values};
 use crate::logger::find_level;
 use crate::tags::changed_tags;
 use crate::text::cut;
@@ -57,19 +55,9 @@ impl<const N: usize> Api<'_, N> {
             return refuse(reply, content, status, ("tag", tag), &error);
         }
         let tags = self.node.status().own.tags;
-        let truncating =
-            find_truncating_member(self.node).filter(|_| tags.len() > SHORT_TAGS_BYTES);
-        let write = |page: &mut TextBuffer<'_>, letter, in_json| match truncating {
-            Some(address) if letter == b'b' => {
-                let why = "runs an earlier release: until it is upgraded, it sees only the first tags, up to 128 bytes";
-                show(page, in_json, &format_args!("{address} {why}"));
-            }
-            _ => members::write_tags(page, in_json, tags),
-        };
-        let templates = match truncating {
-            Some(_) => "tags: !a\n!b\n|{\"tags\":!a,\"trouble\":!b}\n",
-            None => "tags: !a\n|{\"tags\":!a,\"trouble\":null}\n",
-        };
+        let write =
+            |page: &mut TextBuffer<'_>, _, in_json| members::write_tags(page, in_json, tags);
+        let templates = "tags: !a\n|{\"tags\":!a,\"trouble\":null}\n";
         let values = Values { write: &write, ..Values::NONE };
         reply.answer(StatusCode::Ok, content, templates, &values);
     }
@@ -103,15 +91,4 @@ impl<const N: usize> Api<'_, N> {
         let templates = "level: $a\n|{\"level\":$a}\n";
         reply.answer(StatusCode::Ok, content, templates, &values);
     }
-}
-
-/// Finds a live member that cannot read the whole name or all tags of this node, because it runs an earlier release.
-pub(crate) fn find_truncating_member<const N: usize>(node: &Node<N>) -> Option<Address> {
-    let Member { name, tags, .. } = node.status().own;
-    if name.len() <= SHORT_NAME_BYTES && tags.len() <= SHORT_TAGS_BYTES {
-        return None;
-    }
-    let mut members = node.members(0).map(|(_, member)| member);
-    let truncating = members.find(|m| m.is_live() && node.reads_short_details(m.address));
-    truncating.map(|member| member.address)
 }

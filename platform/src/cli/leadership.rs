@@ -191,9 +191,7 @@ impl Leadership {
             return None;
         }
         if self.topic == Topic::CouncilAge {
-            // An agent of the first release tells only for how long it has run.
-            let mut fields = [&b"\"known_ms\":"[..], b"\"uptime_ms\":"].into_iter();
-            if let Some(known_ms) = fields.find_map(|field| number_after(body, field)) {
+            if let Some(known_ms) = number_after(body, b"\"known_ms\":") {
                 self.council_known_since = now - Duration::from_millis(known_ms);
             }
             self.topic = Topic::LeaseLength;

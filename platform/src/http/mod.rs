@@ -45,23 +45,11 @@ pub use buffers::Buffers;
 pub use listener::Listener;
 pub use next::{Basis, Cursor, Next};
 pub use reply::{ContentType, Reply, StatusCode};
-#[allow(deprecated, reason = "programs may still use this name")]
-pub use request::Method;
 pub use request::{ArgumentError, Request, Verb};
 pub use server::Server;
 pub use stats::Stats;
 pub use template::{Values, fill, fill_form, none, show};
 pub use text_buffer::TextBuffer;
-
-/// The former name of [`TextBuffer`].
-#[deprecated = "use TextBuffer"]
-pub type Page<'a> = TextBuffer<'a>;
-
-/// The former name of [`text_buffer`].
-#[deprecated = "use text_buffer"]
-pub mod page {
-    pub use super::text_buffer::{Mark, TextBuffer as Page};
-}
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,6 +1,5 @@
 //! Parses requests (RFC 9112). This parser refuses what another parser could read differently, because attackers use
 //! such differences to smuggle requests. `docs/decisions/agent.md` says why midge has its own parser.
-#![allow(deprecated, reason = "programs may still read `Request::method`")]
 
 use core::fmt;
 
@@ -24,26 +23,11 @@ pub enum Verb {
     Other,
 }
 
-/// The former type of the method, without `PUT` and `DELETE`.
-#[deprecated = "use Verb"]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
-    /// `GET` or `HEAD`.
-    Get,
-    /// `POST`.
-    Post,
-    /// Any other method.
-    Other,
-}
-
 /// A request, borrowed from the connection's buffer.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
     /// The method.
     pub verb: Verb,
-    /// The method; `PUT` and `DELETE` count as [`Method::Other`].
-    #[deprecated = "use verb"]
-    pub method: Method,
     /// The client wants only the head of the answer (`HEAD`).
     pub head_only: bool,
     /// The path up to the `?`, as the client sent it.
@@ -287,11 +271,6 @@ pub(super) fn parse(mut rest: &[u8]) -> Result<Head<'_>, Wrong> {
     Ok(Head {
         request: Request {
             verb,
-            method: match verb {
-                Verb::Get => Method::Get,
-                Verb::Post => Method::Post,
-                _ => Method::Other,
-            },
             head_only: method == "HEAD",
             path,
             query,

@@ -3,11 +3,11 @@
 use midge::{Duration, Instant};
 use nix::errno::Errno;
 
-pub use super::app::App;
+use super::app::App;
 use super::buffers::Buffers;
 use super::connection::{Connection, Turn};
 use super::listener::Listener;
-pub use super::stats::Stats;
+use super::stats::Stats;
 use super::transport::Step;
 use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, URGENT, WAITING};
 use crate::poll::{Event, Interest, Poll, Token};

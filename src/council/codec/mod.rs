@@ -15,8 +15,6 @@ use super::{
 use crate::address::Address;
 use crate::limits::{MTU_BYTES, VOTERS};
 use crate::time::Duration;
-#[allow(deprecated, reason = "programs may still use this path")]
-pub use crate::wire::CouncilSection;
 use crate::wire::codec::{Builder, Flaw, Reader};
 use crate::wire::{PartSection, header, kind};
 

@@ -1,4 +1,4 @@
-//! Names and tags that are too long for earlier protocols, or for the member table.
+//! Names and tags that are too long for their short forms, or for the member table.
 
 use std::format;
 use std::string::String;
@@ -40,8 +40,7 @@ fn long_name_and_tags_reach_all_members() {
         world.peers[late].node.set_tags(now, &tags).unwrap();
         assert!(world.run_until(5_000, |world| world.all_know(4, LONG_NAME, &tags)).is_some());
     }
-    // A node with a protocol below 3 accepts only short texts in the fields `name` and `tags`. The whole name and the
-    // rest of the tags are in later fields, which such a node skips.
+    // The fields `name` and `tags` have only short texts. The whole name and the rest of the tags are in later fields.
     let mut short_names = 0;
     for (_, _, bytes) in world.recorded.take().unwrap() {
         for section in open("default", &bytes).unwrap().sections() {
@@ -56,25 +55,6 @@ fn long_name_and_tags_reach_all_members() {
         }
     }
     assert!(short_names > 0);
-}
-
-#[test]
-fn node_with_an_earlier_protocol_sends_short_details() {
-    let mut world = World::cluster(2);
-    let late = world.start_with(3, 9_000, |config| {
-        (config.name, config.protocol_high) = (LONG_NAME, 2);
-    });
-    let now = world.now;
-    world.peers[late].node.set_tags(now, &tags(300)).unwrap();
-    world.peers[late].node.join(now, address(1)).unwrap();
-    world.run_ms(5_000);
-    for peer in &world.peers[..2] {
-        let member = peer.node.member(address(3)).unwrap();
-        assert_eq!((member.name, member.tags), (&*short_name(LONG_NAME), "zone=a"));
-        assert!(peer.node.reads_short_details(address(3)));
-        assert!(!peer.node.reads_short_details(address(1)));
-    }
-    assert_eq!(world.peers[late].node.status().own.name, LONG_NAME);
 }
 
 #[test]

@@ -4,7 +4,6 @@
 use super::lone::{FIRST, Lone, craft, details, rumour, rumours, sections};
 use super::world::{Peer, World, address};
 use crate::limits::{ACCUSATIONS_PER_PERIOD, EPOCH_END, EPOCH_RUMOUR_END, REFUTATION_END};
-use crate::member::rumour::FIRST_RUMOUR_END;
 use crate::member::{Incarnation, State};
 use crate::rng::Rng;
 use crate::wire::{Header, Rumour, Section};
@@ -100,7 +99,7 @@ fn forge_and_recover(first_epoch: u64, forged_epoch: u64) {
 
 #[test]
 fn cluster_without_clocks_recovers_from_a_forged_epoch() {
-    forge_and_recover(1_000, FIRST_RUMOUR_END - 1);
+    forge_and_recover(1_000, EPOCH_RUMOUR_END - 1);
 }
 
 #[test]
@@ -179,8 +178,7 @@ fn member_restarts_with_the_right_time_while_the_clock_of_another_is_days_ahead(
     }
 }
 
-/// The node's earlier life has a greater epoch than its new life. So agents of the first release accept the new life
-/// only after the node has refuted the rumours with an even greater incarnation.
+/// The node's earlier life has a greater epoch than its new life.
 #[test]
 fn node_whose_clock_was_days_ahead_refutes_rumours_about_its_earlier_life() {
     for state in [State::Alive, State::Suspect, State::Failed, State::Left] {
@@ -254,12 +252,9 @@ fn rumour_of_failure_does_not_end_a_new_suspicion() {
 
 #[test]
 fn rumours_with_an_epoch_too_far_ahead_are_ignored() {
-    for (first_epoch, too_late) in [
-        (1_000, FIRST_RUMOUR_END),
-        (1_000, EPOCH_RUMOUR_END),
-        (1_000, EPOCH_END - 1),
-        (CLOCK, CLOCK + DAY_MS + 10_000),
-    ] {
+    for (first_epoch, too_late) in
+        [(1_000, EPOCH_RUMOUR_END), (1_000, EPOCH_END - 1), (CLOCK, CLOCK + DAY_MS + 10_000)]
+    {
         let mut world = World::cluster_of_epoch(3, first_epoch);
         let before = world.peers[0].node.member(address(2)).unwrap().incarnation;
         let forged = Incarnation { epoch: too_late, refutation: 0 };
@@ -290,20 +285,24 @@ fn epoch_far_in_the_future_is_believed_if_a_live_member_has_a_similar_epoch() {
     }
 }
 
-/// The member returns without a clock, and with a lower epoch. If it runs the first release, it does not refute rumours
-/// that have its old epoch. So the other members have to accept the lower epoch.
+/// The member returns without a clock, and with a lower epoch.
 #[test]
 fn member_whose_clock_was_decades_ahead_joins_again_without_a_clock() {
-    for epoch in [5, CLOCK] {
-        let mut lone = Lone::<4>::with(|config| config.epoch = epoch);
-        let ahead = Incarnation { epoch: CLOCK_2050, refutation: 0 };
-        lone.introduce(2, ahead, &details(2)).unwrap();
-        let leaving = Header { incarnation: ahead, leaving: true, ..Header::default() };
-        lone.receive(2, &craft(&leaving, |_| {})).unwrap();
-        assert_eq!(lone.state(2), Some(State::Left));
-        lone.introduce(2, FIRST, &details(3)).unwrap();
-        let member = lone.swim.member(address(2)).unwrap();
-        assert_eq!((member.incarnation, member.state), (FIRST, State::Alive), "epoch {epoch}");
+    for (first_epoch, down_ms) in [(5, 0), (5, 30_000), (CLOCK, 0), (CLOCK, 30_000)] {
+        let mut world = World::cluster_of_epoch(2, first_epoch);
+        for (epoch, name) in [(CLOCK_2050, "ahead"), (FIRST.epoch, "new")] {
+            let at = world.start_with(3, epoch, |config| config.name = name);
+            world.peers[at].node.join(world.now, address(1)).unwrap();
+            let knows = |peer: &Peer| peer.node.member(address(3)).is_some_and(|m| m.name == name);
+            let is_known =
+                |world: &World| world.is_one_view(3) && world.peers[..2].iter().all(knows);
+            assert!(
+                world.run_until(20_000, is_known).is_some(),
+                "{first_epoch}, {down_ms} ms, {name}"
+            );
+            world.peers[at].up = false;
+            world.run_ms(down_ms);
+        }
     }
 }
 

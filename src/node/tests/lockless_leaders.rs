@@ -110,18 +110,6 @@ fn voter_with_locks_leads_again_when_it_may_vote_again() {
     cluster.assert_settles_on(1);
 }
 
-/// Such a leader transfers its leadership to any voter.
-#[test]
-fn leader_without_locks_gives_way_after_a_transfer_from_the_first_release() {
-    let mut cluster = Cluster { first_release: [1].into(), ..Cluster::new() };
-    (1..=3).for_each(|host| _ = cluster.start(host, None));
-    cluster.found_at_once(0);
-    cluster.hosts[1].node.set_tags(cluster.now, "locks=no").unwrap();
-    cluster.run(40_000);
-    cluster.transfer_to(1);
-    cluster.assert_settles_on(3);
-}
-
 /// It gets the tag `voter=never`, or its disk fails.
 #[test]
 fn leader_that_has_to_give_way_prefers_a_voter_with_locks() {

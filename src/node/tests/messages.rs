@@ -14,14 +14,14 @@ struct Member {
     messages: Box<FewMessages>,
 }
 
-fn start(host: u8, protocol_high: u8, now: Instant) -> Member {
+fn start(host: u8, tags: &str, now: Instant) -> Member {
     let mut member = Member {
         node: Box::new(Node::EMPTY),
         locks: Box::new(Locks::EMPTY),
         messages: Box::new(Messages::EMPTY),
     };
     let mut config = Config::new("node", address(host));
-    config.protocol_high = protocol_high;
+    config.tags = tags;
     config.epoch = now.as_micros() / 1_000;
     member.node.init(&config, [host; 32], host.into(), now).unwrap();
     member.locks.init(address(host), [host.into(), 2, 3]);
@@ -68,7 +68,7 @@ fn run(members: &mut [Member], now: &mut Instant, ms: u64) {
 #[test]
 fn members_use_locks_and_messages_together() {
     let mut now = START;
-    let mut members = [start(1, 2, now), start(2, 2, now), start(3, 1, now)];
+    let mut members = [start(1, "", now), start(2, "", now), start(3, "locks=no", now)];
     members[0].node.found_by_claim(now, Constants::DEFAULT).unwrap();
     members[1].node.join(now, address(1)).unwrap();
     members[2].node.join(now, address(1)).unwrap();
@@ -77,7 +77,7 @@ fn members_use_locks_and_messages_together() {
     let lock = members[1].locks.acquire(now, "a", 1).unwrap();
     let timeout = Duration::from_secs(5);
     members[1].messages.send(now, b"to the leader", timeout).unwrap();
-    // The third node speaks only protocol 1, which has no messages. The fourth node does not exist.
+    // The third node has no messages. The fourth node does not exist.
     let all = [1, 2, 3, 4].map(address);
     members[1].messages.broadcast(now, all, b"to all", timeout).unwrap();
     run(&mut members, &mut now, 500);
@@ -107,7 +107,7 @@ fn members_use_locks_and_messages_together() {
 #[test]
 fn late_datagram_of_an_earlier_run_does_not_replace_the_connection() {
     let (mut now, timeout) = (START, Duration::from_secs(5));
-    let mut members = [start(1, 2, now), start(2, 2, now)];
+    let mut members = [start(1, "", now), start(2, "", now)];
     members[0].node.found_by_claim(now, Constants::DEFAULT).unwrap();
     members[1].node.join(now, address(1)).unwrap();
     run(&mut members, &mut now, 8_000);
@@ -117,7 +117,7 @@ fn late_datagram_of_an_earlier_run_does_not_replace_the_connection() {
     whole.handle_timeout(now);
     let len = whole.poll_transmit(now, &mut late).unwrap().len;
 
-    members[1] = start(2, 2, now);
+    members[1] = start(2, "", now);
     // Each run has other random numbers.
     members[1].messages.handle_disruption(now, 7);
     members[1].node.join(now, address(1)).unwrap();
@@ -135,7 +135,7 @@ fn late_datagram_of_an_earlier_run_does_not_replace_the_connection() {
 fn driver_of_a_node_with_a_key_gets_only_sealed_requests_and_answers() {
     for is_sealed in [false, true] {
         let mut now = START;
-        let mut members = [start(1, 2, now), start(2, 2, now)];
+        let mut members = [start(1, "", now), start(2, "", now)];
         // If the second node has no key, it sends plain datagrams. The first node accepts them, but ignores their
         // messages for its driver.
         let with_key = if is_sealed { 2 } else { 1 };

@@ -480,10 +480,6 @@ fn old_voters_that_leave_get_old_successors_if_the_other_member_has_a_stalled_di
 #[test]
 fn rules_for_stalled_learners_are_needed() {
     assert_needed(
-        Rule::TryOldMemberInTime,
-        old_voters_that_leave_get_old_successors_if_the_other_member_has_a_stalled_disk,
-    );
-    assert_needed(
         Rule::PreferReadyLearner,
         only_voter_that_leaves_tries_another_member_while_its_learner_writes,
     );

@@ -22,8 +22,6 @@ use crate::locks::LockReport;
 use crate::os;
 use crate::text::{cut, parse_hex, parse_number};
 
-#[allow(deprecated, reason = "programs may still use this name")]
-pub use record::Record;
 pub use record::{EventRecord, Kind, Snapshot, Value};
 
 /// The number of events that are kept.

@@ -252,10 +252,6 @@ pub struct EventRecord {
     details: [Detail; 2],
 }
 
-/// The former name of [`EventRecord`].
-#[deprecated = "use EventRecord"]
-pub type Record = EventRecord;
-
 impl EventRecord {
     /// No event. All bytes are zero, so that a static table of such records takes no space in the program's file.
     pub(super) const EMPTY: Self = Self {

@@ -99,7 +99,7 @@ fn request_sets_or_removes_one_tag() {
         ("remove=role", ""),
         ("remove=", ""),
         ("set=a=1", "a=1"),
-        // `voter` comes first, because members of the first release read only the first 128 bytes of the tags.
+        // `voter` comes first, because a member whose table is short of room drops the last tags.
         ("set=voter=never", "voter=never,a=1"),
         ("remove=voter", "a=1"),
         ("set=a=%C3%BC", "a=\u{fc}"),

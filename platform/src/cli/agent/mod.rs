@@ -135,10 +135,10 @@ mod tests {
     use super::*;
     use crate::os::Strings;
 
-    /// Members of the first release read only the first 128 bytes of a node's tags. So `voter=never` has to be among
-    /// these bytes, even if the user gives a long tag before it.
+    /// A member whose table is short of room drops the last tags. So `voter=never` has to come first, even if the user
+    /// gives a long tag before it.
     #[test]
-    fn members_of_the_first_release_know_which_nodes_never_vote() {
+    fn tag_voter_comes_first() {
         let long = format!("long={}", "x".repeat(125));
         for never in [&["--voter", "never"], &["--tag", "voter=never"]] {
             let arguments = Strings::leak(&[&["--tag", &long][..], never].concat());

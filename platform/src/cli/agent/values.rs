@@ -162,8 +162,8 @@ pub(super) fn add_tag(tags: &mut String<TAGS_BYTES>, value: &Value) -> Result<()
         Ok(()) => {
             let before = tags.clone();
             let comma = if before.is_empty() { "" } else { "," };
-            // A value with the tag `voter` comes first, because members of the first release read only the first 128
-            // bytes of the tags. They have to know which nodes never vote.
+            // A value with the tag `voter` comes first, because a member whose table is short of room drops the last
+            // tags. It has to know which nodes never vote.
             let parts = if tag(text, "voter").is_some() {
                 [text, comma, &before]
             } else {
